@@ -88,6 +88,15 @@ result<bind_message> read_bind(std::span<const std::byte> body)
     return found;
 }
 
+std::vector<std::uint16_t> read_result_formats(const bind_message& bind)
+{
+    byte_reader reader(bind.rest);
+    read_values(reader, read_formats(reader));
+    std::vector<std::uint16_t> formats(reader.uint16());
+    for (auto& each : formats) each = reader.uint16();
+    return formats;
+}
+
 std::vector<bind_parameter> read_bind_parameters(std::span<const std::byte> body)
 {
     const auto bind = read_bind(body);

@@ -74,6 +74,7 @@ struct bind_parameter {
 };
 /// Returns none if the message is malformed.
 [[nodiscard]] std::vector<bind_parameter> read_bind_parameters(std::span<const std::byte> body);
+[[nodiscard]] std::vector<std::uint16_t> read_result_formats(const bind_message& bind);
 [[nodiscard]] result<named_object> read_describe(std::span<const std::byte> body);
 [[nodiscard]] result<named_object> read_close(std::span<const std::byte> body);
 [[nodiscard]] result<execute_message> read_execute(std::span<const std::byte> body);

@@ -32,8 +32,7 @@ struct event {
     std::string_view database;
     std::string_view application;
     std::string_view sql;  ///< Of a failure: the text that failed, or empty if that is not told.
-    bool is_extended = false;  ///< It came in Parse, Bind and Execute.
-    bool is_cut = false;       ///< It was longer than limits::text_bytes_max: `sql` is its head.
+    bool is_cut = false;   ///< It was longer than limits::text_bytes_max: `sql` is its head.
     /// It is known to have been completed: a failure that follows is another statement's.
     bool is_completed = false;
     std::size_t line = 0;  ///< Where it begins, from 1.

@@ -205,7 +205,6 @@ verdict judge::judge_statement(session& of, const event& what)
     const auto catalog = catalog_.facts_of(*content);
     const auto& rules = rules_of(of);
     auto traits = of.tracker.traits();
-    traits.is_extended = what.is_extended;
     traits.has_time_literal = routing::may_have_time_literal(what.sql);
     traits.catalog = catalog.get();
     traits.prepared = prepared.get();

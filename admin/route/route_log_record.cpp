@@ -25,16 +25,14 @@ bool take_duration(std::string_view& text)
 }
 
 /// The text of "statement: ..." or of "execute name: ..." and "execute name/portal: ...".
-bool take_statement(std::string_view& text, bool& is_extended)
+bool take_statement(std::string_view& text)
 {
-    is_extended = false;
     if (take_prefix(text, "statement: ")) return true;
     // A further fetch from a portal is none: it goes where the portal is.
     if (text.starts_with("execute fetch from ") || !take_prefix(text, "execute ")) return false;
     const auto end = text.find(": ");
     if (end == std::string_view::npos) return false;
     text.remove_prefix(end + 2);
-    is_extended = true;
     return true;
 }
 
@@ -59,7 +57,7 @@ bool take_record(const log_record& record, const limits& bounds, const sink& tak
         if (record.message.starts_with("disconnection: ")) return give(event_kind::end, {});
         auto text = record.message;
         found.is_completed = take_duration(text);
-        return take_statement(text, found.is_extended) && give(event_kind::statement, text);
+        return take_statement(text) && give(event_kind::statement, text);
     }
     // Errors of the server's own processes are nobody's.
     if (record.user.empty()) return false;

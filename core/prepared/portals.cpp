@@ -30,7 +30,7 @@ std::vector<prepared_ptr> portals::statements_away(int main) const
 {
     std::vector<prepared_ptr> found;
     const auto add_if_away = [&](const portal& each) {
-        const bool is_away = each.node != main && each.node != portal::unplaced;
+        const bool is_away = each.node != main && each.node >= 0;
         if (each.is_open && is_away) found.push_back(each.statement);
     };
     add_if_away(unnamed_);
@@ -42,6 +42,12 @@ bool portals::has_named_on(int node) const
 {
     return std::ranges::any_of(named_,
                                [node](const auto& each) { return each.second.node == node; });
+}
+
+std::size_t portals::named_command_count() const
+{
+    return static_cast<std::size_t>(std::ranges::count_if(
+        named_, [](const auto& each) { return each.second.node == portal::local; }));
 }
 
 bool portals::has_open_named() const
@@ -81,6 +87,16 @@ void portals::open_cached(prepared_ptr statement, std::string_view arguments, in
                 .node = node,
                 .is_open = true,
                 .cached_arguments = std::make_shared<const std::string>(arguments)};
+}
+
+void portals::open_command(std::string_view name, prepared_ptr statement,
+                           std::shared_ptr<command_portal> command)
+{
+    auto& opened = name.empty() ? unnamed_ : named_[std::string{name}];
+    opened = {.statement = std::move(statement),
+              .node = portal::local,
+              .is_open = true,
+              .command = std::move(command)};
 }
 
 void portals::close(std::string_view name)

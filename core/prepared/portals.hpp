@@ -12,12 +12,16 @@
 
 namespace pgtorii::core {
 
+class command_portal;
+
 /// A portal of the client, and the server that has it.
 struct portal {
     /// It was bound in the segment that is being read: its server is not decided yet.
     static constexpr int unplaced = -1;
     /// The client has not closed it, but its server no longer has it.
     static constexpr int lost = -2;
+    /// It runs a command that pgtorii answers itself.
+    static constexpr int local = -3;
 
     prepared_ptr statement;
     int node = unplaced;
@@ -25,6 +29,7 @@ struct portal {
     /// The parameters and formats of its Bind if the query cache has answered: no server has the
     /// portal then.
     std::shared_ptr<const std::string> cached_arguments{};
+    std::shared_ptr<command_portal> command{};  ///< Null unless the portal is local.
 };
 
 /// Why portals were lost.
@@ -55,6 +60,7 @@ public:
     std::vector<prepared_ptr> statements_away(int main) const;
     bool has_named() const { return !named_.empty() && has_open_named(); }
     bool has_named_on(int node) const;
+    std::size_t named_command_count() const;
     /// Returns the statements of lost portals, including those whose Close is not answered yet.
     std::vector<prepared_ptr> lost_statements(bool includes_unnamed) const;
     /// Returns null unless the portal of this name is lost.
@@ -69,6 +75,9 @@ public:
     }
     /// Opens the unnamed portal for a cache hit. `node` will get it if the client uses it again.
     void open_cached(prepared_ptr statement, std::string_view arguments, int node);
+    /// Opens a local portal, without an entry in the journal.
+    void open_command(std::string_view name, prepared_ptr statement,
+                      std::shared_ptr<command_portal> command);
     void close(std::string_view name);
     /// The end of a transaction closes all of them.
     void close_all();

@@ -50,6 +50,11 @@ struct prepared_statement {
     /// Returns the text for a replay by Parse.
     std::string_view query() const { return is_sql ? read_prepare_command(text).query : text; }
     routing::query_facts_ptr facts;
+    /// Returns true if pgtorii answers the statement itself, so that no server can prepare it.
+    bool is_command() const
+    {
+        return facts && facts->first().destination == routing::destination::local;
+    }
     /// In the copy that a portal holds: what set_config() assigns with the bound parameters.
     std::vector<routing::assignment> bound_assignments;
     /// If that is not certain: the custom settings that the parameters name.

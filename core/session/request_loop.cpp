@@ -21,6 +21,7 @@
 #include "core/session/idle_events.hpp"
 #include "core/session/local/cached_reads.hpp"
 #include "core/session/local/deferred_begin.hpp"
+#include "core/session/local/extended_commands.hpp"
 #include "core/session/local/local.hpp"
 #include "core/session/parts/connections.hpp"
 #include "core/session/read/read.hpp"
@@ -83,6 +84,11 @@ task<bool> serve_request(session_state& session, unit what)
     }
 
     // Answer locally.
+    if (work.way.is_command && result.is_pending()) [[unlikely]] {
+        result.was_in_transaction = session.transaction.status() != 'I';
+        result.take(co_await answer_leading_command(session, what));
+        if (result.is_pending()) co_return true;
+    }
     if (result.is_pending()) {
         result.was_in_transaction = session.transaction.status() != 'I';
         client.log_received(client.input.bytes().first(what.bytes));

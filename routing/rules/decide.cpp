@@ -87,18 +87,13 @@ const statement_facts* work_of(const query_facts& facts, const query_facts* prep
 
 reason own_command(const question& asked)
 {
-    const bool is_ours = is_pgtorii_command(asked.statement.kind) && !asked.session.is_extended;
-    return is_ours ? reason::local_command : reason::read_balanced;
+    return is_pgtorii_command(asked.statement.kind) ? reason::local_command : reason::read_balanced;
 }
 
 reason parsed(const question& asked)
 {
-    // In a Parse our commands are what they look like: a syntax error, a SHOW of no such parameter.
-    const auto kind = asked.statement.kind;
-    const bool is_no_sql = kind == sk::pgpool_show || kind == sk::pgpool_set ||
-                           kind == sk::pgpool_reset || kind == sk::pgpool_cache_delete;
-    return kind == sk::unparsed || asked.statement.is_long || is_no_sql ? reason::unparsed
-                                                                        : reason::read_balanced;
+    return asked.statement.kind == sk::unparsed || asked.statement.is_long ? reason::unparsed
+                                                                           : reason::read_balanced;
 }
 
 reason single_statement(const question& asked)
@@ -128,7 +123,6 @@ reason modifying_with(const question& asked)
 reason kind(const question& asked)
 {
     auto where = asked.statement.destination;
-    if (asked.statement.kind == sk::pool_show) where = destination::balanced;  // in a Parse
     if (names_prepared(asked.statement) && asked.work != nullptr) where = asked.work->destination;
     return where == destination::balanced ? reason::read_balanced : reason::statement_kind;
 }

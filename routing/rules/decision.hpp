@@ -103,9 +103,8 @@ struct session_traits {
     const catalog_facts* catalog = nullptr;
     /// Of EXECUTE: the facts of the PREPARE or Parse that made the statement; null: not known.
     const query_facts* prepared = nullptr;
-    bool in_pipeline = false;  ///< Other statements may share its implicit transaction.
-    bool is_extended = false;  ///< The text came in a Parse: SHOW POOL_x and the like are not ours.
-    int balanced_node = -1;    ///< The session's load balance node, or -1: none chosen yet.
+    bool in_pipeline = false;          ///< Other statements may share its implicit transaction.
+    int balanced_node = -1;            ///< The session's load balance node, or -1: none chosen yet.
     bool is_remembered_write = false;  ///< Repair: a standby has refused this statement before.
     bool is_not_replayed = false;      ///< Causal reads: no standby has what must be seen.
 

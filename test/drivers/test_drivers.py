@@ -1,7 +1,9 @@
 """Drivers that Debian has, and test/run installs."""
 
+import subprocess
 from pathlib import Path
 
+from gate import Gate
 from play import PROGRAMS, check, compile_java, must_have, prepare, works  # noqa: F401  the runner calls prepare
 
 STANDBYS = 1
@@ -38,3 +40,9 @@ def test_ruby(cluster):
 def test_jdbc(cluster):
     check(cluster, "Jdbc",
           ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", compile_java("Jdbc.java"), "Jdbc"])
+
+
+def test_jdbc_runs_the_commands_of_pgtorii(cluster):
+    with Gate(cluster, pool_mode="transaction") as gate:
+        subprocess.run(["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", compile_java("JdbcCommands.java"),
+                        "JdbcCommands", str(gate.port)], check=True, timeout=120)

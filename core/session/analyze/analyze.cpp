@@ -169,6 +169,7 @@ analyzed_request analyze_request(analysis_parts session, const unit& what)
     work.items.clear();
     work.question = nullptr;
     work.way.plain_read = nullptr;
+    work.way.is_command = false;
     return what.type == unit::kind::query
                ? analyze_query(session.client(), session.record(), work, what)
                : analyze_extended(session, what);

@@ -174,6 +174,15 @@ unit_item read_item_head(const client& client, const session_record& record,
     return item;
 }
 
+bool is_for_command(const unit_at_work& work, const unit_item& item)
+{
+    const bool is_command = item.statement && item.statement->is_command();
+    if (!item.names_portal || (item.type == 'B' && (is_command || item.name.empty())))
+        return is_command;
+    const auto* const opened = work.portals.find(item.name);
+    return opened && opened->command;
+}
+
 void keep_name(unit_at_work& work, const unit_item& item)
 {
     const bool is_parse = item.type == 'P' && item.statement;

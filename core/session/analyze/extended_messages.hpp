@@ -14,6 +14,9 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
 /// replayed: it stays on the primary, and its text serves only the log.
 unit_item read_item_head(const client& client, const session_record& record,
                          const unit_at_work& work, protocol::frame_header header);
+/// Returns true if the item names a statement or portal of a command that pgtorii answers itself.
+/// Call it before apply_item().
+bool is_for_command(const unit_at_work& work, const unit_item& item);
 /// Saves the meaning of a statement name that this message may change, so that it can be restored.
 void keep_name(unit_at_work& work, const unit_item& item);
 /// Applies an item of the segment to the names of statements and portals.

@@ -40,7 +40,7 @@ std::uint64_t content_of(const client& client, const session_record& record,
 std::vector<prepared_ptr> all_statements(const session_record& record, const unit_at_work& work)
 {
     auto all = work.names.all(record.prepared);
-    std::erase_if(all, [](const prepared_ptr& each) { return each->is_cut; });
+    std::erase_if(all, [](const prepared_ptr& each) { return each->is_cut || each->is_command(); });
     std::ranges::sort(all, {}, &prepared_statement::id);
     return all;
 }

@@ -91,6 +91,21 @@ void abandon_request(refusal_parts session)
     session.stream().drop_until_sync();
 }
 
+bool refuses_statements(client& client, const session_record& record)
+{
+    const auto limit = static_cast<std::size_t>(client.settings->prepared_statement_size_max);
+    constexpr std::size_t fair_part = 100;  // who has less is not the one
+    if (prepared_statements::total_size() <= limit || record.prepared.size() <= limit / fair_part)
+        return false;
+    client.send_fatal(
+        {.sqlstate = "53200",
+         .message = "out of memory",
+         .detail = fmt::format("The prepared statements of all clients exceed "
+                               "prepared_statement_size_max; those of this client use {} kB.",
+                               record.prepared.size() / 1024)});
+    return true;
+}
+
 void report_shutdown(refusal_parts session)
 {
     if (session.lease().is_message_under_way()) return;

@@ -18,6 +18,9 @@ void drop_unended_parts(refusal_parts session);
 /// Undoes a partly sent request, and drops the rest up to the Sync. The client has the error.
 void abandon_request(refusal_parts session);
 
+/// Servers don't bound what a client prepares; here one client's statements could take the memory
+/// of all. True: the client has been told.
+bool refuses_statements(client& client, const session_record& record);
 /// Sends the FATAL error of a shutdown, unless a message to the client is incomplete.
 void report_shutdown(refusal_parts session);
 /// Returns whether the session is over. A client that pgtorii disconnects receives the reason.

@@ -28,23 +28,6 @@ bool refuses_transaction(client& client, const transaction& transaction)
     return true;
 }
 
-/// Servers don't bound what a client prepares; here one client's statements could take the memory
-/// of all. True: the client has been told.
-bool refuses_statements(client& client, const session_record& record)
-{
-    const auto limit = static_cast<std::size_t>(client.settings->prepared_statement_size_max);
-    constexpr std::size_t fair_part = 100;  // who has less is not the one
-    if (prepared_statements::total_size() <= limit || record.prepared.size() <= limit / fair_part)
-        return false;
-    client.send_fatal(
-        {.sqlstate = "53200",
-         .message = "out of memory",
-         .detail = fmt::format("The prepared statements of all clients exceed "
-                               "prepared_statement_size_max; those of this client use {} kB.",
-                               record.prepared.size() / 1024)});
-    return true;
-}
-
 /// A reader's part of the transaction has failed, and the client has its error: now the primary's
 /// part fails, and the unit ends. False: the session is over.
 task<bool> abort_on_primary(connection_parts session)
@@ -182,7 +165,11 @@ bool finish_request(client& client, const transaction& transaction, unit_at_work
     } else if (result.outcome == answered_locally || result.outcome == cache_hit) {
         count_query(client, transaction, work, now, result.was_in_transaction);
     }
-    if (transaction.status() == 'I') work.written.clear();
+    if (transaction.status() == 'I') {
+        work.written.clear();
+        // The portals of commands also end with a request that no server has answered.
+        if (result.outcome != answered) work.portals.forget(portal::local);
+    }
     if (work.timer.has_sole() || !work.timer.is_empty()) [[unlikely]]
         end_timing(client, work.timer,
                    result.outcome == session_ended || !client.last_sqlstate().empty());

@@ -3,6 +3,7 @@
 #include "core/cache/query_cache.hpp"
 #include "core/session/cache/invalidation.hpp"
 #include "core/session/failure/failed_request.hpp"
+#include "core/session/failure/refused_statement.hpp"
 #include "core/session/local/cached_reads.hpp"
 #include "core/session/local/local_answers.hpp"
 #include "core/session/local/memcached_reads.hpp"
@@ -11,16 +12,17 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<request_outcome> answer_command(local_parts session, const unit& what)
+task<request_outcome> answer_command(connection_parts session, const unit& what)
 {
-    if (shows_unsettled_nodes(session.cluster(), session.work(), what))
-        co_await wait_for_node_status(session.client(), session.lease());
-    if (needs_census(session.home(), session.transaction(), session.work(), what)) {
-        co_await answer_after_census(session, what);
-        co_return unless_over(session, request_outcome::answered_locally);
+    census everybody;
+    if (what.type == unit::kind::query && session.transaction().status() != 'E') {
+        if (const auto error = co_await collect_for_command(session, everybody)) {
+            session.client().send_refusal(*error);
+            co_return co_await fail_request(session, what);
+        }
     }
-    answer_locally(session, what);
-    co_return request_outcome::answered_locally;
+    answer_locally(session, what, everybody);
+    co_return unless_over(session, request_outcome::answered_locally);
 }
 
 task<request_outcome> answer_with_memcached(local_parts session, const unit& what,

@@ -9,7 +9,7 @@
 namespace pgtorii::core {
 
 /// Answers SHOW POOL_*, PGPOOL ..., EXPLAIN (ROUTE), and requests that ask nothing of a server.
-runtime::task<request_outcome> answer_command(local_parts session, const unit& what);
+runtime::task<request_outcome> answer_command(connection_parts session, const unit& what);
 /// Answers from memcached. Otherwise announces there what the request may write.
 runtime::task<request_outcome> answer_with_memcached(local_parts session, const unit& what,
                                                      const unit_route& route);

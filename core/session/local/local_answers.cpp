@@ -2,7 +2,6 @@
 
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/failure/connection_loss.hpp"
-#include "core/session/failure/failed_request.hpp"
 #include "core/session/local/cached_reads.hpp"
 #include "core/session/parts/scoped_timeout.hpp"
 #include "core/session/replies/loss.hpp"
@@ -54,94 +53,8 @@ std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
     return refused;
 }
 
-}  // namespace
-
-void answer_locally(local_parts session, const unit& what, const census* everybody)
-{
-    auto& work = session.work();
-    auto& out = session.home().replies;
-    if (what.type == unit::kind::query) {
-        end_unnamed(session.record(), work);
-        if (session.transaction().status() == 'E') {
-            session.client().add_error(failed_transaction_error());
-        } else if (work.facts->first().kind == statement_kind::explain_route) {
-            out.row_description({"QUERY PLAN"});
-            auto lines = explain_route(session);
-            const auto& asked = work.facts->first();
-            if (asked.inner && session.cluster().cache)
-                lines.push_back("Cache: " + explain_caching(session, asked.inner, asked.value));
-            for (const auto& line : lines) out.data_row(std::span<const std::string>{&line, 1});
-            out.command_complete("EXPLAIN");
-        } else if (work.facts->first().kind == statement_kind::deallocate) {
-            session.record().prepared.remove(work.facts->first().name);
-            close_everywhere(session.lease(), work.facts->first().name);
-            out.command_complete("DEALLOCATE");
-        } else {
-            // The session's load balance node, as Pgpool-II has chosen it when the session began.
-            if (session.lease().balanced_node < 0)
-                (void)resolve(session, {target::balanced, routing::reason::read_balanced});
-            if (const auto refused =
-                    ask_admin(session.client(), session.lease(), work, out, everybody))
-                session.client().add_error(*refused);
-        }
-    } else {
-        for (const auto& item : work.items) {
-            if (item.type != 'C') continue;
-            if (!item.names_portal && item.statement) {
-                session.record().prepared.remove(item.statement->name);
-                close_everywhere(session.lease(), item.statement->name);
-            }
-            out.close_complete();
-        }
-    }
-    out.ready_for_query(session.transaction().status());
-    session.client().send_replies();
-    session.client().input.consume(what.bytes);
-}
-
-bool needs_census(session_home& home, const transaction& transaction, const unit_at_work& work,
-                  const unit& what)
-{
-    return what.type == unit::kind::query && transaction.status() != 'E' &&
-           home.services.commands.census_for(work.facts->first()) != census_scope::none;
-}
-
-task<> answer_after_census(local_parts session, const unit& what)
-{
-    auto& client = session.client();
-    auto& home = session.home();
-    const auto& services = home.services;
-    const auto wake = [&services, asker = home.loop.index(), id = client.id] {
-        services.run_on(asker, [id](session_home& back) { back.wake(id, event_census); });
-    };
-    const auto taking =
-        start_census(services, wake, services.commands.census_for(session.work().facts->first()));
-    const scoped_timeout timeout{client, census_wait_limit};
-    while (!taking->is_complete() && !client.is_over() && !client.wants_cancel &&
-           !client.is_timed_out()) {
-        client.note(co_await client.wait());
-        client.flush();
-    }
-
-    if (client.is_over()) co_return;
-    if (!taking->is_complete()) {
-        client.send_refusal({.sqlstate = "58000", .message = "could not collect the session list"});
-        skip_request(session, what);
-        co_return;
-    }
-    const census seen{.sessions = taking->collect(),
-                      .parked = session.cluster().links.parked_links(),
-                      .link_count_max = session.cluster().links.link_count_max(),
-                      .queries = taking->collect_queries()};
-    answer_locally(session, what, &seen);
-}
-
-bool shows_unsettled_nodes(cluster_context& cluster, const unit_at_work& work, const unit& what)
-{
-    return what.type == unit::kind::query &&
-           work.facts->first().kind == statement_kind::pool_show && !cluster.view->is_settled();
-}
-
+/// Waits briefly for the status to settle. Scripts stop a server and query its status at once; in
+/// Pgpool-II the querying session has detected the failure itself.
 task<> wait_for_node_status(client& client, lease& lease)
 {
     auto& home = client.home;
@@ -154,6 +67,105 @@ task<> wait_for_node_status(client& client, lease& lease)
     while (!client.cluster().view->is_settled() && !client.is_over() && !pause.has_passed())
         client.note(co_await client.wait());
     lease.waits_for_view = false;
+}
+
+}  // namespace
+
+task<command_error> collect_for_command(local_parts session, census& everybody)
+{
+    auto& client = session.client();
+    auto& home = session.home();
+    const auto& services = home.services;
+    const auto& command = session.work().facts->first();
+    if (command.kind == statement_kind::pool_show && !session.cluster().view->is_settled())
+        co_await wait_for_node_status(client, session.lease());
+    const auto scope = services.commands.census_for(command);
+    if (scope == census_scope::none) co_return std::nullopt;
+
+    const auto wake = [&services, asker = home.loop.index(), id = client.id] {
+        services.run_on(asker, [id](session_home& back) { back.wake(id, event_census); });
+    };
+    const auto taking = start_census(services, wake, scope);
+    const scoped_timeout timeout{client, census_wait_limit};
+    while (!taking->is_complete() && !client.is_over() && !client.wants_cancel &&
+           !client.is_timed_out()) {
+        client.note(co_await client.wait());
+        client.flush();
+    }
+    if (!taking->is_complete()) {
+        co_return protocol::pg_error{.sqlstate = "58000",
+                                     .message = "could not collect the session list"};
+    }
+    everybody = {.sessions = taking->collect(),
+                 .parked = session.cluster().links.parked_links(),
+                 .link_count_max = session.cluster().links.link_count_max(),
+                 .queries = taking->collect_queries()};
+    co_return std::nullopt;
+}
+
+command_error describe_command(local_parts session, protocol::message_buffer& out)
+{
+    const auto kind = session.work().facts->first().kind;
+    if (kind == statement_kind::explain_route) out.row_description({"QUERY PLAN"});
+    if (kind != statement_kind::pool_show && kind != statement_kind::pgpool_show)
+        return std::nullopt;
+    return ask_admin(session.client(), session.lease(), session.work(), out, nullptr);
+}
+
+command_error run_local_command(local_parts session, const census& everybody,
+                                protocol::message_buffer& out)
+{
+    const auto& command = session.work().facts->first();
+    if (command.kind != statement_kind::explain_route) {
+        // The session's load balance node, as Pgpool-II has chosen it when the session began.
+        if (session.lease().balanced_node < 0)
+            (void)resolve(session, {target::balanced, routing::reason::read_balanced});
+        return ask_admin(session.client(), session.lease(), session.work(), out, &everybody);
+    }
+    (void)describe_command(session, out);
+    auto lines = explain_route(session);
+    if (command.inner && session.cluster().cache)
+        lines.push_back("Cache: " + explain_caching(session, command.inner, command.value));
+    for (const auto& line : lines) out.data_row(std::span<const std::string>{&line, 1});
+    out.command_complete("EXPLAIN");
+    return std::nullopt;
+}
+
+void close_locally(local_parts session, const unit_item& item)
+{
+    if (item.names_portal) {
+        session.work().portals.close(item.name);
+    } else if (item.statement) {
+        session.work().names.forget(item.statement->name);
+        session.record().prepared.remove(item.statement->name);
+        close_everywhere(session.lease(), item.statement->name);
+    }
+    session.home().replies.close_complete();
+}
+
+void answer_locally(local_parts session, const unit& what, const census& everybody)
+{
+    auto& work = session.work();
+    auto& out = session.home().replies;
+    if (what.type == unit::kind::query) {
+        end_unnamed(session.record(), work);
+        if (session.transaction().status() == 'E') {
+            session.client().add_error(failed_transaction_error());
+        } else if (work.facts->first().kind == statement_kind::deallocate) {
+            session.record().prepared.remove(work.facts->first().name);
+            close_everywhere(session.lease(), work.facts->first().name);
+            out.command_complete("DEALLOCATE");
+        } else if (const auto error = run_local_command(session, everybody, out)) {
+            session.client().add_error(*error);
+        }
+    } else {
+        for (const auto& item : work.items) {
+            if (item.type == 'C') close_locally(session, item);
+        }
+    }
+    out.ready_for_query(session.transaction().status());
+    session.client().send_replies();
+    session.client().input.consume(what.bytes);
 }
 
 }  // namespace pgtorii::core

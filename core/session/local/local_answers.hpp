@@ -3,21 +3,27 @@
 #include "core/runtime/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
 
+#include <optional>
+
 namespace pgtorii::core {
 
-// Answers requests that need no server.
+// Answers requests that need no server. The command is in unit_at_work::facts: SHOW POOL_*,
+// PGPOOL ... or EXPLAIN (ROUTE).
 
-/// Answers SHOW POOL_*, PGPOOL SHOW ..., and other requests that need no server.
-void answer_locally(local_parts session, const unit& what, const census* everybody = nullptr);
-/// Returns true if the command reports on other sessions.
-bool needs_census(session_home& home, const transaction& transaction, const unit_at_work& work,
-                  const unit& what);
-/// Answers a command after all workers have listed their sessions, or sends an error.
-runtime::task<> answer_after_census(local_parts session, const unit& what);
-/// Returns true if the command shows node status, and the control plane is unsure about a node.
-bool shows_unsettled_nodes(cluster_context& cluster, const unit_at_work& work, const unit& what);
-/// Waits briefly for the status to settle. Scripts stop a server and query its status at once; in
-/// Pgpool-II the querying session has detected the failure itself.
-runtime::task<> wait_for_node_status(client& client, lease& lease);
+using command_error = std::optional<protocol::pg_error>;
+
+/// Waits for what the command reports: the status of the nodes, and the sessions of all workers.
+/// Returns an error if the wait was canceled or has timed out.
+runtime::task<command_error> collect_for_command(local_parts session, census& everybody);
+/// Runs the command, and appends its replies as for a Query, without ReadyForQuery.
+command_error run_local_command(local_parts session, const census& everybody,
+                                protocol::message_buffer& out);
+/// Appends replies that begin with the command's RowDescription, or nothing if it returns no rows.
+/// The command takes no effect.
+command_error describe_command(local_parts session, protocol::message_buffer& out);
+/// Applies a Close, and appends CloseComplete to the worker's replies.
+void close_locally(local_parts session, const unit_item& item);
+/// Answers a Query that is a command or DEALLOCATE, or a request of only Close and Sync.
+void answer_locally(local_parts session, const unit& what, const census& everybody);
 
 }  // namespace pgtorii::core

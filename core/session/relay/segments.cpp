@@ -5,6 +5,7 @@
 #include "core/session/checkout/routing_waits.hpp"
 #include "core/session/checkout/state_replay.hpp"
 #include "core/session/failure/refused_statement.hpp"
+#include "core/session/local/extended_commands.hpp"
 #include "core/session/local/local.hpp"
 #include "core/session/parts/internal_messages.hpp"
 #include "core/session/read/read.hpp"
@@ -35,6 +36,8 @@ task<bool> settle(connection_parts session, server_link& link)
     for (;;) {
         goes_on = pump_replies(session, link) && !client.is_over();
         if (!goes_on || link.ledger.is_settled() || link.ledger.is_skipping()) break;
+        // A COPY has begun, and the server waits for the client's next message.
+        if (session.work().way.is_command && session.work().now.is_streaming()) co_return false;
         client.note(co_await client.wait());
         if (std::exchange(client.wants_cancel, false)) cancel_statement(session, link);
     }
@@ -52,6 +55,22 @@ task<server_link*> link_elsewhere(connection_parts session, unit_route& route)
     if (!is_of_unit) there = ready_link(session, route.node);
     if (!there) there = co_await make_link_ready(session, route);
     co_return there;
+}
+
+/// Answers a command of pgtorii behind messages for a server. If it fails, the server's part of the
+/// request fails too.
+task<> serve_command_segment(connection_parts session, server_link& link, const unit& what)
+{
+    auto& work = session.work();
+    work.now.awaits_bind = false;
+    if (!co_await settle(session, link) || !may_take_segment(session.client(), link)) co_return;
+    if (co_await answer_command_messages(session, what) || session.client().is_over()) co_return;
+    work.now.fail();
+    session.record().tracker.failed();
+    parse_within(session.home(), link, "pgtorii: another part of this request has failed");
+    send_built(session.home(), link);
+    work.now.send_to(link.node());
+    (void)co_await settle(session, link);
 }
 
 }  // namespace
@@ -93,6 +112,10 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
             co_await fail_segment(session);
             co_return served_segment{};
         }
+    }
+    if (session.work().way.is_command) {
+        co_await serve_command_segment(session, link, more);
+        co_return stopped;
     }
     client.log_received(client.input.bytes().first(more.bytes));
     if (std::exchange(session.work().now.awaits_bind, false) && !link.ledger.is_skipping()) {

@@ -152,6 +152,12 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         } else {
             item = read_item_head(client, session.record(), work, header);
         }
+        const bool takes_data = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
+        if (is_whole && !takes_data && is_for_command(work, item)) [[unlikely]] {
+            work.now.send_to(link.node());
+            work.now.continue_in_segments(true);
+            return false;
+        }
         if (work.process_ids && awaits_session_lookup(work)) return false;
         client.log_received(present.first(there));
         if (work.now.has_executed) item.reason = routing::reason::multi_statement;

@@ -96,6 +96,7 @@ struct unit_way {
     bool has_looked_at_shared = false;  ///< And so has heard of DDL through other pgtorii.
     bool carries_begin = false;        ///< A deferred BEGIN may go to the primary with the request.
     bool is_single_statement = false;  ///< The items are those of single_statement.hpp.
+    bool is_command = false;           ///< The segment is for local/extended_commands.hpp.
     /// The last text that was judged and is a plain read, as long as nobody has waited since: it
     /// asks nothing of the parts of the session. Only to be compared.
     const routing::query_facts* plain_read = nullptr;

@@ -120,6 +120,17 @@ int execute_count(const client& client, const unit& what)
     return count;
 }
 
+/// Returns false if the item cannot be served in the same place as those before it.
+bool add_to_segment(route_parts session, place& where, unit_item& item, bool has_end)
+{
+    auto wish = place_of(session, item, has_end);
+    // Where the primary's node is meant by its number, it is the primary all the same.
+    if (wish.what == place::kind::at_node && wish.node == session.lease().main_node())
+        wish.what = place::kind::main;
+    if (item.type == 'B') item.reason = wish.why.reason;
+    return where.narrow(wish);
+}
+
 /// Reads messages up to the first that another server has to serve, or that depends on what a
 /// server makes of an earlier one. `has_work`: something is asked of a server.
 place read_segment(route_parts session, unit& what, bool& has_work)
@@ -134,12 +145,15 @@ place read_segment(route_parts session, unit& what, bool& has_work)
         if (!is_next) {
             auto& item = items.emplace_back();
             read_item(session, header, at, item);
-            auto wish = place_of(session, item, what.has_end);
-            // Where the primary's node is meant by its number, it is the primary all the same.
-            if (wish.what == place::kind::at_node && wish.node == session.lease().main_node())
-                wish.what = place::kind::main;
-            is_next = !where.narrow(wish);
-            if (item.type == 'B') item.reason = wish.why.reason;
+            if (is_for_command(session.work(), item)) [[unlikely]] {
+                // Drivers put the Close of old statements in front of any request.
+                session.work().way.is_command =
+                    at == 0 || (!has_work && !session.transaction().is_open());
+                if (session.work().way.is_command) break;
+                is_next = true;
+            } else {
+                is_next = !add_to_segment(session, where, item, what.has_end);
+            }
             if (is_next) items.pop_back();
         }
         if (is_next) {
@@ -184,6 +198,12 @@ unit_route route_extended(route_parts session, unit& what)
     work.names.begin_segment();
     bool has_work = !what.is_whole || what.type == unit::kind::function_call;
     auto where = read_segment(session, what, has_work);
+    if (work.way.is_command) [[unlikely]] {
+        // Its messages are read again as they are answered.
+        work.portals.go_back();
+        work.names.go_back();
+        return {.node = -1, .choice = {target::local, reason::local_command}};
+    }
     // Outside a transaction a Sync or a Close of a statement asks nothing of a server.
     if (is_first && !has_work && what.has_end &&
         (session.transaction().status() == 'I' || !session.lease().main_link())) {

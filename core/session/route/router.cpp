@@ -24,9 +24,7 @@ std::uint64_t ticket_needed_by(route_parts session, const routing::query_facts& 
                                const routing::catalog_facts* catalog)
 {
     const auto& first = text.first();
-    if (first.destination != routing::destination::balanced && !prepared &&
-        first.kind != statement_kind::pool_show)
-        return 0;
+    if (first.destination != routing::destination::balanced && !prepared) return 0;
     // The facts do not cover the arguments of EXECUTE, or a query that is given as a string.
     const auto& run = prepared ? routing::content_of(prepared)->first() : first;
     const bool has_all_tables = !run.runs_texts && !run.effects_unknown &&
@@ -64,7 +62,6 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
           !may_check_primary(session.record(), session.transaction(), session.lease())));
     const auto& settings = *session.client().settings;
     known.password_unknown = session.lease().is_exclusive;
-    known.is_extended = is_extended;
     known.in_pipeline = is_extended && work.way.is_pipeline &&
                         settings.pin_unknown_functions != config::unknown_function_policy::trust;
     known.prepared = prepared.get();
@@ -83,7 +80,7 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
         known.database = session.client().database();
         known.now = home.loop.now();
     }
-    if (known.in_transaction) add_transaction_traits(session, sql, known);
+    if (known.in_transaction) add_transaction_traits(session, sql, is_extended, known);
     return known;
 }
 

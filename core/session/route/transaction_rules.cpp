@@ -19,7 +19,7 @@ bool may_have_time_parameter(const client& client, const unit_item& bind)
 
 }  // namespace
 
-void add_transaction_traits(analysis_parts session, std::string_view sql,
+void add_transaction_traits(analysis_parts session, std::string_view sql, bool is_extended,
                             routing::session_traits& known)
 {
     const auto& work = session.work();
@@ -38,7 +38,7 @@ void add_transaction_traits(analysis_parts session, std::string_view sql,
         return;
     known.has_time_literal =
         routing::may_have_time_literal(sql) ||
-        (known.is_extended && work.way.is_single_statement &&
+        (is_extended && work.way.is_single_statement &&
          may_have_time_parameter(session.client(),
                                  *std::ranges::find(work.items, 'B', &unit_item::type)));
 }

@@ -184,12 +184,9 @@ TEST_CASE("A csvlog tells of statements, failures and ends, by session")
                                "SELECT 2", "SELECT 3", "SELECT 1/0", "", ""});
     CHECK(found.sessions == texts{"64.1", "64.2", "64.2", "64.1", "64.1", "64.1", "64.2", "64.1"});
     const auto& events = found.events;
-    CHECK_FALSE(events[0].is_extended);
     CHECK_FALSE(events[0].is_completed);
-    CHECK(events[1].is_extended);
     CHECK(events[1].line == 3);
     CHECK(events[3].is_completed);
-    CHECK(events[4].is_extended);
     CHECK(events[5].what == event_kind::failure);
     CHECK(events[6].what == event_kind::end);
     CHECK(events[7].what == event_kind::end);

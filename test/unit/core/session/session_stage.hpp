@@ -143,9 +143,9 @@ protected:
     }
 
     struct no_commands final : local_commands {
-        census_scope census_for(const routing::statement_facts& /*statement*/) const override
+        census_scope census_for(const routing::statement_facts& statement) const override
         {
-            return census_scope::none;
+            return statement.name == "pool_processes" ? census_scope::sessions : census_scope::none;
         }
         std::optional<protocol::pg_error> answer(const question& /*asked*/,
                                                  protocol::message_buffer& /*out*/) const override

@@ -105,16 +105,6 @@ TEST_CASE("A decision names its reason")
     CHECK(why("PGPOOL SHOW ALL") == reason::local_command);
 }
 
-TEST_CASE("Own commands are not own in the extended protocol")
-{
-    asked question;
-    question.session.is_extended = true;
-    question.sql = "SHOW pool_nodes";
-    CHECK(question.why() == reason::read_balanced);
-    question.sql = "PGPOOL SHOW ALL";
-    CHECK(question.why() == reason::unparsed);
-}
-
 TEST_CASE("The session's state keeps reads on the primary")
 {
     using config::write_effect;

@@ -103,7 +103,6 @@ TEST_CASE("An explanation is what decides")
         session.transaction_has_ddl = flip();
         session.session_written = flip();
         session.session_pinned = flip();
-        session.is_extended = flip();
         session.is_remembered_write = flip();
         session.is_not_replayed = flip();
         session.balanced_node = static_cast<int>(random() % 4) - 1;
@@ -171,8 +170,6 @@ TEST_CASE("EXPLAIN (ROUTE) is answered here, with the facts of what it explains"
     CHECK(decide(*facts, session, two_nodes(), plain_rules).target == target::local);
     session.transaction_failed = session.in_transaction = true;
     CHECK(decide(*facts, session, two_nodes(), plain_rules).target == target::local);
-    session.is_extended = true;
-    CHECK(decide(*facts, session, two_nodes(), plain_rules).reason == reason::statement_kind);
     SECTION("whatever that is")
     {
         CHECK(analyze("EXPLAIN (ROUTE) SELEC", {})->first().inner->first().kind ==

@@ -312,7 +312,7 @@ private:
 };
 
 std::string words(target where, const query_facts& facts, const session_traits& traits,
-                  bool is_balancing, int balanced_node)
+                  bool is_balancing, int balanced_node, bool is_simple)
 {
     const auto& first = facts.first();
     const bool is_way_out = first.kind == statement_kind::commit ||
@@ -323,7 +323,7 @@ std::string words(target where, const query_facts& facts, const session_traits& 
     if (where == target::balanced) return is_away ? "load-balance node" : "primary";
     const bool is_end =
         first.kind == statement_kind::commit || first.kind == statement_kind::rollback;
-    if (is_end && !traits.in_transaction && !traits.is_extended) return "primary";
+    if (is_end && !traits.in_transaction && is_simple) return "primary";
     const bool is_all = first.destination == destination::all && !facts.is_multi();
     return is_all && is_balancing && is_away ? "all" : "primary";
 }
@@ -352,9 +352,9 @@ std::string play(const routing_case& row)
     }
     auto traits = session.traits(std::make_shared<const query_facts>(facts));
     traits.balanced_node = node;
-    traits.is_extended = row.at("protocol") != "simple";
     const auto found = decide(facts, traits, view, rules);
-    return words(found.target, facts, traits, rules.is_balancing(), node);
+    return words(found.target, facts, traits, rules.is_balancing(), node,
+                 row.at("protocol") == "simple");
 }
 
 std::map<std::string, std::string> listed_rows()

@@ -1,0 +1,19 @@
+#pragma once
+
+#include "core/runtime/task.hpp"
+#include "core/session/parts/request_result.hpp"
+#include "core/session/parts/stage_parts.hpp"
+
+// Answers SHOW POOL_*, PGPOOL ... and EXPLAIN (ROUTE) in the extended protocol. Their statements
+// and portals have names in the session like any others, but no server has them.
+
+namespace pgtorii::core {
+
+/// Answers the leading messages of `what` that belong to commands, at most up to one Execute. No
+/// server may owe the client a reply. Returns false if the client has received an error or is gone.
+runtime::task<bool> answer_command_messages(local_parts session, const unit& what);
+/// Does the same at the start of a request, and also answers its Sync if that comes next. Returns
+/// `pending` if the request goes on; its rest is then served like a new request.
+runtime::task<request_outcome> answer_leading_command(connection_parts session, const unit& what);
+
+}  // namespace pgtorii::core
