@@ -137,9 +137,14 @@ pgtorii_library(admin admin pgtorii_core pgtorii_config pgtorii_protocol pgtorii
   PRIVATE simdjson::simdjson Boost::url)
 
 # The status page and the document of REST are part of the program.
+file(GLOB status_page_files admin/rest/page/*)
 set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS
-  admin/rest/status_page.html admin/rest/openapi.json)
-file(READ admin/rest/status_page.html status_page)
+  ${status_page_files} admin/rest/openapi.json)
+file(READ admin/rest/page/status_page.html status_page)
+foreach(part style.css elements.js head.js diagram.js plots.js tables.js main.js)
+  file(READ admin/rest/page/${part} part_text)
+  string(REPLACE "@${part}@" "${part_text}" status_page "${status_page}")
+endforeach()
 file(READ admin/rest/openapi.json api_document)
 configure_file(admin/rest/embedded_files.cpp.in ${CMAKE_BINARY_DIR}/embedded_files.cpp @ONLY)
 target_sources(pgtorii_admin PRIVATE ${CMAKE_BINARY_DIR}/embedded_files.cpp)

@@ -61,6 +61,8 @@ runtime::awaitable<web_answer> terminate_session(web_call& call);
 runtime::awaitable<web_answer> get_pins(web_call& call);
 runtime::awaitable<web_answer> get_cache(web_call& call);
 runtime::awaitable<web_answer> forget_cache(web_call& call);
+// web_samples.cpp
+runtime::awaitable<web_answer> get_samples(web_call& call);
 // web_queries.cpp
 runtime::awaitable<web_answer> get_queries(web_call& call);
 runtime::awaitable<web_answer> reset_queries(web_call& call);

@@ -35,6 +35,7 @@ constexpr web_route routes[] = {
     {"GET", "/api/sessions", read, &get_sessions},
     {"GET", "/api/queries", read, &get_queries},
     {"GET", "/api/pins", read, &get_pins},
+    {"GET", "/api/samples", read, &get_samples},
     {"GET", "/api/cache", read, &get_cache},
     {"GET", "/api/parameters", read, &get_parameters},
     {"POST", "/api/route", read, &explain_statement},

@@ -1,6 +1,7 @@
 #pragma once
 
 #include "admin/problems/problem_monitor.hpp"
+#include "admin/rest/sample_ring.hpp"
 #include "admin/rest/web_access.hpp"
 #include "admin/rest/web_message.hpp"
 #include "core/command_line.hpp"
@@ -23,7 +24,11 @@ struct web_house {
     bool is_draining = false;         ///< /readyz says no, so that new clients go elsewhere.
     std::uint64_t scrape_count = 0;   ///< With format=pgpool2.
     problems::problem_monitor problem_monitor{gate, command_line.config_file};
+    sample_ring samples{};
 };
+
+/// Fills `house.samples` until it is canceled.
+runtime::awaitable<> collect_samples(web_house& house);
 
 /// A request that has found its route.
 struct web_call {

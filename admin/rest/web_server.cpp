@@ -87,6 +87,7 @@ void web_server::start()
                        "Set ssl, ssl_cert and ssl_key, or set rest_ssl to off.");
         return;
     }
+    gate_.admin_tasks().spawn([this] { return collect_samples(house_); });
     listener_.open_tcp(settings.rest_listen_addresses.items, settings.rest_port);
     listener_.start(gate_.admin_tasks());
 }

@@ -112,13 +112,14 @@ def steps(show: str, unknown: str) -> list[bytes]:
 
 
 def test_random_requests_are_answered_as_postgresql_answers_its_own_show(cluster):
-    pairs = list(zip(steps("SHOW POOL_VERSION", "PGPOOL SHOW nothing"), steps("SHOW port", "SHOW nothing"), strict=True))
+    pairs = list(zip(steps("SHOW POOL_VERSION", "PGPOOL SHOW none"), steps("SHOW port", "SHOW none"), strict=True))
     for seed, setup in enumerate(SETUPS):
         draw = random.Random(seed)
         with Gate(cluster, **setup) as gate, gate.wire() as client, wire.Wire(cluster.primary.port) as direct:
             direct.log_in(user="postgres")
             for _ in range(300):
-                requests = [draw.choices(pairs, k=draw.randint(1, 4)) + [(SYNC, SYNC)] for _ in range(draw.randint(1, 2))]
+                requests = [draw.choices(pairs, k=draw.randint(1, 4)) + [(SYNC, SYNC)]
+                            for _ in range(draw.randint(1, 2))]
                 for side, each in enumerate((client, direct)):
                     each.send(*(pair[side] for request in requests for pair in request))
                 for request in requests:
@@ -138,7 +139,7 @@ def test_a_failed_command_rolls_back_its_request(cluster):
 
 def test_a_long_pipeline_keeps_its_order(cluster):
     with Gate(cluster) as gate, gate.wire() as client:
-        client.exchange(b"".join(run(f"SELECT {i} -- {'x' * 900}") + run("PGPOOL SHOW port") for i in range(300)) + SYNC)
+        client.exchange(b"".join(run(f"SELECT {i}{' ' * 900}") + run("PGPOOL SHOW port") for i in range(300)) + SYNC)
         assert client.answer().rows == [(str(each),) for i in range(300) for each in (i, gate.port)]
 
 

@@ -17,6 +17,7 @@ import web
 import wire
 from gate import Gate
 from test_promotion import FAST
+from test_watchdog import Trio
 
 
 @contextlib.contextmanager
@@ -162,3 +163,83 @@ def test_an_administrator_frees_a_starved_pool_and_finds_the_slow_query():
         assert re.findall(r"Node (\d)", page.find_element(By.ID, "servers").text) == ["0", "1", "2"]
         complaints = [each for each in page.get_log("browser") if "401" not in each["message"]]
         assert not complaints, complaints
+
+
+def texts_of(page, selector: str) -> list[str]:
+    script = "return [...document.querySelectorAll(arguments[0])].map((each) => each.textContent)"
+    return page.execute_script(script, selector)
+
+
+def arrows(page, source: str) -> set[str]:
+    script = """return [...document.querySelectorAll(`#diagram [data-from^=${arguments[0]}]`)]
+        .map((each) => `${each.dataset.from} ${each.classList[1]} ${each.dataset.to}`)"""
+    return set(page.execute_script(script, source))
+
+
+def test_the_diagram_shows_replication_and_the_watchdog():
+    commands = dict.fromkeys(("if_up_cmd", "if_down_cmd", "arping_cmd"), "/bin/true")
+    with harness.Cluster(2) as cluster:
+        first, second = cluster.standbys
+        cluster.primary.set("synchronous_standby_names", first.name)
+        second.set("primary_conninfo", f"host=127.0.0.1 port={first.port} user=postgres application_name={second.name}")
+        with browser() as page, Trio(cluster, delegate_ip="127.0.0.57", auto_promote="off", **commands) as trio:
+            leader = trio.wait_for_leader()
+            page.get(f"http://127.0.0.1:{leader.rest_port}/")
+            log_in(page, pcp.PASSWORD)
+            harness.wait_until(lambda: arrows(page, "server") == {"server-0 sync server-1", "server-1 async server-2"},
+                               "the cascade is drawn")
+            assert re.fullmatch(r"synchronous · lag .*B", texts_of(page, "[data-key=server-1] text")[-1])
+            key = f"watchdog-{trio.gates.index(leader)}"
+            assert arrows(page, "clients") == {f"clients traffic {key}"}
+            assert "watchdog leader" in texts_of(page, f"[data-key={key}] text")
+            harness.wait_until(lambda: "127.0.0.57" in texts_of(page, ".good[data-key=clients] text"), "the IP is up")
+
+            lost = trio.others(leader)[0]
+            harness.kill_tree(lost.process)
+            second.set("primary_conninfo", f"host=127.0.0.1 port={first.port} user=nobody")
+            harness.wait_until(lambda: texts_of(page, f".wrong[data-key=watchdog-{trio.gates.index(lost)}]") and
+                               "not streaming" in "".join(texts_of(page, ".wrong[data-key=server-2] text")),
+                               "the lost node and the standby are red")
+            assert "server-1 async server-2" not in arrows(page, "server")
+            assert texts_of(page, "#ready b.wrong") == ["degraded"]
+            assert texts_of(page, "#problems [data-code=standby_not_streaming] dt") == ["Cause", "Remedy"]
+
+
+def test_the_plots_show_what_happened_before_the_page_was_opened():
+    with harness.Cluster(1) as cluster, \
+            Gate(cluster, pool_mode="transaction", num_init_children=1, **web.ACCESS) as gate, \
+            gate.wire() as holder, gate.wire() as waiter, browser() as page:
+        api = web.Web(gate)
+
+        def is_troubled() -> set[bool]:
+            samples = api.get("/api/samples").json
+            return {any(samples["waiting_clients"][-1:]), any(samples["servers"][1]["lag"][-1:])}
+
+        cluster.standbys[0].pause_replay()
+        holder.query("CREATE TABLE t (i int)")
+        holder.query("BEGIN; DELETE FROM t")
+        waiter.send(wire.query("DELETE FROM t"))
+        harness.wait_until(lambda: is_troubled() == {True}, "a sample has the waiter and the lag")
+        holder.query("COMMIT")
+        assert not waiter.answer().error
+        cluster.standbys[0].run("SELECT pg_wal_replay_resume()")
+        harness.wait_until(lambda: is_troubled() == {False}, "a sample has neither")
+
+        page.get(f"http://127.0.0.1:{gate.rest_port}/")
+        log_in(page, pcp.PASSWORD)
+        peaks = harness.wait_until(lambda: texts_of(page, "#plots .peak"), "the plots are shown")
+        assert [float(each.split()[1]) > 0 for each in peaks] == [True] * 4, peaks
+        script = "return [...document.querySelectorAll('#plots .line')].map((each) => each.getBBox().height > 0)"
+        assert page.execute_script(script) == [True] * 4
+
+
+def test_stale_data_is_not_shown_as_ready():
+    with harness.Cluster(0) as cluster, Gate(cluster, **web.ACCESS) as gate, browser() as page:
+        page.get(f"http://127.0.0.1:{gate.rest_port}/")
+        log_in(page, pcp.PASSWORD)
+        head = page.find_element(By.ID, "ready")
+        harness.wait_until(lambda: "ready" in head.text, "it is ready")
+        with harness.stalled(gate.process.pid):
+            harness.wait_until(lambda: "ready" not in head.text, "the page notices that its requests hang")
+            assert "last updated" in head.text and texts_of(page, "#inside.stale")
+        harness.wait_until(lambda: "ready" in head.text and not texts_of(page, "#inside.stale"), "it is ready again")

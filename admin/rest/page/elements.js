@@ -1,0 +1,45 @@
+// Builds elements and formats values.
+
+const $ = (id) => document.getElementById(id);
+
+// Texts of servers and clients only ever become text nodes.
+function make(name, options = {}, ...children) {
+  const {className, ...rest} = options;
+  const made = document.createElement(name);
+  if (className) made.className = className;
+  Object.assign(made, rest);
+  made.append(...children.map((each) => each instanceof Node ? each : String(each)));
+  return made;
+}
+
+function factList(facts) {
+  return make("dl", {className: "facts"},
+    ...facts.flatMap(([term, value]) => [make("dt", {}, term), make("dd", {}, value)]));
+}
+
+function table(columns, rows) {
+  const cell = (kind, value, index) => make(kind, {className: columns[index][1] ?? ""}, value);
+  const head = make("tr", {}, ...columns.map(([name], index) => cell("th", name, index)));
+  return make("table", {}, head,
+    ...rows.map((row) => make("tr", {}, ...row.map((value, index) => cell("td", value, index)))));
+}
+
+function shape(name, attributes, ...children) {
+  const made = document.createElementNS("http://www.w3.org/2000/svg", name);
+  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
+  made.append(...children);
+  return made;
+}
+
+function bytes(count) {
+  const units = ["B", "kB", "MB", "GB", "TB"];
+  let at = 0;
+  for (; count >= 1024 && at < units.length - 1; ++at) count /= 1024;
+  return `${count.toFixed(at && count < 10 ? 1 : 0)} ${units[at]}`;
+}
+
+function duration(seconds) {
+  if (seconds < 1) return `${(seconds * 1000).toFixed(seconds < 0.01 ? 2 : 0)} ms`;
+  if (seconds < 600) return `${seconds.toFixed(1)} s`;
+  return seconds < 7200 ? `${(seconds / 60).toFixed(0)} min` : `${(seconds / 3600).toFixed(1)} h`;
+}

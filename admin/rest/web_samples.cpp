@@ -1,0 +1,57 @@
+// Samples load and lag for /api/samples. It reads shared counters, and visits no session.
+
+#include "admin/rest/web_json.hpp"
+#include "admin/rest/web_routes.hpp"
+#include "ha/view/cluster_config.hpp"
+
+#include <numeric>
+
+namespace pgtorii::admin {
+
+namespace {
+
+load_sample take_load_sample(const core::cluster_operations& cluster)
+{
+    load_sample sample{.time = clock::now(),
+                       .waiting_clients = cluster.count_links().waiting_sessions};
+    for (const auto& each : cluster.figures().databases()) {
+        sample.queries += each.queries;
+        sample.wait_time += each.wait_time;
+    }
+    const auto counters = cluster.counters();
+    const auto& view = *cluster.view();
+    const auto seen = cluster.details().seen;
+    // Without an answer of both servers, the view keeps the last known lag.
+    const auto answers = [&seen](int id) { return seen.find(id) && seen.find(id)->answers; };
+    for (const auto& node : view.nodes) {
+        if (!seen.find(node.id)) continue;  // a hole between ids
+        const auto& statements = counters[static_cast<std::size_t>(node.id)].statements;
+        sample.servers[node.id] = {.statements = std::reduce(statements.begin(), statements.end()),
+                                   .has_lag = answers(view.primary) && answers(node.id) &&
+                                              seen.find(node.id)->is_standby() && !node.is_several,
+                                   .lag_bytes = node.replication_delay,
+                                   .lag_time = node.replication_delay_time};
+    }
+    return sample;
+}
+
+}  // namespace
+
+runtime::awaitable<> collect_samples(web_house& house)
+{
+    runtime::timer pause{house.gate.admin_tasks().home()};
+    for (;;) {
+        house.samples.add(take_load_sample(*house.gate.cluster()));
+        pause.expires_after(sample_ring::period);
+        const auto [failure] = co_await pause.async_wait(runtime::tuple_token);
+        if (failure) co_return;
+    }
+}
+
+runtime::awaitable<web_answer> get_samples(web_call& call)
+{
+    const bool is_lag_in_seconds = ha::measures_delay_by_time(*call.house.gate.settings());
+    co_return json_answer(call.house.samples.to_json(clock::now(), is_lag_in_seconds));
+}
+
+}  // namespace pgtorii::admin
