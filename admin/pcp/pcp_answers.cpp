@@ -182,9 +182,12 @@ void add_failovers(std::string& to, const admin_source& source)
     add_pcp_success(to, 'y');
 }
 
-void add_pool_status(std::string& to, const admin_source& source)
+void add_pool_status(std::string& to, const admin_source& source,
+                     bool (*is_visible)(std::string_view parameter))
 {
-    const auto rows = pool_status_table(source).rows;
+    auto rows = pool_status_table(source).rows;
+    if (is_visible)
+        std::erase_if(rows, [&](const auto& each) { return !is_visible(each.front()); });
     // The one count that is no text.
     std::string size{"ArraySize"};
     size.push_back('\0');

@@ -31,6 +31,7 @@ void add_failovers(std::string& to, const admin_source& source);
 /// Source: Pgpool-II, src/watchdog/watchdog.c, get_node_list_json.
 ha::outcome add_watchdog_info(std::string& to, const ha::watchdog_report& report, int node);
 /// The rows of SHOW POOL_STATUS.
-void add_pool_status(std::string& to, const admin_source& source);
+void add_pool_status(std::string& to, const admin_source& source,
+                     bool (*is_visible)(std::string_view parameter) = nullptr);
 
 }  // namespace pgtorii::admin

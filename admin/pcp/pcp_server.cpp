@@ -1,6 +1,7 @@
 #include "admin/pcp/pcp_server.hpp"
 
 #include "admin/pcp/pcp_commands.hpp"
+#include "admin/pcp/pcp_rejoin_user.hpp"
 #include "core/runtime/log.hpp"
 
 #include <boost/asio/deferred.hpp>
@@ -137,7 +138,9 @@ awaitable<bool> pcp_server::obey(client_state& client)
                                            deed)});
     }
     client.connection.is_busy = true;
-    const auto refused = co_await carry_out(gate_, asked, client.out);
+    const bool is_restricted = client.conversation.user() == gate_.settings()->pcp_rejoin_user;
+    const auto handler = is_restricted ? serve_rejoin_user : carry_out;
+    const auto refused = co_await handler(gate_, asked, client.out);
     client.connection.is_busy = false;
     if (refused) {
         log_client(client, refused->is_fatal ? message_level::fatal : message_level::error,

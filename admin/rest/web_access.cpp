@@ -49,8 +49,10 @@ web_visitor find_visitor(const std::string& authorization, const config::setting
     const auto scheme = lower_case(text.substr(0, blank));
     const auto rest = text.substr(std::min(text.find_first_not_of(' ', blank), text.size()));
     if (scheme == "bearer") return find_token(rest, settings);
-    if (scheme == "basic") return find_user(rest, load_users());
-    return {.is_denied = true};
+    if (scheme != "basic") return {.is_denied = true};
+    const auto user = find_user(rest, load_users());
+    return user.name == settings.pcp_rejoin_user ? web_visitor{.name = user.name, .is_denied = true}
+                                                 : user;
 }
 
 bool is_from_other_site(const web_request& request)

@@ -1,0 +1,15 @@
+#pragma once
+
+#include "admin/pcp/pcp_conversation.hpp"
+#include "core/operations.hpp"
+
+#include <string>
+
+namespace pgtorii::admin {
+
+/// Like carry_out(), for pcp_rejoin_user: refuses all but the requests of `pgtorii rejoin`, and
+/// shows only the parameters that this reads.
+runtime::awaitable<ha::outcome> serve_rejoin_user(core::operations& gate, const pcp_request& asked,
+                                                  std::string& out);
+
+}  // namespace pgtorii::admin
