@@ -67,6 +67,16 @@ command show_setting(const fs::path& bin, const std::vector<std::string>& argume
     return show;
 }
 
+struct stat status_of(const fs::path& directory)
+{
+    struct stat status{};
+    if (::stat(directory.c_str(), &status) == 0) return status;
+    throw failure{
+        fmt::format("could not access \"{}\": {}", directory.c_str(), std::strerror(errno))};
+}
+
+}  // namespace
+
 fs::path find_data_directory(const options& asked)
 {
     if (fs::exists(asked.directory / "PG_VERSION")) return fs::canonical(asked.directory);
@@ -112,16 +122,6 @@ bool has_processes(const fs::path& directory)
     return file >> key >> id && ::shmctl(id, IPC_STAT, &memory) == 0 && memory.shm_nattch > 0 &&
            memory.shm_perm.__key == static_cast<key_t>(key);
 }
-
-struct stat status_of(const fs::path& directory)
-{
-    struct stat status{};
-    if (::stat(directory.c_str(), &status) == 0) return status;
-    throw failure{
-        fmt::format("could not access \"{}\": {}", directory.c_str(), std::strerror(errno))};
-}
-
-}  // namespace
 
 void become_owner_of(const fs::path& directory)
 {

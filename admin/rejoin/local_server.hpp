@@ -13,6 +13,12 @@ namespace pgtorii::admin::rejoin {
 /// As root, continues as the owner of `directory`.
 void become_owner_of(const fs::path& directory);
 
+/// Returns the data directory for the option -D. Throws failure.
+fs::path find_data_directory(const options& asked);
+
+/// Whether any process of the server in this data directory exists.
+bool has_processes(const fs::path& directory);
+
 /// The stopped server on this host, locked against other runs. This class changes no file.
 class local_server {
 public:

@@ -103,9 +103,9 @@ command with_connection(std::vector<std::string> words, ha::conninfo_options con
     return made;
 }
 
-primary_server::primary_server(const local_server& local, const options& asked,
+primary_server::primary_server(std::string psql_path, const options& asked,
                                const init::address& address)
-    : psql_(local.program("psql")),
+    : psql_(std::move(psql_path)),
       conninfo_(asked.source)
 {
     conninfo_.insert(
@@ -131,7 +131,8 @@ primary_facts primary_server::read_facts() const
     const auto answer = child_process{ask}.finish();
     if (answer.succeeded) return parse_facts(answer.output);
     throw no_primary{"could not query the primary: " + answer.errors,
-                     "--conninfo must name a superuser that can connect from this host."};
+                     "--conninfo must name a superuser, or the rejoin role of pgtorii init, that "
+                     "can connect from this host."};
 }
 
 bool primary_server::wal_differs(const std::string& name, std::uint64_t offset,
@@ -215,7 +216,12 @@ void primary_server::hold_wal()
 
 void primary_server::checkpoint() const
 {
-    auto request = psql({"CHECKPOINT"});
+    // Before PostgreSQL 15, pgtorii init gives its role a function in place of pg_checkpoint.
+    const auto function = query("SELECT p.oid::regprocedure FROM pg_proc p JOIN pg_namespace n"
+                                " ON n.oid = pronamespace JOIN pg_roles r ON r.oid = proowner"
+                                " WHERE nspname = CURRENT_USER AND proname = 'checkpoint'"
+                                " AND rolsuper AND pronargs = 0");
+    auto request = psql({function.empty() ? "CHECKPOINT" : "SELECT " + function});
     request.silence_max = {};
     run_checked(request);
 }

@@ -17,7 +17,7 @@ command with_connection(std::vector<std::string> words, ha::conninfo_options con
 /// All functions throw failure.
 class primary_server {
 public:
-    primary_server(const local_server& local, const options& asked, const init::address& address);
+    primary_server(std::string psql_path, const options& asked, const init::address& address);
 
     const ha::conninfo_options& conninfo() const { return conninfo_; }
     /// Throws no_primary if the server does not answer, or is in recovery.

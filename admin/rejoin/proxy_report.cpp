@@ -53,6 +53,7 @@ proxy_report ask_proxy(const init::address& proxy, const std::string& user)
     for (const auto& event : ask_as("pcp_failover_history", proxy, user)) {
         if ((event[1] == "failover" || event[1] == "switchover") && event[7] == "in progress")
             report.is_changing = true;
+        if (event[1] == "pause" && event[7] == "in progress") report.is_paused = true;
     }
     std::map<std::string, std::string> settings;
     for (const auto& row : ask_as("pcp_pool_status", proxy, user)) settings[row[0]] = row[1];

@@ -14,6 +14,7 @@ struct proxy_report {
     std::string user;
     std::vector<backend> backends{};
     bool is_changing = false;  ///< A failover or switchover is in progress, and not blocked.
+    bool is_paused = false;    ///< Automatic failover is paused.
     bool has_synchronous_mode = false;
 
     /// Returns null if there is none.

@@ -23,6 +23,7 @@ Options:
       --discard-newer          proceed even if this server may have newer data than the primary
       --bindir=DIR             directory of PostgreSQL's programs (default: found automatically)
       --save-dir=DIR           where WAL and other files are saved (default: DATADIR.rejoin)
+      --wait-until-replaced    change nothing; exit when the running server is a primary that has been replaced
       --help                   show this help
 
 Connection to pgtorii (the password is taken from ~/.pcppass or PCPPASSFILE):
@@ -32,7 +33,7 @@ Connection to pgtorii (the password is taken from ~/.pcppass or PCPPASSFILE):
   -t, --timeout=SECONDS        time to wait for pgtorii, or for a failover to finish (default: 10)
 
 Connection to the primary (the password is taken from ~/.pgpass, PGPASSFILE or PGPASSWORD):
-  -d, --conninfo=CONNINFO      libpq options for a superuser, such as "user=postgres sslmode=require"
+  -d, --conninfo=CONNINFO      libpq options for pg_rewind, such as "user=postgres sslmode=require"
       --replication-user=NAME  user in primary_conninfo (default: unchanged, or that of the other servers)
       --application-name=NAME  name of the standby (default: unchanged, or backend_application_nameN)
   -S, --slot=NAME              replication slot, created if necessary (default: primary_slot_name)
@@ -54,6 +55,7 @@ enum long_option : int {
     show_help,
     replication_user,
     application_name,
+    wait_for_replacement,
 };
 
 const option long_options[] = {
@@ -71,6 +73,7 @@ const option long_options[] = {
     {"conninfo", required_argument, nullptr, 'd'},
     {"replication-user", required_argument, nullptr, replication_user},
     {"application-name", required_argument, nullptr, application_name},
+    {"wait-until-replaced", no_argument, nullptr, wait_for_replacement},
     {"slot", required_argument, nullptr, 'S'},
     {nullptr, 0, nullptr, 0},
 };
@@ -125,6 +128,7 @@ options parse_options(std::span<const std::string> arguments)
         case save_dir: asked.save_directory = directory_from(value); break;
         case replication_user: asked.replication_user = value; break;
         case application_name: asked.application_name = value; break;
+        case wait_for_replacement: asked.waits_until_replaced = true; break;
         default: asked.wants_help = true; break;
         }
     };

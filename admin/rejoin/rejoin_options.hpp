@@ -28,6 +28,7 @@ struct options {
     std::chrono::seconds wait{10};
     permissions allowed;
     bool is_dry_run = false;
+    bool waits_until_replaced = false;
     bool wants_help = false;
 };
 

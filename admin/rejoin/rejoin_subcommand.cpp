@@ -6,6 +6,7 @@
 #include "admin/rejoin/link_isolation.hpp"
 #include "admin/rejoin/rejoin_actions.hpp"
 #include "admin/rejoin/rejoin_failure.hpp"
+#include "admin/rejoin/replacement_watch.hpp"
 #include "admin/rejoin/standby_choice.hpp"
 #include "admin/rejoin/wal_directory.hpp"
 #include "config/text/secret.hpp"
@@ -109,6 +110,14 @@ public:
     {
         try {
             become_owner_of(asked_.directory);
+            if (asked_.waits_until_replaced) {
+                const auto successor =
+                    wait_until_replaced(asked_, [this](const std::exception& wrong) {
+                        report_error(wrong, terminal_);
+                    });
+                out_ << fmt::format("This server has been replaced by {}.\n", successor);
+                return 0;
+            }
             local_server server{asked_};
             while (!attempt(server)) server.reload(asked_);
             return 0;
@@ -153,7 +162,7 @@ private:
                     continue;
                 }
                 may_change = !is_needed;
-                primary_server source{server, asked_, primary->address};
+                primary_server source{server.program("psql"), asked_, primary->address};
                 auto facts = source.read_facts();
                 return found_primary{std::move(report), std::move(source), std::move(facts)};
             } catch (const no_primary&) {

@@ -1,0 +1,82 @@
+#include "admin/rejoin/replacement_watch.hpp"
+
+#include "admin/rejoin/primary_server.hpp"
+#include "admin/rejoin/proxy_report.hpp"
+#include "admin/rejoin/rejoin_failure.hpp"
+
+#include <algorithm>
+#include <sstream>
+#include <thread>
+
+namespace pgtorii::admin::rejoin {
+namespace {
+
+/// Returns the port of a server that runs as a primary and is not shutting down, or else nothing.
+std::optional<std::string> port_of_running_primary(const fs::path& directory)
+{
+    constexpr std::size_t port_line = 3;
+    constexpr std::size_t status_line = 7;
+    if (fs::exists(directory / "standby.signal") || fs::exists(directory / "recovery.signal") ||
+        !has_processes(directory))
+        return std::nullopt;
+    std::istringstream file{read_bytes(directory / "postmaster.pid")};
+    std::array<std::string, status_line + 1> lines;
+    for (auto& each : lines) std::getline(file, each);
+    return lines[status_line].starts_with("ready") ? std::optional{lines[port_line]} : std::nullopt;
+}
+
+/// After a promotion, pg_control has the previous timeline until the next checkpoint.
+std::uint32_t latest_timeline(const fs::path& directory, const control_data& control)
+{
+    auto latest = control.timeline_id;
+    for (const auto& each : entries_of(directory / "pg_wal")) {
+        if (const auto segment =
+                parse_segment_name(each.filename().string(), control.segment_bytes))
+            latest = std::max(latest, segment->timeline_id);
+    }
+    return latest;
+}
+
+std::optional<std::string> find_successor(const options& asked, const fs::path& directory)
+{
+    const auto port = port_of_running_primary(directory);
+    if (!port) return std::nullopt;
+    const auto report = ask_proxies(asked);
+    const auto* const primary = report.primary();
+    const auto* const own = report.local_backend(*port);
+    if (!primary || !own || own == primary || report.is_changing || report.is_paused)
+        return std::nullopt;
+    // A pgtorii that was cut off can name a former primary, so the timelines decide.
+    const auto bin =
+        !asked.bin_directory.empty()
+            ? asked.bin_directory
+            : fs::path{parse_postmaster_opts(read_bytes(directory / "postmaster.opts")).program}
+                  .parent_path();
+    const auto theirs = primary_server{bin / "psql", asked, primary->address}.read_facts();
+    const auto ours =
+        parse_control_data(run_checked({{bin / "pg_controldata", "-D", directory}}).output);
+    const auto own_timeline = latest_timeline(directory, ours);
+    const bool is_ancestor = std::any_of(theirs.history.begin(), theirs.history.end() - 1,
+                                         [&](const auto& each) { return each.id == own_timeline; });
+    if (theirs.system_identifier != ours.system_identifier || !is_ancestor) return std::nullopt;
+    return primary->address.text();
+}
+
+}  // namespace
+
+std::string wait_until_replaced(const options& asked,
+                                const std::function<void(const std::exception&)>& report)
+{
+    constexpr std::chrono::seconds period{2};
+    const auto directory = find_data_directory(asked);
+    for (int failure_count = 0;; std::this_thread::sleep_for(period)) {
+        try {
+            if (const auto successor = find_successor(asked, directory)) return *successor;
+            failure_count = 0;
+        } catch (const std::exception& wrong) {
+            if (++failure_count == 2) report(wrong);
+        }
+    }
+}
+
+}  // namespace pgtorii::admin::rejoin
