@@ -1,5 +1,6 @@
 #include "core/gate.hpp"
 
+#include "core/abandoned_connections.hpp"
 #include "core/base/counted.hpp"
 #include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
@@ -213,6 +214,7 @@ void gate::run(const std::function<void()>& ready)
     tasks_.spawn([this] { return sweep(); });
     if (watchdog_) watchdog_acceptor_->open();
     cluster_->start();
+    if (watchdog_) admin_tasks_.spawn([this] { return release_abandoned_connections(*this); });
     lanes_.front()->loop.post([this] { acceptor_->open(); });
     ready();
     control_.run();

@@ -85,7 +85,11 @@ std::optional<budget_shortage> find_budget_shortage(const config::settings& sett
     const auto listed = listed_limit_of(settings, node.id);
     const bool is_listed = listed && *listed < link_count;
     const auto own_count = own_connection_count(settings) - (is_listed ? look_up_count : 0);
-    const auto wanted = ((is_listed ? *listed : link_count) + own_count) * instance_count;
+    // The clients follow the virtual IP, and its previous holder leaves no connections behind.
+    const bool has_one_pool =
+        !settings.delegate_ip.empty() && settings.wd_terminate_lost_connections;
+    const auto wanted = (is_listed ? *listed : link_count) * (has_one_pool ? 1 : instance_count) +
+                        own_count * instance_count;
     if (wanted <= node.connection_count_max) return std::nullopt;
     budget_shortage found;
     const auto who =

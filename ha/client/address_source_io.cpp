@@ -117,4 +117,16 @@ void address_source::learn(lookup& from)
     if (answer && answer->has_value() && !(*answer)->empty()) known_ = **answer;
 }
 
+std::string numeric_host(const socket_address& address)
+{
+    sockaddr_storage raw{};
+    std::memcpy(&raw, address.storage.data(), address.length);
+    std::array<char, NI_MAXHOST> text{};
+    if (raw.ss_family == AF_UNIX ||
+        ::getnameinfo(reinterpret_cast<const sockaddr*>(&raw), address.length, text.data(),
+                      NI_MAXHOST, nullptr, 0, NI_NUMERICHOST) != 0)
+        return {};
+    return {text.data(), std::strcspn(text.data(), "%")};
+}
+
 }  // namespace pgtorii::ha

@@ -58,6 +58,9 @@ private:
     std::shared_ptr<lookup> lookup_;  // null: none is under way
 };
 
+/// Returns the IP address as text, without the port and scope; empty for a Unix-domain socket.
+std::string numeric_host(const socket_address& address);
+
 /// The address of a Unix-domain socket (`hostname` is a directory) or a numeric address; for a name
 /// errc::name_unresolved.
 [[nodiscard]] result<socket_address> literal_address(const std::string& hostname, int port);

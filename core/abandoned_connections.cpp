@@ -1,0 +1,130 @@
+#include "core/abandoned_connections.hpp"
+
+#include "core/runtime/log.hpp"
+#include "ha/client/sql_connection_io.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <map>
+#include <set>
+
+namespace pgtorii::core {
+namespace {
+
+/// Spares sessions that have shown a sign of life since the host went silent, and an address that
+/// this node or the server has itself.
+constexpr std::string_view terminate_by_address_sql =
+    "SELECT pg_catalog.count(pg_catalog.pg_terminate_backend(pid))"
+    " FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend'"
+    " AND client_addr = ANY ('{{{}}}'::pg_catalog.inet[])"
+    " AND client_addr IS DISTINCT FROM pg_catalog.inet_client_addr()"
+    " AND client_addr IS DISTINCT FROM pg_catalog.inet_server_addr()"
+    " AND COALESCE(query_start, backend_start) < pg_catalog.now() - interval '1 s'";
+
+class lost_host_sweeper {
+public:
+    explicit lost_host_sweeper(operations& process)
+        : process_(process),
+          home_(process.admin_tasks().home())
+    {
+    }
+
+    runtime::awaitable<> sweep(const ha::watchdog_report& report)
+    {
+        const bool is_responsible =
+            report.leader == report.self && process_.settings()->wd_terminate_lost_connections;
+        for (const auto& each : report.members) {
+            if (!is_responsible || each.state != ha::watchdog_state::lost || each.is_witness)
+                losses_.erase(each.id);
+            else if (clock::now() >= losses_[each.id].next_attempt)
+                co_await sweep_host(each, losses_[each.id]);
+        }
+    }
+
+private:
+    static constexpr std::chrono::milliseconds host_limit{500};
+    static constexpr std::chrono::seconds server_limit{2};
+    static constexpr std::chrono::seconds retry_interval{10};
+
+    struct loss {
+        std::set<int> swept_servers;
+        clock::time_point next_attempt;
+    };
+
+    runtime::awaitable<> sweep_host(const ha::watchdog_member& member, loss& state)
+    {
+        state.next_attempt = clock::now() + retry_interval;
+        const auto view = process_.cluster()->view();
+        auto servers = ha::cluster_config_of(*process_.settings()).nodes;
+        std::erase_if(servers, [&](const ha::node_config& each) {
+            return !view->is_valid(each.id) || state.swept_servers.contains(each.id) ||
+                   each.hostname == member.hostname;
+        });
+        if (servers.empty()) co_return;
+        const auto addresses = co_await addresses_if_silent(member);
+        if (addresses.empty()) co_return;
+        const auto sql = fmt::format(terminate_by_address_sql, fmt::join(addresses, ","));
+        std::ranges::partition(servers, [&](const auto& each) { return each.id == view->primary; });
+        for (const auto& each : servers) {
+            ha::sql_connection server{home_, each, process_.tls().servers, server_limit};
+            const auto count = co_await server.ask(sql);
+            if (!server.is_broken()) state.swept_servers.insert(each.id);
+            if (count == "0") continue;
+            runtime::log::write(
+                count.empty() ? config::message_level::warning : config::message_level::log, {},
+                {.message =
+                     fmt::format("{} sessions of lost host {} on node {}",
+                                 count.empty() ? "could not terminate the" : "terminated " + count,
+                                 member.hostname, each.id),
+                 .detail = server.cause()});
+        }
+    }
+
+    /// Returns nothing if the host's kernel answers: it closes the connections of a dead process
+    /// itself, and other programs there may still use theirs.
+    runtime::awaitable<std::vector<std::string>>
+    addresses_if_silent(const ha::watchdog_member& member)
+    {
+        ha::address_source name{home_, member.hostname, member.wd_port};
+        const auto addresses = co_await name.resolve(clock::now() + server_limit);
+        std::vector<std::string> silent;
+        if (!addresses) co_return silent;
+        for (const auto& each : *addresses) {
+            const auto probe = std::make_shared<runtime::control_connection>(home_);
+            const std::vector one{each};
+            const auto failure = co_await ha::connect(*probe, one, member.hostname, nullptr,
+                                                      host_limit, clock::now() + host_limit);
+            if (!failure || failure == boost::asio::error::connection_refused)
+                co_return std::vector<std::string>{};
+            silent.push_back(ha::numeric_host(each));
+        }
+        co_return silent;
+    }
+
+    operations& process_;
+    runtime::executor home_;
+    std::map<int, loss> losses_;  // by watchdog node ID
+};
+
+}  // namespace
+
+runtime::awaitable<> release_abandoned_connections(operations& process)
+{
+    constexpr std::chrono::milliseconds period{100};
+    lost_host_sweeper lost_hosts{process};
+    runtime::timer pause{process.admin_tasks().home()};
+    for (bool had_address = false;;) {
+        pause.expires_after(period);
+        const auto [canceled] = co_await pause.async_wait(runtime::tuple_token);
+        if (canceled) co_return;
+        const auto report = process.watchdog();
+        const bool has_address = !report.delegate_ip.empty() && report.leader == report.self;
+        if (std::exchange(had_address, has_address) && !has_address)
+            process.cluster()->reconnect({});
+        co_await lost_hosts.sweep(report);
+    }
+}
+
+}  // namespace pgtorii::core
