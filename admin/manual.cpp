@@ -2,7 +2,7 @@
 
 #include "admin/cli/passwd_options.hpp"
 #include "admin/commands/control_options.hpp"
-#include "admin/init/init_subcommand.hpp"
+#include "admin/init/init_options.hpp"
 #include "admin/rejoin/rejoin_options.hpp"
 #include "admin/route/route_options.hpp"
 #include "config/parameters/parameter.hpp"
@@ -85,7 +85,7 @@ std::string program_page()
     }
     text += options_part();
     text += help_section("STATUS AND OTHER COMMANDS", control::help_text(""));
-    text += help_section("INIT", init_help);
+    text += help_section("INIT", init::help);
     text += help_section("REJOIN", rejoin::help);
     text += help_section("ROUTE", route::options_help);
     text += help_section("PASSWD", passwd::verb_dialect.help);

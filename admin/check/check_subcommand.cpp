@@ -45,7 +45,7 @@ check::configuration configuration_of(const core::command_line& call,
 
 }  // namespace
 
-int run_check(const core::command_line& call, std::ostream& out)
+int run_check(const core::command_line& call, std::ostream& out, check_scope scope)
 {
     auto read = check_files(call);
     auto& outcome = read.configuration;
@@ -63,9 +63,10 @@ int run_check(const core::command_line& call, std::ostream& out)
         const auto facts = check::probe_servers(of, read.login, read.tls);
         const auto pid_file = runtime::pid_file_path(of.values.pid_file_name, call.config_file);
         const auto who = check::find_runner(pid_file);
-        add(check::check_start(of, call, who));
+        const bool is_here = scope == check_scope::everything;
+        if (is_here) add(check::check_start(of, call, who));
         add(check::check_commands(of, who));
-        if (!call.is_witness) add(check::check_watchdog(of, who));
+        if (is_here && !call.is_witness) add(check::check_watchdog(of, who));
         add(check::check_secrets(of, facts));
         const auto stored = check::read_stored_state(of);
         add(check::check_cluster(of, facts, stored.record));
@@ -75,8 +76,8 @@ int run_check(const core::command_line& call, std::ostream& out)
         add(check::check_cache(of, facts));
         add(check::check_pooling(of, facts));
         add(check::check_unknown_passwords(of, facts, *read.login));
-        if (!call.is_witness) add(check::check_state(of, facts, stored, who.is_running));
-        add(check::check_quorum(of, facts, who.is_running));
+        if (is_here && !call.is_witness) add(check::check_state(of, facts, stored, who.is_running));
+        if (is_here) add(check::check_quorum(of, facts, who.is_running));
         add(check::check_failover(of, facts));
         add(check::check_synchronous(of, facts, stored.record));
         add(check::check_slots(of, facts, stored.record));

@@ -6,8 +6,12 @@
 
 namespace pgtorii::admin {
 
+/// `servers` leaves out the paths, ports and programs, for files that are meant for another host.
+enum class check_scope { everything, servers };
+
 /// `pgtorii check`: does what `--check-config` does, probes the servers and checks the commands.
 /// Writes the findings to `out`. Changes nothing. Returns the exit code: 1 if there is an error.
-int run_check(const core::command_line& call, std::ostream& out);
+int run_check(const core::command_line& call, std::ostream& out,
+              check_scope scope = check_scope::everything);
 
 }  // namespace pgtorii::admin

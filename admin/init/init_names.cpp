@@ -1,5 +1,6 @@
 #include "admin/init/init_names.hpp"
 
+#include "core/base/ascii.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/record/standby_names.hpp"
 
@@ -12,9 +13,26 @@
 
 namespace pgtorii::admin::init {
 
+namespace {
+
+constexpr int any_port = 5432;
+
+}  // namespace
+
+bool is_name_of(const std::string& name, const std::string& numeric)
+{
+    const auto wanted = ha::literal_address(numeric, any_port);
+    if (!wanted || name == numeric) return false;
+    const auto addresses = ha::ask_resolver(name, any_port);
+    // A name with several addresses of one family may stand for several servers.
+    return addresses && std::ranges::count(*addresses, *wanted) > 0 &&
+           std::ranges::none_of(*addresses, [&](const ha::socket_address& each) {
+               return each.length == wanted->length && each != *wanted;
+           });
+}
+
 std::vector<std::string> host_names_of(const std::string& numeric, std::string_view example)
 {
-    constexpr int any_port = 5432;
     const auto wanted = ha::literal_address(numeric, any_port);
     if (!wanted) return {};
     sockaddr_storage raw{};
@@ -28,15 +46,32 @@ std::vector<std::string> host_names_of(const std::string& numeric, std::string_v
     if (const auto dot = full.find('.'); dot != full.npos)
         names.insert(example.find('.') == example.npos ? names.begin() : names.end(),
                      full.substr(0, dot));
-    // A name with several addresses of one family may stand for several servers.
-    std::erase_if(names, [&](const std::string& name) {
-        const auto addresses = ha::ask_resolver(name, any_port);
-        return !addresses || std::ranges::count(*addresses, *wanted) == 0 ||
-               std::ranges::any_of(*addresses, [&](const ha::socket_address& each) {
-                   return each.length == wanted->length && each != *wanted;
-               });
-    });
+    std::erase_if(names, [&](const std::string& name) { return !is_name_of(name, numeric); });
     return names;
+}
+
+bool is_listed_as_synchronous(const survey& cluster, const found_server& server)
+{
+    return !server.application_name.empty() &&
+           lower_case(cluster.synchronous_names).find(lower_case(server.application_name)) !=
+               std::string::npos;
+}
+
+survey named_after_hosts(survey cluster)
+{
+    for (auto& each : cluster.servers) {
+        const auto& name = each.application_name;
+        const bool is_default =
+            name.empty() || name == "walreceiver" || name.find('/') != name.npos;
+        if (!is_default || is_listed_as_synchronous(cluster, each)) continue;
+        const auto& host = each.where.host;
+        const auto label = host.substr(0, host.find('.'));
+        const bool is_usable =
+            !ha::literal_address(host, each.where.port) && host != "localhost" &&
+            std::ranges::count(cluster.servers, label, &found_server::application_name) == 0;
+        each.application_name = is_usable ? label : "";
+    }
+    return cluster;
 }
 
 std::vector<std::string> node_names_of(const survey& cluster)

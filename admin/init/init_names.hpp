@@ -9,9 +9,18 @@
 /// `pgtorii init`: host names and node names.
 namespace pgtorii::admin::init {
 
+/// Whether a host name resolves to this numeric address, and to no other of its family. Blocks.
+bool is_name_of(const std::string& name, const std::string& numeric);
+
 /// Returns the host names that resolve to a numeric address, according to a reverse lookup. The
 /// name without its domain comes first if `example` has no domain either. Blocks.
 std::vector<std::string> host_names_of(const std::string& numeric, std::string_view example);
+
+/// Whether the primary's synchronous_standby_names contains the server's current name.
+bool is_listed_as_synchronous(const survey& cluster, const found_server& server);
+
+/// Replaces the default names of PostgreSQL and Debian with the first label of the host name.
+survey named_after_hosts(survey cluster);
 
 /// Returns a unique backend_application_name for each server: its own if no other has the same.
 std::vector<std::string> node_names_of(const survey& cluster);

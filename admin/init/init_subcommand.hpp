@@ -8,8 +8,6 @@
 
 namespace pgtorii::admin {
 
-extern const char* const init_help;
-
 /// `pgtorii init`: asks a running cluster, and writes a working set of files for it. `out` gets the
 /// SQL that the servers need, `terminal` all else. Returns the exit code: 1 if nothing was written,
 /// or if the files fail their check after --apply.

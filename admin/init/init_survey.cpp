@@ -40,6 +40,19 @@ constexpr const char* settings_sql =
     " pg_catalog.current_setting('password_encryption'),"
     " (SELECT setting FROM pg_catalog.pg_settings WHERE name = 'unix_socket_directories')";
 
+constexpr const char* privileges_sql =
+    "SELECT rolsuper OR rolcreaterole,"
+    " pg_catalog.has_table_privilege('pg_catalog.pg_authid', 'SELECT')"
+    " AND pg_catalog.has_database_privilege(pg_catalog.current_database(), 'CREATE'),"
+    " pg_catalog.current_setting('synchronous_standby_names'),"
+    " pg_catalog.current_setting('server_version_num')::int / 10000"
+    " FROM pg_catalog.pg_roles WHERE rolname = CURRENT_USER";
+
+constexpr const char* rewind_sql = "SELECT pg_catalog.current_setting('config_file'), "
+                                   "pg_catalog.current_setting('data_directory'),"
+                                   " 'on' IN (pg_catalog.current_setting('wal_log_hints'),"
+                                   " pg_catalog.current_setting('data_checksums'))";
+
 constexpr const char* own_name_sql =
     "SELECT (SELECT setting FROM pg_catalog.pg_settings WHERE name = 'primary_conninfo'),"
     " pg_catalog.current_setting('cluster_name')";
@@ -47,8 +60,10 @@ constexpr const char* own_name_sql =
 constexpr const char* free_name_sql =
     "SELECT name FROM (SELECT n, 'pgtorii' || CASE WHEN n > 1 THEN '_' || n ELSE '' END AS name"
     " FROM pg_catalog.generate_series(1, 1000) n) names"
-    " WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_roles WHERE rolname = name)"
-    " AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace WHERE nspname = name) ORDER BY n LIMIT 1";
+    " WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_roles"
+    " WHERE rolname IN (name, name || '_failover', name || '_rejoin'))"
+    " AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace"
+    " WHERE nspname IN (name, name || '_rejoin')) ORDER BY n LIMIT 1";
 
 /// Questions to servers, each on a connection of its own.
 class server_access {
@@ -77,6 +92,17 @@ public:
             [&](runtime::executor home) { return ask_once(home, at, sql); });
         row.resize(4);
         return row;
+    }
+
+    /// A failure or timeout is ignored: the check that follows names the server.
+    void wait_for_row(const address& at, const std::string& sql, clock::time_point until) const
+    {
+        try {
+            while (ask(at, sql)[0].empty() && clock::now() < until)
+                std::this_thread::sleep_for(std::chrono::milliseconds{50});
+        } catch (const failure&) {
+            return;
+        }
     }
 
 private:
@@ -138,7 +164,12 @@ std::vector<int> neighbour_ports(std::string_view socket_directories, int own_po
 
 class surveyor {
 public:
-    explicit surveyor(target& where) : where_(where), servers_(where) {}
+    surveyor(target& where, const std::vector<std::string>& known_hosts)
+        : where_(where),
+          known_hosts_(known_hosts),
+          servers_(where)
+    {
+    }
 
     survey run(const std::vector<address>& named, const secret_prompt& ask)
     {
@@ -150,6 +181,8 @@ public:
         for (std::size_t i = 0; i < found_.servers.size(); ++i) add_receivers_of(i);
         name_primary();
         found_.role = servers_.ask(primary, free_name_sql)[0];
+        read_privileges(primary);
+        if (found_.is_superuser) read_directories();
         return std::move(found_);
     }
 
@@ -160,6 +193,25 @@ private:
         std::string socket_directories;
         bool is_claimed = false;  ///< As one of the receivers of another server.
     };
+
+    void read_privileges(const address& primary)
+    {
+        const auto row = servers_.ask(primary, privileges_sql);
+        found_.creates_roles = row[0] == "t";
+        found_.reads_passwords = row[1] == "t";
+        found_.synchronous_names = row[2];
+        found_.major = ha::number_from<int>(row[3], 10).value_or(0);
+    }
+
+    void read_directories()
+    {
+        for (auto& each : found_.servers) {
+            const auto row = servers_.ask(each.where, rewind_sql);
+            each.config_directory = std::filesystem::path{row[0]}.parent_path();
+            each.data_directory = row[1];
+            each.can_rewind = row[2] == "t";
+        }
+    }
 
     /// The name that the primary would have as a standby, unless a standby has a copy of it.
     void name_primary()
@@ -275,7 +327,12 @@ private:
         // Certificates and password files usually have names, and a failover points the standbys
         // at backend_hostname.
         if (!host.empty() && host != "127.0.0.1" && host != "::1") {
-            for (const auto& name : host_names_of(std::string{host}, from.host)) {
+            auto names = known_hosts_;
+            std::erase_if(names,
+                          [&](const auto& each) { return !is_name_of(each, std::string{host}); });
+            std::ranges::copy(host_names_of(std::string{host}, from.host),
+                              std::back_inserter(names));
+            for (const auto& name : names) {
                 for (const int port : ports) places.push_back({name, port});
             }
         }
@@ -320,6 +377,7 @@ private:
     }
 
     target& where_;
+    const std::vector<std::string>& known_hosts_;
     server_access servers_;
     survey found_;
     std::vector<visited> visited_;  // as found_.servers
@@ -327,9 +385,10 @@ private:
 
 }  // namespace
 
-survey survey_cluster(target& where, const std::vector<address>& named, const secret_prompt& ask)
+survey survey_cluster(target& where, const std::vector<address>& named,
+                      const std::vector<std::string>& known_hosts, const secret_prompt& ask)
 {
-    return surveyor{where}.run(named, ask);
+    return surveyor{where, known_hosts}.run(named, ask);
 }
 
 void apply_sql(const target& where, const survey& cluster, const std::string& sql)
@@ -339,14 +398,33 @@ void apply_sql(const target& where, const survey& cluster, const std::string& sq
     const auto has_role = fmt::format("SELECT 'yes' FROM pg_catalog.pg_roles WHERE rolname = {}",
                                       quote_literal(cluster.role));
     const auto until = clock::now() + server_limit;
-    try {
-        for (const auto& each : cluster.servers) {
-            while (servers.ask(each.where, has_role)[0].empty() && clock::now() < until)
-                std::this_thread::sleep_for(std::chrono::milliseconds{50});
-        }
-    } catch (const failure&) {
-        return;  // The role exists, and the check that follows names the standby.
+    for (const auto& each : cluster.servers) servers.wait_for_row(each.where, has_role, until);
+}
+
+void wait_for_names(const target& where, const survey& cluster,
+                    const std::vector<std::string>& names)
+{
+    const server_access servers{where};
+    const auto until = clock::now() + server_limit;
+    for (std::size_t i = 1; i < names.size(); ++i) {
+        if (names[i] == cluster.servers[i].application_name) continue;
+        const auto streams = fmt::format("SELECT 'yes' FROM pg_catalog.pg_stat_wal_receiver"
+                                         " WHERE status = 'streaming' AND strpos(conninfo, {}) > 0",
+                                         quote_literal(" application_name=" + names[i]));
+        servers.wait_for_row(cluster.servers[i].where, streams, until);
     }
+}
+
+std::vector<std::string> run_generated(const target& where, const address& server,
+                                       const std::vector<std::string>& queries)
+{
+    const server_access servers{where};
+    std::vector<std::string> statements;
+    for (const auto& each : queries) {
+        const auto statement = servers.ask(server, each)[0];
+        if (!statement.empty()) servers.ask(server, statements.emplace_back(statement));
+    }
+    return statements;
 }
 
 }  // namespace pgtorii::admin::init

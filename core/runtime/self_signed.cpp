@@ -1,5 +1,6 @@
 #include "core/runtime/self_signed.hpp"
 
+#include "config/auth/ip_address.hpp"
 #include "core/runtime/tls_context.hpp"
 
 #include <fmt/format.h>
@@ -9,6 +10,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <set>
 #include <string_view>
 
 namespace pgtorii::runtime {
@@ -27,7 +29,7 @@ std::string_view written_to(BIO* memory)
     return {bytes, static_cast<std::size_t>(size)};
 }
 
-void describe_certificate(X509* certificate, const std::string& host)
+void describe_certificate(X509* certificate, const std::vector<std::string>& hosts)
 {
     constexpr int day_count = 3'650;
     constexpr long clock_tolerance = 3'600;
@@ -38,10 +40,17 @@ void describe_certificate(X509* certificate, const std::string& host)
                     X509_gmtime_adj(X509_getm_notBefore(certificate), -clock_tolerance) &&
                     X509_time_adj_ex(X509_getm_notAfter(certificate), day_count, 0, nullptr));
     auto* const name = X509_get_subject_name(certificate);
+    const auto host = hosts.front().substr(0, ub_common_name);
     const auto* const text = reinterpret_cast<const unsigned char*>(host.c_str());
     require_success(X509_NAME_add_entry_by_txt(name, "CN", MBSTRING_ASC, text, -1, -1, 0) == 1 &&
                     X509_set_issuer_name(certificate, name) == 1);
-    const auto others = fmt::format("DNS:{},DNS:localhost,IP:127.0.0.1,IP:::1", host);
+    std::string others;
+    for (const auto& each : std::set(hosts.begin(), hosts.end())) {
+        // Before version 15, libpq compares an address only with the DNS names.
+        others += fmt::format("DNS:{},", each);
+        if (config::ip_address::parse(each)) others += fmt::format("IP:{},", each);
+    }
+    others += "DNS:localhost,IP:127.0.0.1,IP:::1";
     const std::unique_ptr<X509_EXTENSION, decltype(&X509_EXTENSION_free)> names{
         X509V3_EXT_conf_nid(nullptr, nullptr, NID_subject_alt_name, others.c_str()),
         X509_EXTENSION_free};
@@ -50,7 +59,7 @@ void describe_certificate(X509* certificate, const std::string& host)
 
 }  // namespace
 
-certificate_pair make_self_signed(const std::string& host)
+certificate_pair make_self_signed(const std::vector<std::string>& hosts)
 {
     using memory = std::unique_ptr<BIO, decltype(&BIO_free)>;
     const std::unique_ptr<EVP_PKEY, decltype(&EVP_PKEY_free)> key{
@@ -59,7 +68,7 @@ certificate_pair make_self_signed(const std::string& host)
     const memory public_text{BIO_new(BIO_s_mem()), BIO_free};
     const memory secret_text{BIO_new(BIO_s_secmem()), BIO_free};
     require_success(key && certificate && public_text && secret_text);
-    describe_certificate(certificate.get(), host);
+    describe_certificate(certificate.get(), hosts);
     require_success(X509_set_pubkey(certificate.get(), key.get()) == 1 &&
                     X509_sign(certificate.get(), key.get(), EVP_sha256()) > 0 &&
                     PEM_write_bio_X509(public_text.get(), certificate.get()) == 1 &&

@@ -3,6 +3,7 @@
 #include "config/text/secret.hpp"
 
 #include <string>
+#include <vector>
 
 namespace pgtorii::runtime {
 
@@ -12,8 +13,8 @@ struct certificate_pair {
     config::secret key;
 };
 
-/// A new key, and a certificate for `host` and localhost that is signed by it and valid for ten
+/// A new key, and a certificate for `hosts` and localhost that is signed by it and valid for ten
 /// years. Throws tls_failure.
-certificate_pair make_self_signed(const std::string& host);
+certificate_pair make_self_signed(const std::vector<std::string>& hosts);
 
 }  // namespace pgtorii::runtime

@@ -155,6 +155,21 @@ def test_from_a_stock_cluster_to_a_pooled_and_balanced_client(cluster):
         assert "WARNING:" not in log.since(), log.since()
 
 
+def test_without_a_superuser_clients_log_in_and_are_balanced(cluster):
+    cluster.run("CREATE ROLE managed LOGIN CREATEROLE PASSWORD 'cloud'; GRANT pg_monitor TO managed WITH ADMIN OPTION")
+    for option in ("", "--apply"):
+        user = User(cluster)
+        told = user.run(f"pgtorii init {option} -p {user.port} '{user.conninfo} user=managed'", PGPASSWORD="cloud")
+        user.move_to_held_ports(".")
+        if not option:
+            user.run(commands_in(told)[0], PGPASSWORD="cloud")
+            cluster.wait_for_replay()
+        assert "0 errors, 0 warnings" in user.run("pgtorii check -f pgpool.conf")
+        with user.served():
+            user.is_pooled_and_balanced(sslmode="require")
+            assert "password authentication failed" in user.refusal(password="wrong")
+
+
 def test_one_application_can_use_all_sessions_that_init_announces(cluster):
     user = User(cluster)
     told = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PGPASSWORD=PASSWORDS["boss"])

@@ -1,0 +1,133 @@
+#include "admin/init/init_advice.hpp"
+
+#include "admin/init/init_sql.hpp"
+#include "config/text/text.hpp"
+#include "core/base/counted.hpp"
+#include "core/command_line.hpp"
+#include "ha/client/conninfo.hpp"
+#include "ha/view/shell_word.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <ostream>
+
+namespace pgtorii::admin::init {
+namespace {
+
+std::string path_word(const plan& setup, const std::string& name)
+{
+    return ha::shell_word((setup.asked.directory / name).string());
+}
+
+std::string psql_command(const plan& setup, const address& server)
+{
+    // psql would read a name with an equals sign as a connection string.
+    const auto& name = setup.where.login.database;
+    const auto database = name.find('=') == name.npos ? name : "dbname=" + ha::conninfo_value(name);
+    return fmt::format("psql -h {} -p {} -U {} -d {}", ha::shell_word(server.host), server.port,
+                       ha::shell_word(setup.where.login.user), ha::shell_word(database));
+}
+
+void explain_failover(const plan& setup, std::ostream& terminal)
+{
+    terminal << (setup.asked.is_synchronous
+                     ? "Failover is automatic, and commits wait for a standby.\n"
+                     : "Failover is automatic, and can lose the latest commits. To prevent that, "
+                       "set synchronous_mode = on.\n");
+    if (!std::ranges::all_of(setup.cluster.servers, &found_server::can_rewind))
+        terminal << "wal_log_hints takes effect when a server is restarted. Until then, a former "
+                    "primary needs a base backup to rejoin.\n";
+    for (const auto& each : setup.site.hosts) {
+        if (each.servers.size() > 1)
+            terminal << fmt::format("WARNING: {} has several servers: set up pgtorii rejoin there "
+                                    "by hand\n",
+                                    each.name);
+    }
+}
+
+void offer_failover(const plan& setup, std::ostream& terminal)
+{
+    const auto& servers = setup.cluster.servers;
+    if (servers.size() < 2) return;
+    if (!setup.cluster.is_superuser) {
+        terminal << "Without a superuser, pgtorii follows a failover but does not perform it.\n";
+        return;
+    }
+    for (std::size_t i = 1; i < servers.size(); ++i) {
+        if (setup.node_names[i] == servers[i].application_name) continue;
+        terminal << fmt::format("Node {} has no unique name: set application_name={} in "
+                                "primary_conninfo on {}, and reload that server.\n",
+                                i, setup.node_names[i], servers[i].where.text());
+    }
+    terminal << "For automatic failover with synchronous_mode = on, see the end of pgpool.conf.\n";
+}
+
+void print_sql_steps(const plan& setup, std::ostream& terminal)
+{
+    const auto& servers = setup.cluster.servers;
+    const auto run = [&](std::size_t node, const std::string& file) {
+        terminal << fmt::format("    {} -v ON_ERROR_STOP=1 -f {}\n",
+                                psql_command(setup, servers[node].where), path_word(setup, file));
+    };
+    terminal << fmt::format("Run the SQL as {}{}:\n",
+                            setup.cluster.is_superuser ? "a superuser" : "a role with CREATEROLE",
+                            setup.asked.is_site() ? "" : ", and check the files");
+    run(0, "setup.sql");
+    for (std::size_t node = 0; setup.promotes() && node < servers.size(); ++node)
+        run(node, settings_file_name(node));
+    if (!setup.asked.is_site())
+        terminal << fmt::format("    pgtorii check -f {}\n", path_word(setup, "pgpool.conf"));
+}
+
+void print_site_steps(const plan& setup, std::ostream& terminal)
+{
+    terminal << "Copy each directory to its host, and start the services:\n";
+    for (const auto& each : setup.site.hosts) {
+        if (!each.watchdog_id && !setup.rejoins(each)) continue;
+        const bool is_ipv6 = each.name.find(':') != std::string::npos;
+        terminal << fmt::format("    scp -rp {0} root@{1}: && ssh root@{2} {2}/install\n",
+                                path_word(setup, each.name),
+                                is_ipv6 ? "[" + each.name + "]" : each.name, each.name);
+    }
+    terminal << fmt::format("When pgtorii status shows a leader, connect:\n    {}\n",
+                            psql_command(setup, {setup.host.names.front(), setup.host.port}));
+}
+
+void print_start_steps(const plan& setup, std::ostream& terminal)
+{
+    const auto hosts = config::split_list(setup.asked.listen_addresses, ',');
+    const bool is_any = hosts.empty() || hosts.front() == "*" || hosts.front() == "0.0.0.0";
+    terminal << fmt::format(
+        "Start pgtorii, and connect from another terminal:\n    {}\n    {}\n",
+        setup.asked.directory == core::own_directory
+            ? "systemctl enable --now pgtorii"
+            : "pgtorii -n -f " + path_word(setup, "pgpool.conf"),
+        psql_command(setup, {std::string{is_any ? "localhost" : hosts.front()}, setup.host.port}));
+}
+
+}  // namespace
+
+void print_advice(const plan& setup, std::ostream& terminal)
+{
+    terminal << fmt::format(
+        "pgtorii will serve {} at a time (num_init_children); further clients wait. "
+        "For more, set pool_mode = transaction.\nA lost host is detected within {} s.\n",
+        counted(setup.pool_size(), "session"), setup.asked.detection_time.count());
+    if (!setup.cluster.reads_passwords)
+        terminal << fmt::format("User {} cannot set up auth_query. Clients send their passwords "
+                                "over TLS instead, and the servers verify them.\n",
+                                config::in_quotes(setup.where.login.user));
+    if (setup.promotes())
+        explain_failover(setup, terminal);
+    else
+        offer_failover(setup, terminal);
+    if (!setup.asked.applies) print_sql_steps(setup, terminal);
+    if (setup.asked.is_site())
+        print_site_steps(setup, terminal);
+    else
+        print_start_steps(setup, terminal);
+}
+
+}  // namespace pgtorii::admin::init

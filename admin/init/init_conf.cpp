@@ -1,0 +1,214 @@
+#include "admin/init/init_conf.hpp"
+
+#include "config/pgbouncer/conf_writer.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::admin::init {
+namespace {
+
+constexpr std::string_view failover_offer = R"(
+# Automatic failover with synchronous replication. Commits then wait for a standby.
+# Run ALTER ROLE {} SUPERUSER on the primary, enable both lines, and run pgtorii check.
+#auto_promote = on
+#synchronous_mode = on
+)";
+
+class conf_maker {
+public:
+    explicit conf_maker(const plan& setup) : setup_(setup) {}
+
+    void set(const std::string& name, const std::string& value, std::string remark = {})
+    {
+        if (const auto wrong = conf_.set(name, value, std::move(remark)))
+            throw failure{wrong->message};
+    }
+
+    void set_host()
+    {
+        const auto& host = setup_.host;
+        set("listen_addresses", setup_.asked.listen_addresses,
+            setup_.asked.is_site() ? "" : "use * to accept connections from other hosts");
+        set("port", std::to_string(host.port));
+        set("pcp_port", std::to_string(host.pcp_port));
+        set("rest_port", std::to_string(host.rest_port),
+            "status page; the user and password are in pcppass");
+        set("unix_socket_directories", host.socket_directory);
+        set("pcp_socket_dir", host.socket_directory);
+        set("pid_file_name", host.pid_file);
+        set("work_dir", host.work_dir);
+        set("ssl", "on");
+        set("ssl_cert", "server.crt", "self-signed; replace it with one that clients can verify");
+        set("ssl_key", "server.key");
+    }
+
+    void set_servers()
+    {
+        const auto& cluster = setup_.cluster;
+        for (std::size_t i = 0; i < cluster.servers.size(); ++i) {
+            const auto& server = cluster.servers[i];
+            set(fmt::format("backend_hostname{}", i), server.where.host);
+            set(fmt::format("backend_port{}", i), std::to_string(server.where.port));
+            set(fmt::format("backend_weight{}", i), "1");
+            set(fmt::format("backend_application_name{}", i), setup_.node_names[i]);
+        }
+        if (cluster.servers.size() > 1) {
+            set("causal_reads", "global", "reads see all earlier commits");
+            set("causal_reads_by_table", "on", "tables that are not written stay on the standbys");
+            set("load_balance_read_write_transactions", "off",
+                "only READ ONLY transactions and single statements use standbys");
+        }
+    }
+
+    void set_pools()
+    {
+        set("num_init_children", std::to_string(setup_.pool_size()),
+            fmt::format("server connections per node; the server allows {}",
+                        setup_.smallest_server_limit()));
+        set("max_pool", "1", "all users and databases share them, and one may use them all");
+        set("pool_mode", "session",
+            "use transaction to share server connections among connected clients");
+        set("backend_pid_source", "session", "pg_backend_pid() returns the ID reported at login");
+    }
+
+    void set_logins()
+    {
+        const auto& where = setup_.where;
+        const auto& cluster = setup_.cluster;
+        for (const std::string prefix : {"sr_check", "health_check"}) {
+            set(prefix + "_user", cluster.role, "its password is in pool_passwd");
+            set(prefix + "_database", where.login.database);
+        }
+        set("enable_pool_hba", "on");
+        if (!cluster.reads_passwords) return;
+        set("auth_query", fmt::format("SELECT * FROM {}.secret_of($1)", cluster.role),
+            "setup.sql creates it");
+        set("auth_user", cluster.role);
+        set("auth_dbname", where.login.database);
+    }
+
+    /// The client certificate of the connection string is the administrator's, and is left out.
+    void set_tls_to_servers()
+    {
+        set("backend_ssl_mode", server_ssl_mode(setup_));
+        const auto set_file = [this](const char* name, const std::string& path, const char* copy) {
+            if (!path.empty()) set(name, setup_.asked.is_site() && path != "system" ? copy : path);
+        };
+        set_file("backend_ssl_ca_cert", setup_.where.tls.backend_ssl_ca_cert, copied_ca_name);
+        set_file("backend_ssl_crl_file", setup_.where.tls.backend_ssl_crl_file, copied_crl_name);
+    }
+
+    void set_check_times()
+    {
+        const auto times = check_times_for(setup_.asked.detection_time);
+        set("health_check_period", std::to_string(times.period),
+            fmt::format("with the timeout and one retry, a lost host is detected within {} s",
+                        setup_.asked.detection_time.count()));
+        set("health_check_timeout", std::to_string(times.timeout));
+        set("connect_timeout", std::to_string(times.timeout * 1000));
+        set("health_check_max_retries", "1");
+        set("health_check_retry_delay", std::to_string(check_times::retry_delay));
+        set("sr_check_period", std::to_string(std::clamp(times.period, 2, 10)));
+    }
+
+    void set_watchdog(std::string_view interface, std::string_view key)
+    {
+        set("use_watchdog", "on");
+        set("wd_authkey", std::string{key});
+        set("wd_listen_address", "*", "a host may resolve its own name to a loopback address");
+        set("wd_heartbeat_deadtime",
+            std::to_string(check_times_for(setup_.asked.detection_time).leader_timeout));
+        for (std::size_t i = 0; i < setup_.asked.hosts.size(); ++i) {
+            set(fmt::format("hostname{}", i), setup_.asked.hosts[i]);
+            set(fmt::format("wd_port{}", i), std::to_string(setup_.host.wd_port));
+            set(fmt::format("pgpool_port{}", i), std::to_string(setup_.host.port));
+        }
+        if (setup_.site.virtual_ip.empty()) return;
+        const auto place = fmt::format("$_IP_$/{} dev {}", setup_.site.prefix_bits, interface);
+        set("delegate_ip", setup_.site.virtual_ip);
+        set("if_up_cmd", "ip addr add " + place);
+        set("if_down_cmd", "ip addr del " + place);
+        set("arping_cmd", fmt::format("arping -U $_IP_$ -w 1 -I {}", interface));
+    }
+
+    void set_failover()
+    {
+        set("sr_check_user", setup_.failover_role(), "promotes; its password is in pool_passwd");
+        set("auto_promote", "on");
+        set("synchronous_mode", setup_.asked.is_synchronous ? "on" : "off",
+            "if on, commits wait for a standby, and a failover loses none");
+        if (!setup_.rejoins()) return;
+        set("pcp_listen_addresses", "*", "pgtorii rejoin asks for the primary here");
+        set("pcp_rejoin_user", rejoin_pcp_user);
+        set("wd_terminate_lost_connections", "on", "releases the locks of a lost host");
+    }
+
+    std::string text() const
+    {
+        return "# Generated by pgtorii init. pgtorii --print-sample-config shows all "
+               "parameters.\n" +
+               conf_.text();
+    }
+
+private:
+    const plan& setup_;
+    config::conf_writer conf_;
+};
+
+}  // namespace
+
+std::string server_ssl_mode(const plan& setup)
+{
+    const auto& given = setup.where.tls;
+    const auto& row = *config::find_plain("backend_ssl_mode");
+    const bool is_raised = given.backend_ssl_mode == config::server_tls::prefer &&
+                           std::ranges::all_of(setup.cluster.servers, &found_server::has_tls);
+    return is_raised ? "require" : config::to_text(row, row.get(given, 0));
+}
+
+std::string conf_text(const plan& setup, std::string_view interface, std::string_view watchdog_key)
+{
+    conf_maker conf{setup};
+    conf.set_host();
+    conf.set_servers();
+    conf.set_pools();
+    conf.set_logins();
+    conf.set_check_times();
+    conf.set_tls_to_servers();
+    if (setup.asked.is_site()) conf.set_watchdog(interface, watchdog_key);
+    if (setup.promotes()) conf.set_failover();
+    const auto& cluster = setup.cluster;
+    const bool offers_failover =
+        cluster.servers.size() > 1 && cluster.is_superuser && !setup.promotes();
+    return conf.text() + (offers_failover ? fmt::format(failover_offer, cluster.role) : "");
+}
+
+std::string hba_text(const plan& setup)
+{
+    const auto& cluster = setup.cluster;
+    std::string text;
+    if (setup.promotes()) {
+        text = fmt::format("# pgtorii knows this superuser's password. Keep these lines first.\n"
+                           "local    all  {0}       reject\n"
+                           "host     all  {0}  all  reject\n",
+                           setup.failover_role());
+    }
+    const auto* method = cluster.keeps_md5 ? "md5" : "scram-sha-256";
+    if (!cluster.reads_passwords) {
+        text +=
+            "# pgtorii cannot read the stored passwords, so clients send theirs: keep hostssl.\n";
+        method = "password";
+    }
+    return text +
+           fmt::format(
+               "# The servers see only pgtorii's address, so restrict client addresses here.\n"
+               "local    all  all                {0}\n"
+               "host     all  all  127.0.0.1/32  {0}\n"
+               "host     all  all  ::1/128       {0}\n"
+               "hostssl  all  all  all           {0}\n",
+               method);
+}
+
+}  // namespace pgtorii::admin::init

@@ -1,0 +1,161 @@
+#include "admin/init/init_options.hpp"
+
+#include "admin/cli/verb_options.hpp"
+#include "admin/init/init_target.hpp"
+#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
+#include "ha/view/number_text.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+
+namespace pgtorii::admin::init {
+
+const char* const help =
+    R"(Discovers the standbys and limits of a running primary, and writes a working configuration for that cluster.
+
+Usage:
+  pgtorii init [OPTION]... CONNINFO
+
+CONNINFO is a libpq connection string, such as "host=db1 user=postgres" or postgresql://postgres@db1. The password
+is taken from it, from PGPASSWORD or from ~/.pgpass, or else prompted for; it is not stored.
+
+Options:
+  -D, --directory=DIR          output directory, created if necessary (default: current directory)
+      --apply                  run the SQL on the servers (requires a superuser or CREATEROLE)
+      --standby=HOST[:PORT]    add a standby that is not discovered; may be repeated
+  -l, --listen-addresses=LIST  addresses to listen on (default: localhost, or * with --hosts)
+  -p, --port=PORT              port to listen on (default: 9999, or the next free one)
+  -h, --help                   show this help
+
+High availability:
+      --hosts=HOST,HOST,HOST   write a directory for each host, with watchdog, automatic failover and rejoin
+      --virtual-ip=ADDRESS     address or host name at which the leader serves clients
+      --interface=NAME,...     its interface, on all hosts or on each (default: as on this host)
+      --synchronous            automatic failover that loses no commit; commits wait for a standby
+      --detection-time=SECS    time to detect a lost host, 4 to 600 (default: 10, or 6 with --hosts)
+
+The SQL is written to standard output and to setup.sql. Existing files, roles and schemas are never changed.
+)";
+
+namespace {
+
+enum long_option : int {
+    option_apply = 256,
+    option_standby,
+    option_hosts,
+    option_virtual_ip,
+    option_interface,
+    option_synchronous,
+    option_detection_time,
+};
+
+const option init_options[] = {
+    {"directory", required_argument, nullptr, 'D'},
+    {"apply", no_argument, nullptr, option_apply},
+    {"standby", required_argument, nullptr, option_standby},
+    {"listen-addresses", required_argument, nullptr, 'l'},
+    {"port", required_argument, nullptr, 'p'},
+    {"hosts", required_argument, nullptr, option_hosts},
+    {"virtual-ip", required_argument, nullptr, option_virtual_ip},
+    {"interface", required_argument, nullptr, option_interface},
+    {"synchronous", no_argument, nullptr, option_synchronous},
+    {"detection-time", required_argument, nullptr, option_detection_time},
+    {"help", no_argument, nullptr, 'h'},
+    {nullptr, 0, nullptr, 0},
+};
+
+void append_names(std::vector<std::string>& names, std::string_view list, std::string_view option)
+{
+    for (const auto each : config::split_list(list, ',')) {
+        if (!is_plain_name(each))
+            throw failure{fmt::format("invalid name {} in {}", config::in_quotes(each), option)};
+        names.emplace_back(each);
+    }
+    if (names.empty()) throw failure{fmt::format("{} must not be empty", option)};
+}
+
+std::chrono::seconds parse_detection_time(std::string_view text)
+{
+    if (text.ends_with('s')) text.remove_suffix(1);
+    const int seconds = ha::number_from<int>(text, 10).value_or(0);
+    if (seconds < 4 || seconds > 600)
+        throw failure{"--detection-time must be a number of seconds between 4 and 600"};
+    return std::chrono::seconds{seconds};
+}
+
+void complete_site_options(request& asked)
+{
+    if (!asked.virtual_ip.empty() && !asked.is_site())
+        throw failure{"--virtual-ip requires --hosts"};
+    if (!asked.interfaces.empty() && asked.virtual_ip.empty())
+        throw failure{"--interface requires --virtual-ip"};
+    if (asked.is_site() && asked.hosts.size() < 3)
+        throw failure{"--hosts must name at least three hosts, so that a quorum survives the loss "
+                      "of one; a host needs no PostgreSQL server"};
+    if (asked.interfaces.size() == 1)
+        asked.interfaces.resize(asked.hosts.size(), asked.interfaces.front());
+    if (!asked.interfaces.empty() && asked.interfaces.size() != asked.hosts.size())
+        throw failure{"--interface must name one interface, or one for each host"};
+    // A socket can be bound to the virtual IP only while the host has that address.
+    const auto listened = config::split_list(asked.listen_addresses, ',');
+    const auto is_wildcard = [](auto each) {
+        return each == "*" || each == "0.0.0.0" || each == "::";
+    };
+    if (asked.is_site() && std::ranges::none_of(listened, is_wildcard))
+        throw failure{"with --hosts, --listen-addresses must be *, 0.0.0.0 or ::"};
+}
+
+}  // namespace
+
+bool is_plain_name(std::string_view name)
+{
+    return !name.empty() && !name.starts_with('.') && !name.starts_with('-') &&
+           lower_case(name).find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-_:") ==
+               std::string::npos;
+}
+
+request read_request(std::span<const std::string> arguments)
+{
+    request asked;
+    std::optional<std::string> listened;
+    std::optional<std::chrono::seconds> detection_time;
+    const auto rest = read_options(
+        arguments, ":D:l:p:h", init_options,
+        [&](int found, const std::string& argument) {
+            switch (found) {
+            case 'D': asked.directory = argument; break;
+            case 'l': listened = argument; break;
+            case 'p': asked.port = ha::number_from<int>(argument, 10).value_or(-1); break;
+            case option_apply: asked.applies = true; break;
+            case option_standby: asked.standbys.push_back(argument); break;
+            case option_hosts: append_names(asked.hosts, argument, "--hosts"); break;
+            case option_virtual_ip: asked.virtual_ip = argument; break;
+            case option_interface: append_names(asked.interfaces, argument, "--interface"); break;
+            case option_synchronous: asked.is_synchronous = true; break;
+            case option_detection_time: detection_time = parse_detection_time(argument); break;
+            default: asked.wants_help = true; break;
+            }
+        },
+        // Not the word itself, which may have a password.
+        [](bool lacks_value, const std::string&) {
+            throw failure{lacks_value ? "option requires an argument"
+                                      : "unrecognized option: see --help"};
+        });
+    if (asked.wants_help) return asked;
+    if (rest.size() != 1)
+        throw failure{
+            "expected one connection string, in quotes: pgtorii init \"host=db1 user=postgres\""};
+    if (asked.port != 0 && (asked.port < 1024 || asked.port > 65535))
+        throw failure{"--port must be a number between 1024 and 65535"};
+    if (asked.directory.empty()) throw failure{"--directory must not be empty"};
+    asked.conninfo = rest.front();
+    asked.directory = (absolute(asked.directory) / "").lexically_normal().parent_path();
+    asked.listen_addresses = listened.value_or(asked.is_site() ? "*" : "localhost");
+    asked.detection_time = detection_time.value_or(std::chrono::seconds{asked.is_site() ? 6 : 10});
+    complete_site_options(asked);
+    return asked;
+}
+
+}  // namespace pgtorii::admin::init

@@ -1,0 +1,145 @@
+#include "admin/init/init_plan.hpp"
+
+#include "admin/init/init_names.hpp"
+#include "config/text/text.hpp"
+#include "core/base/ascii.hpp"
+#include "core/command_line.hpp"
+#include "core/links/connection_budget.hpp"
+#include "core/listener.hpp"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <fcntl.h>
+#include <unistd.h>
+
+namespace pgtorii::admin::init {
+namespace {
+
+/// The first one from `port` on that can be bound, and is none of `taken`.
+int free_port(const std::string& addresses, int port, std::initializer_list<int> taken)
+{
+    constexpr int try_count_max = 100;
+    std::vector<std::string> hosts;
+    for (const auto each : config::split_list(addresses, ',')) hosts.emplace_back(each);
+    for (int each = port; each < port + try_count_max; ++each) {
+        if (std::ranges::count(taken, each) == 0 &&
+            core::listening_socket::open_tcp(hosts, each, 0).failures.empty())
+            return each;
+    }
+    return port;  // The check tells what is wrong with the address.
+}
+
+std::string certificate_name()
+{
+    std::array<char, 65> buffer{};
+    ::gethostname(buffer.data(), buffer.size() - 1);
+    const std::string name = lower_case(buffer.data());
+    const bool is_plain =
+        name.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789.-") == name.npos;
+    return !name.empty() && is_plain ? name : "localhost";
+}
+
+host_plan plan_service(const request& asked, std::vector<std::string> names)
+{
+    const auto unless_taken = [&](int port) { return port == asked.port ? port + 1 : port; };
+    return {.names = std::move(names),
+            .port = asked.port != 0 ? asked.port : 9999,
+            .pcp_port = unless_taken(9898),
+            .rest_port = unless_taken(9990),
+            .wd_port = unless_taken(9000),
+            .socket_directory = config::socket_directory,
+            .pid_file = "/run/pgtorii/pgtorii.pid",
+            .work_dir = "/var/lib/pgtorii"};
+}
+
+host_plan plan_this_host(const request& asked)
+{
+    constexpr std::size_t socket_directory_bytes_max = 80;
+    const auto own = asked.directory.string();
+    auto host = plan_service(asked, {certificate_name()});
+    if (asked.directory != core::own_directory) {
+        host.pid_file = "pgtorii.pid";
+        host.work_dir = own;
+    }
+    if (asked.port == 0) host.port = free_port(asked.listen_addresses, host.port, {});
+    host.pcp_port = free_port("localhost", host.pcp_port, {host.port});
+    host.rest_port = free_port("localhost", host.rest_port, {host.port, host.pcp_port});
+    if (::faccessat(AT_FDCWD, config::socket_directory, W_OK | X_OK, AT_EACCESS) != 0) {
+        const bool fits = own.size() <= socket_directory_bytes_max && own.find(',') == own.npos;
+        host.socket_directory = fits ? own : "/tmp";
+    }
+    return host;
+}
+
+void check_feasible(const plan& made)
+{
+    const auto& cluster = made.cluster;
+    if (made.asked.applies && !cluster.creates_roles)
+        throw failure{"--apply requires a superuser or a role with CREATEROLE; omit it to write "
+                      "the SQL without running it"};
+    if (made.asked.is_synchronous && !made.promotes())
+        throw failure{"--synchronous requires a superuser and at least one standby"};
+    for (std::size_t i = 1; made.promotes() && i < cluster.servers.size(); ++i) {
+        const auto& server = cluster.servers[i];
+        // Commits would wait as soon as init had renamed the standby.
+        if (made.node_names[i] != server.application_name &&
+            is_listed_as_synchronous(cluster, server))
+            throw failure{fmt::format(
+                "several standbys are named {} in synchronous_standby_names: give each its own "
+                "application_name in primary_conninfo, and list these names",
+                config::in_quotes(server.application_name))};
+    }
+}
+
+}  // namespace
+
+check_times check_times_for(std::chrono::seconds detection_time)
+{
+    constexpr int unset_leader_timeout = 30;  // pgtorii treats Pgpool-II's default as not set
+    const int total = static_cast<int>(detection_time.count());
+    const int timeout = (total - std::max(1, total / 10) - check_times::retry_delay) / 2;
+    // An election takes about a second after the leader's timeout.
+    return {.period = total - check_times::retry_delay - 2 * timeout,
+            .timeout = timeout,
+            .leader_timeout = total - (total - 1 == unset_leader_timeout ? 2 : 1)};
+}
+
+bool plan::promotes() const
+{
+    return (asked.is_site() || asked.is_synchronous) && cluster.is_superuser &&
+           cluster.servers.size() > 1;
+}
+
+int plan::smallest_server_limit() const
+{
+    return std::ranges::min(cluster.servers, {}, &found_server::connection_count_max)
+        .connection_count_max;
+}
+
+int plan::pool_size() const
+{
+    const int limit = smallest_server_limit();
+    const int instances = std::max(1, static_cast<int>(asked.hosts.size()));
+    const int left = limit - limit / 10 - instances * core::own_connection_count_max;
+    // Only the holder of a virtual IP has clients. Its successor can use the same connections if it
+    // may terminate those of a lost host.
+    return std::max(1, promotes() && !site.virtual_ip.empty() ? left : left / instances);
+}
+
+plan make_plan(request asked, target where, survey cluster)
+{
+    plan made{std::move(asked), std::move(where), std::move(cluster)};
+    if (made.asked.is_site()) {
+        made.site = lay_out_site(made.asked, made.cluster);
+        made.host = plan_service(made.asked, made.site.client_names);
+    } else {
+        made.host = plan_this_host(made.asked);
+    }
+    made.node_names =
+        node_names_of(made.promotes() ? named_after_hosts(made.cluster) : made.cluster);
+    check_feasible(made);
+    return made;
+}
+
+}  // namespace pgtorii::admin::init

@@ -1,0 +1,61 @@
+#pragma once
+
+#include "admin/init/init_site.hpp"
+
+#include <chrono>
+#include <string>
+#include <vector>
+
+/// `pgtorii init`: what it decides from the request and the survey, before it writes anything.
+namespace pgtorii::admin::init {
+
+/// The ports and paths of an instance. They are the same on all hosts of a site.
+struct host_plan {
+    std::vector<std::string> names;  ///< For the certificate.
+    int port = 0;
+    int pcp_port = 0;
+    int rest_port = 0;
+    int wd_port = 0;
+    std::string socket_directory;
+    std::string pid_file;
+    std::string work_dir;
+};
+
+/// In seconds. A silent server is down after a period, a failed attempt, a delay and a retry.
+struct check_times {
+    static constexpr int retry_delay = 1;
+    int period = 0;
+    int timeout = 0;
+    int leader_timeout = 0;
+};
+
+check_times check_times_for(std::chrono::seconds detection_time);
+
+/// The PCP user that `pgtorii rejoin` logs in as.
+inline constexpr const char* rejoin_pcp_user = "rejoin";
+
+struct plan {
+    request asked;
+    target where;
+    survey cluster;
+    site_layout site{};  ///< Without hosts for a single instance.
+    host_plan host{};
+    std::vector<std::string> node_names{};
+
+    /// Whether pgtorii is to promote standbys.
+    bool promotes() const;
+    /// Whether the database hosts get the files for `pgtorii rejoin`.
+    bool rejoins() const { return promotes() && asked.is_site(); }
+    bool rejoins(const site_host& on) const { return rejoins() && on.servers.size() == 1; }
+    std::string failover_role() const { return cluster.role + "_failover"; }
+    std::string rejoin_role() const { return cluster.role + "_rejoin"; }
+    int smallest_server_limit() const;
+    /// Returns the connections to each server that the sessions of an instance may use. A tenth of
+    /// the smallest server's connections is left to direct clients.
+    int pool_size() const;
+};
+
+/// Throws failure if the cluster or the user's privileges do not allow what is requested.
+plan make_plan(request asked, target where, survey cluster);
+
+}  // namespace pgtorii::admin::init

@@ -1,0 +1,30 @@
+#pragma once
+
+#include "admin/init/init_options.hpp"
+#include "admin/init/init_survey.hpp"
+
+#include <optional>
+#include <string>
+#include <vector>
+
+/// `pgtorii init --hosts`: what runs on each host, and where the virtual IP goes.
+namespace pgtorii::admin::init {
+
+struct site_host {
+    std::string name;
+    std::optional<std::size_t> watchdog_id{};  ///< Nullopt if it runs only PostgreSQL.
+    std::vector<std::size_t> servers{};        ///< The node IDs of its PostgreSQL servers.
+    std::string interface{};
+};
+
+struct site_layout {
+    std::vector<site_host> hosts;  ///< The watchdog nodes first.
+    std::string virtual_ip;        ///< Numeric; empty if there is none.
+    int prefix_bits = 0;
+    std::vector<std::string> client_names;  ///< All that clients may connect to, the best first.
+};
+
+/// Resolves the names, and looks at this host's interfaces. Throws failure.
+site_layout lay_out_site(const request& asked, const survey& cluster);
+
+}  // namespace pgtorii::admin::init

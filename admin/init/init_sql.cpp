@@ -1,0 +1,117 @@
+#include "admin/init/init_sql.hpp"
+
+#include "admin/check/check_findings.hpp"
+#include "core/base/sql_text.hpp"
+
+#include <fmt/format.h>
+
+namespace pgtorii::admin::init {
+namespace {
+
+constexpr std::string_view monitor_role_sql = R"(-- The role that monitors the servers.
+CREATE ROLE {0} LOGIN PASSWORD '{1}';
+GRANT CONNECT ON DATABASE {2} TO {0};
+)";
+
+/// Since PostgreSQL 16, this needs ADMIN OPTION. pgtorii check reports what does not work without.
+constexpr std::string_view optional_grant_sql = R"(DO $$ BEGIN
+    GRANT pg_monitor TO {0};
+EXCEPTION WHEN insufficient_privilege THEN
+    RAISE WARNING 'could not grant pg_monitor to {0}';
+END $$;
+)";
+
+constexpr std::string_view lookup_function_sql = R"(-- It also looks up client passwords.
+CREATE SCHEMA {0};
+CREATE FUNCTION {0}.secret_of(wanted text, OUT name text, OUT secret text)
+    LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+    SELECT rolname, CASE WHEN rolvaliduntil < now() THEN NULL ELSE rolpassword END
+    FROM pg_authid WHERE rolname = wanted AND rolcanlogin $$;
+REVOKE ALL ON FUNCTION {0}.secret_of(text) FROM PUBLIC;
+GRANT USAGE ON SCHEMA {0} TO {0};
+GRANT EXECUTE ON FUNCTION {0}.secret_of(text) TO {0};
+)";
+
+constexpr std::string_view failover_role_sql =
+    R"(-- The role that promotes standbys and changes their settings.
+CREATE ROLE {} LOGIN SUPERUSER PASSWORD '{}';
+)";
+
+constexpr std::string_view rejoin_role_sql =
+    R"(-- The role of pgtorii rejoin. It reads the data directory and manages replication slots.
+CREATE ROLE {0} LOGIN REPLICATION PASSWORD '{1}' IN ROLE pg_read_all_settings;
+GRANT CONNECT, TEMPORARY ON DATABASE {2} TO {0};
+GRANT EXECUTE ON FUNCTION pg_ls_dir(text), pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean),
+    pg_read_file(text, bigint, bigint, boolean), pg_read_binary_file(text),
+    pg_read_binary_file(text, bigint, bigint, boolean) TO {0};
+)";
+
+/// The role pg_checkpoint exists since PostgreSQL 15.
+constexpr std::string_view checkpoint_function_sql = R"(CREATE SCHEMA {0};
+CREATE FUNCTION {0}.checkpoint() RETURNS void LANGUAGE sql SECURITY DEFINER AS 'CHECKPOINT';
+REVOKE ALL ON FUNCTION {0}.checkpoint() FROM PUBLIC;
+GRANT USAGE ON SCHEMA {0} TO {0};
+GRANT EXECUTE ON FUNCTION {0}.checkpoint() TO {0};
+)";
+
+/// The last occurrence of an option counts. The file must not show primary_conninfo's password.
+constexpr std::string_view rename_query =
+    R"(SELECT pg_catalog.format('ALTER SYSTEM SET primary_conninfo = %L', setting ||
+    CASE WHEN setting !~ '^postgres(ql)?://' THEN ' ' WHEN setting ~ '[?]' THEN '&' ELSE '?' END || {})
+FROM pg_catalog.pg_settings WHERE name = 'primary_conninfo' AND setting <> '')";
+
+constexpr const char* keep_wal_query = R"(SELECT $$ALTER SYSTEM SET wal_keep_size = '1GB'$$
+WHERE current_setting('wal_keep_size') = '0' AND current_setting('restore_command') = '')";
+
+/// In double quotes, and on one line even in a comment.
+std::string sql_identifier(std::string_view name)
+{
+    if (name.find_first_of("\n\r") != name.npos)
+        throw failure{"database name must not contain a line break"};
+    return check::sql_name(name);
+}
+
+}  // namespace
+
+std::string setup_sql(const plan& setup, const role_verifiers& verifiers)
+{
+    const auto& cluster = setup.cluster;
+    const auto database = sql_identifier(setup.where.login.database);
+    auto sql =
+        fmt::format("-- Run this once on the primary, as {}, in database {}.\nBEGIN;\n",
+                    cluster.is_superuser ? "a superuser" : "a role with CREATEROLE", database);
+    sql += fmt::format(monitor_role_sql, cluster.role, verifiers.monitor, database);
+    sql += cluster.is_superuser ? fmt::format("GRANT pg_monitor TO {};\n", cluster.role)
+                                : fmt::format(optional_grant_sql, cluster.role);
+    if (cluster.reads_passwords) sql += fmt::format(lookup_function_sql, cluster.role);
+    if (setup.promotes())
+        sql += fmt::format(failover_role_sql, setup.failover_role(), verifiers.failover);
+    if (setup.rejoins()) {
+        const auto role = setup.rejoin_role();
+        sql += fmt::format(rejoin_role_sql, role, verifiers.rejoin, database);
+        // Since PostgreSQL 16, pg_rewind needs no checkpoint after the promotion.
+        if (cluster.major == 15) sql += fmt::format("GRANT pg_checkpoint TO {};\n", role);
+        if (cluster.major < 15) sql += fmt::format(checkpoint_function_sql, role);
+    }
+    return sql + "COMMIT;\n";
+}
+
+std::vector<std::string> setting_queries(const plan& setup, std::size_t node)
+{
+    if (!setup.promotes()) return {};
+    const auto& server = setup.cluster.servers[node];
+    const auto& name = setup.node_names[node];
+    std::vector<std::string> queries{keep_wal_query};
+    if (!server.can_rewind) queries.emplace_back("SELECT 'ALTER SYSTEM SET wal_log_hints = on'");
+    if (name != server.application_name)
+        queries.push_back(fmt::format(rename_query, quote_literal("application_name=" + name)));
+    queries.emplace_back("SELECT 'SELECT pg_reload_conf()'");
+    return queries;
+}
+
+std::string settings_file_name(std::size_t node)
+{
+    return fmt::format("node{}.sql", node);
+}
+
+}  // namespace pgtorii::admin::init
