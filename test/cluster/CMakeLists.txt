@@ -23,7 +23,7 @@ if(PGTORII_SANITIZE)
     test_transparency.py test_route.py test_route_agrees.py test_passwd.py test_auth_rules.py test_postgres18.py
     test_quickstart.py test_patroni.py test_failover_commands.py test_status_page.py test_metrics.py test_doctor.py
     test_container.py test_package.py test_documentation.py test_import_pgbouncer.py test_watchdog_hosts.py
-    test_script_calls.py test_watchdog_service.py test_rejoin.py)
+    test_script_calls.py test_watchdog_service.py test_rejoin.py test_three_hosts.py)
   if(PGTORII_SANITIZE STREQUAL thread)
     list(REMOVE_ITEM modules test_atomicity.py test_routing_cases.py)
   endif()
@@ -61,6 +61,8 @@ function(pgtorii_long_test module setting)
     ENVIRONMENT "${PGTORII_TEST_ENVIRONMENT};${setting}")
 endfunction()
 if(NOT PGTORII_SANITIZE)
+  # It asserts the length of outages.
+  set_tests_properties(${PGTORII_VARIANT}_cluster_three_hosts PROPERTIES RUN_SERIAL ON)
   pgtorii_long_test(soak PGTORII_SOAK=600)
   pgtorii_long_test(sharing PGTORII_SCRIPTS=300)
   pgtorii_long_test(notifications PGTORII_SCRIPTS=300)
@@ -84,7 +86,7 @@ endif()
 if(NOT PGTORII_SANITIZE)
   list(REMOVE_ITEM modules
     # They use Debian's packages of PostgreSQL, as a user of these would.
-    test_container.py test_documentation.py test_package.py test_quickstart.py
+    test_container.py test_documentation.py test_package.py test_quickstart.py test_three_hosts.py
     # They compare with Pgpool-II 4.3, whose grammar is that of PostgreSQL 14, or with its programs.
     test_auth_rules.py test_differences.py test_differential.py test_pcp_programs.py test_script_calls.py
     # It needs the extension pgpool_recovery, which Debian has built for its own PostgreSQL.

@@ -126,8 +126,8 @@ class Writer:
 class Writers:
     """Clients on a host, at work from `with` to `with`."""
 
-    def __init__(self, host: Host, address: str, port: int, count: int = 4):
-        parameters = {"host": address, "port": port, "user": "postgres", "dbname": "postgres", **PATIENCE}
+    def __init__(self, host: Host, address: str, port: int, count: int = 4, **login: str):
+        parameters = {"host": address, "port": port, "user": "postgres", "dbname": "postgres", **PATIENCE, **login}
         self.clients = [Writer(parameters) for _ in range(count)]
         self._host = host
         self._is_over = threading.Event()

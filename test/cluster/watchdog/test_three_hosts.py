@@ -1,0 +1,172 @@
+"""docs/three-hosts.md on machines with systemd: init, copy, start, and then failures and maintenance under load.
+
+The time limits are promises of the manual, so ctest runs nothing beside this module.
+"""
+
+import contextlib
+import re
+import time
+
+import psycopg2
+
+import harness
+from three_hosts import TLS, Site, printed
+
+TEST_LIMIT = 300
+OUTAGE_MAX = 10  # seconds without a write when a host is lost
+REFUSAL_MAX = 1  # seconds without a new connection in a rolling restart
+make_cluster = Site
+
+
+def prepare(site: Site) -> None:
+    site.init_output = site.follow_the_manual()
+
+
+def reload_each(site: Site, edit: str) -> None:
+    for each in site.nodes:
+        each.run(f"cd /etc/pgtorii; {edit}; pgtorii reload")
+
+
+def test_the_site_passes_its_check_and_serves_most_connections_of_the_servers(cluster):
+    assert "0 errors" in cluster.init_output and "password=streams" not in cluster.init_output
+    for each in cluster.nodes:
+        assert "0 errors" in each.run(printed("pgtorii status"))
+        each.run("! grep -rqw boss /etc/pgtorii")
+    for _ in range(2):  # the second time, the previous leader must have closed its connections
+        with contextlib.ExitStack() as sessions:
+            for _ in range(60):
+                sessions.enter_context(cluster.session()).run("BEGIN; DELETE FROM written WHERE false")
+        cluster.leader.run("pgtorii handover")
+        cluster.wait_until_healthy()
+
+
+def test_the_credentials_of_rejoin_can_do_nothing_else(cluster):
+    machine = cluster.nodes[1]
+    pcp = "PCPPASSFILE=/etc/pgtorii/rejoin.pcppass {} -h db1 -U rejoin -w"
+    for command in ("pcp_detach_node -n 1", "pcp_promote_node -n 1", "pcp_stop_pgpool", "pcp_reload_config",
+                    "pcp_proc_info", "pcp_pause_failover", "pcp_serve_alone"):
+        assert "permission denied" in machine.call(pcp.format(command)).stdout, command
+    shown = machine.run(pcp.format("pcp_pool_status"))
+    assert "backend_hostname0" in shown and "sr_check_user" not in shown
+    rest = "curl -so /dev/null -w '%{{http_code}}' -u $(cut -d: -f3- /etc/pgtorii/{}) localhost:9990/api/servers"
+    assert [machine.run(rest.format(each)) for each in ("pcppass", "rejoin.pcppass")] == ["200", "401"]
+    psql = f"psql 'host=db1 dbname=postgres user=pgtorii_rejoin passfile=/etc/pgtorii/rejoin.pgpass {TLS}'"
+    for sql in ("DELETE FROM written", "SELECT pg_promote()", "CREATE ROLE other"):
+        assert "permission denied" in machine.call(psql, sql).stdout, sql
+    try:
+        cluster.session(user="pgtorii_failover").close()
+    except psycopg2.OperationalError as error:
+        assert "reject" in str(error), error
+    else:
+        raise AssertionError("the superuser was admitted")
+
+
+def test_a_lost_host_is_replaced_and_comes_back_as_a_standby(cluster):
+    for is_leader in (False, True):
+        cluster.move_leader(to_primary=is_leader)
+        lost = cluster.primary
+        with cluster.under_load() as writers:
+            began = time.monotonic()
+            cluster.cut_off(lost)
+            if is_leader:
+                lost.power_off()
+            writers.wait_for_writes()
+            assert writers.longest_pause(began) < OUTAGE_MAX, writers.longest_pause(began)
+            cluster.lan.heal()
+            if is_leader:
+                lost.boot()
+            harness.wait_until(lambda at=lost: "online,recovery" in at.run("pg_lsclusters"), "it is a standby")
+            cluster.wait_until_healthy()
+
+
+def test_a_former_primary_is_rewound_without_a_superuser(cluster):
+    cluster.nodes[0].run("pgtorii pause")
+    former = cluster.primary
+    former.run(f"systemctl restart {cluster.unit}")  # for wal_log_hints
+    harness.wait_until(lambda: all(each["status"] != "down" for each in cluster.status(cluster.leader)["servers"]),
+                       "the primary is back")
+    cluster.nodes[0].run("pgtorii resume")
+    cluster.wait_until_healthy()
+    with cluster.under_load():
+        mark = former.log.mark()
+        former.run("pgtorii switchover " + next(each.name for each in cluster.nodes if each is not former))
+        former.log.wait_for("can now be started as a standby", mark)
+        assert re.findall(r"^Action: (\w+)", former.log.since(mark), re.MULTILINE) == ["pg_rewind"]
+        cluster.wait_until_healthy()
+
+
+def test_a_pause_of_two_seconds_causes_no_failover(cluster):
+    before = cluster.primary, cluster.leader
+    with cluster.under_load() as writers:
+        for each in before:
+            with each.frozen():
+                time.sleep(2)
+            writers.wait_for_writes()
+            cluster.cut_off(each)
+            time.sleep(2)
+            cluster.lan.heal()
+            writers.wait_for_writes()
+            cluster.wait_until_healthy()
+    assert (cluster.primary, cluster.leader) == before
+
+
+def test_the_locks_of_a_lost_leader_are_released(cluster):
+    cluster.move_leader(to_primary=False)
+    with cluster.under_load() as writers, cluster.session() as holder:
+        holder.run("BEGIN; LOCK written")
+        cluster.cut_off(cluster.leader)
+        writers.wait_for_writes()
+    cluster.wait_until_healthy()
+
+
+def test_a_rolling_restart_refuses_no_connection_for_more_than_a_second(cluster):
+    primary = cluster.primary
+    with cluster.under_load(), cluster.connecting() as gaps:
+        left = list(cluster.nodes)
+        while left:  # the worst order: the address moves as often as possible
+            machine = cluster.leader if cluster.leader in left else left[0]
+            left.remove(machine)
+            machine.run("systemctl restart pgtorii")
+            cluster.wait_until_healthy()
+    assert max(gaps) < REFUSAL_MAX and cluster.primary is primary, sorted(gaps)[-3:]
+
+
+def test_pool_size_standbys_and_passwords_change_without_a_restart(cluster):
+    def processes() -> list[str]:
+        return [each.run("cat /run/pgtorii/pgtorii.pid") for each in cluster.nodes]
+
+    before = processes(), cluster.primary, cluster.leader
+    with cluster.under_load() as writers:
+        reload_each(cluster, "sed -i 's/^num_init_children.*/num_init_children = 30/' pgpool.conf")
+        with cluster.session() as own:
+            assert own.one("PGPOOL SHOW num_init_children") == "30"
+
+        added = cluster.add_server("db4", cluster.primary.name, "application_name=db4")
+        reload_each(cluster, "printf 'backend_%s3 = %s\\n' hostname db4 port 5432 weight 1 application_name db4"
+                             " >>pgpool.conf")
+        cluster.wait_until_healthy(standbys=3)
+
+        def reads_from_new_standby() -> bool:
+            with cluster.session() as reader:
+                return reader.one("SELECT inet_server_addr()") == added.host.address
+        harness.wait_until(reads_from_new_standby, "the new standby gets reads")
+        reload_each(cluster, "sed -i '/^backend_[a-z_]*3 /d' pgpool.conf")
+        cluster.wait_until_healthy()
+        added.power_off()
+
+        primary = cluster.primary
+        for role in ("pgtorii", "pgtorii_failover"):
+            cluster.sql(primary, f"ALTER ROLE {role} PASSWORD 'new-{role}'")
+            reload_each(cluster, f"echo new-{role} | pgtorii passwd -m -u {role}")
+        cluster.sql(primary, "ALTER ROLE pgtorii_rejoin PASSWORD 'new'")
+        reload_each(cluster, "sed -i 's/[^:]*$/new/' pcppass rejoin.*pass; sed -i s/:.*/:$(pg_md5 new)/ pcp.conf")
+        reload_each(cluster, "sed -i 's/^wd_authkey.*/wd_authkey = another_long_random_text/' pgpool.conf")
+        cluster.wait_until_healthy()
+        cluster.sql(primary, "ALTER ROLE app PASSWORD 'new'")
+        cluster.login["password"] = "new"
+        cluster.session().close()
+    assert (processes(), cluster.primary, cluster.leader) == before and not writers.errors, writers.errors
+
+    # Only a change of the primary uses all of the new passwords.
+    primary.run("pgtorii switchover " + next(each.name for each in cluster.nodes if each is not primary))
+    cluster.wait_until_healthy()
