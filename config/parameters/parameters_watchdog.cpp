@@ -101,7 +101,8 @@ constexpr parameter watchdog_rows[] = {
         "pgpool_node_id file in the directory of pgpool.conf."),
     row<&settings::wd_authkey>(
         "wd_authkey", "", "Shared secret for watchdog messages; empty disables authentication.")
-        .password(),
+        .password()
+        .at_reload(),
     row<&settings::wd_de_escalation_command>(
         "wd_de_escalation_command", "",
         "Shell command (no placeholders) run when this node gives up leadership, after the "

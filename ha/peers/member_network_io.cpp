@@ -116,6 +116,22 @@ member_network::~member_network() = default;
 
 void member_network::start()
 {
+    connect_to_peers();
+    tasks_.spawn([this] { return keep_alive(); });
+}
+
+void member_network::set_key(const config::secret& authkey)
+{
+    const auto key = member_key_of(authkey);
+    if (protocol::is_equal(key, key_)) return;
+    key_ = key;
+    has_authkey_ = !authkey.empty();
+    ++key_change_count_;
+    connect_to_peers();
+}
+
+void member_network::connect_to_peers()
+{
     if (!has_authkey_ && !tls_) {
         log_member(
             config::message_level::warning,
@@ -126,7 +142,6 @@ void member_network::start()
         if (each->hosts.empty()) continue;  // it has to call
         tasks_.spawn([this, at = each.get()] { return reach(at); });
     }
-    tasks_.spawn([this] { return keep_alive(); });
 }
 
 void member_network::stop()
@@ -266,16 +281,18 @@ runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line
     co_return true;
 }
 
-/// Calls a member again and again.
+/// Calls a member again and again, until set_key() starts a successor.
 runtime::awaitable<void> member_network::reach(peer* at)
 {
     clock::duration pause = redial_pause_min;
-    while (!tasks_.is_stopped()) {
+    const auto key_number = key_change_count_;
+    while (!tasks_.is_stopped() && key_number == key_change_count_) {
         const auto begun = clock::now();
         std::string trouble;
         bool was_there = false;
         for (std::size_t host = 0; host < at->hosts.size() && !was_there; ++host) {
             const auto outcome = co_await call(*at, host);
+            if (key_number != key_change_count_) co_return;
             was_there = outcome.was_there;
             if (was_there) trouble.clear();
             if (!trouble.empty()) trouble += "; ";
@@ -296,6 +313,7 @@ runtime::awaitable<void> member_network::reach(peer* at)
 runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, std::size_t host)
 {
     const auto name = fmt::format("watchdog node {} at {}:{}", at.id, at.hosts[host], at.port);
+    const auto key_number = key_change_count_;
     const auto found = co_await at.addresses[host]->resolve(clock::now() + member_lookup_limit);
     call_outcome outcome;
     if (!found) outcome.cause = found.error().message();
@@ -310,16 +328,17 @@ runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, 
         if (outcome.was_there) outcome.was_there = co_await compare_settings_with(at, line);
         if (outcome.was_there) {
             tell(told_, config::message_level::log, "connected to " + name);
-            at.called = line;
+            if (const auto older = std::exchange(at.called, line))
+                older->end("replaced by a newer connection");
             co_await listen_to(at, line);
-            at.called = nullptr;
+            if (at.called == line) at.called = nullptr;
         }
         // What a member says tells more than the silence of its other addresses.
         if (answers || !has_answered) outcome.cause = line->cause();
         has_answered = has_answered || answers;
         if (outcome.was_there) break;
     }
-    if (tasks_.is_stopped()) co_return outcome;
+    if (tasks_.is_stopped() || key_number != key_change_count_) co_return outcome;
     const auto* const what = outcome.was_there ? "lost connection to" : "could not connect to";
     complain_of(at.id, outcome.cause, told_, fmt::format("{} {}: {}", what, name, outcome.cause));
     co_return outcome;

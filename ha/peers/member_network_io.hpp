@@ -66,6 +66,9 @@ public:
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
     /// After a reload: for new connections.
     void set_settings(std::string shared) { settings_ = std::move(shared); }
+    /// After a reload: new connections need this wd_authkey. An open connection stays until one
+    /// with the new key replaces it, so the nodes can change their keys one after another.
+    void set_key(const config::secret& authkey);
 
     /// Begins to connect to the others, and never gives up.
     void start();
@@ -94,6 +97,7 @@ private:
     struct peer;
     struct call_outcome;
 
+    void connect_to_peers();
     runtime::awaitable<void> reach(peer* at);
     runtime::awaitable<call_outcome> call(peer& at, std::size_t host);
     runtime::awaitable<void> serve_stranger(line_ptr line, std::string address);
@@ -111,6 +115,7 @@ private:
     runtime::executor home_;
     int self_;
     protocol::scram_key key_;
+    std::uint64_t key_change_count_ = 0;
     bool has_authkey_;
     std::string settings_;
     runtime::tls_context_ptr tls_;

@@ -157,6 +157,7 @@ void watchdog::reconfigure(const settings_ptr& settings)
     life_.reconfigure(settings);
     address_.reconfigure(*settings);
     network_.set_settings(shared_settings_of(*settings, config_.consensus.times.election));
+    network_.set_key(config::secret{settings->wd_authkey});
 }
 
 void watchdog::use_tls(const runtime::tls_contexts& tls)

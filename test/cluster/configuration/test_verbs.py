@@ -162,8 +162,8 @@ def test_a_stop_does_not_repeat_the_warnings_of_the_file(cluster):
 
 
 def test_a_reload_says_which_parameters_of_the_watchdog_need_a_restart(cluster):
-    with Gate(cluster, wd_authkey="old", hostname0="a", wd_port0=9000, pgpool_port0=9999) as gate:
-        gate.reload(wd_authkey="new", hostname0="b", wd_port0=9001, pgpool_port0=9998, wd_port1=9000)
-        for name in ("wd_authkey", "hostname0", "wd_port0", "pgpool_port0", "wd_port1"):
+    with Gate(cluster, hostname0="a", wd_port0=9000, pgpool_port0=9999) as gate:
+        gate.reload(hostname0="b", wd_port0=9001, pgpool_port0=9998, wd_port1=9000)
+        for name in ("hostname0", "wd_port0", "pgpool_port0", "wd_port1"):
             assert f'parameter "{name}" cannot be changed without restarting' in gate.log.since(), name
         assert gate.one("PGPOOL SHOW hostname0") == "a"

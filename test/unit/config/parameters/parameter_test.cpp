@@ -143,9 +143,9 @@ TEST_CASE("Every parameter of Pgpool-II has its row, and every row is as Pgpool-
         CHECK(seen.insert(row).second);
         CHECK_FALSE(row->is_ours);
         CHECK(index_max(*row) == most);
-        // The members of a running watchdog, and their key, can't change here.
-        const bool is_of_members = row->slots == slots::watchdog_nodes ||
-                                   row->slots == slots::heartbeats || row->name == "wd_authkey";
+        // The members of a running watchdog can't change here.
+        const bool is_of_members =
+            row->slots == slots::watchdog_nodes || row->slots == slots::heartbeats;
         // No process has to be started for a larger pool.
         const bool is_pool_size = row->name == "num_init_children" || row->name == "max_pool";
         const std::string context = is_pool_size ? "reload" : fact.at("change_context");
