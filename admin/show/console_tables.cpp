@@ -205,6 +205,7 @@ result_table servers_table(const console_source& source)
     const auto& nodes = source.gate.cluster()->view()->nodes;
     const auto add = [&](const std::string& user, const std::string& database, const char* state,
                          const core::link_facts& link, const std::string& client) {
+        if (link.node >= std::ssize(nodes)) return;  // a reload has removed it
         const auto& node = nodes[static_cast<std::size_t>(link.node)];
         table.rows.push_back({"S", user, database, state, node.hostname, to_string(node.port), "",
                               "0", time_text(link.connected_at), time_text(link.leased_at), "0",

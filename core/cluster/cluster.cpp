@@ -223,6 +223,8 @@ void cluster::publish_view()
             pool_.drop_node(node.id);
         check_budget(node);
     }
+    for (auto removed = view->nodes.size(); removed < view_->nodes.size(); ++removed)
+        pool_.drop_node(static_cast<int>(removed));
     // Commits that only the old primary had are lost. Sessions may cache them until their worker
     // receives this view, so each worker invalidates the cache again.
     const bool is_another = cache_ && (view_->primary != view->primary || is_other_server);

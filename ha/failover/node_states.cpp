@@ -51,11 +51,26 @@ void node_states::fail_back(int node)
         fmt::format("=== Failback done. reconnect host {} ===", place_of(node)));
 }
 
+/// The next server with the id of a removed backend starts as a new node. Until the primary has
+/// answered, the entry may be needed to choose one. The synchronous role goes when the list
+/// changes.
+void node_states::forget_removed_nodes()
+{
+    if (record_.plan.is_active() ||
+        (config_.compares_histories() && condition() != primary_condition::fit))
+        return;
+    for (int id = 0; id < std::ssize(record_.nodes); ++id) {
+        if (seen_.find(id)) continue;
+        record_.edit(id) = {.state = node_state::rejoining, .sync = record_.node(id).sync};
+    }
+}
+
 void node_states::track_nodes()
 {
     const bool compares = config_.compares_histories();
     // While a server is promoted, the others may be on either timeline, or restarted by the script.
     if (record_.plan.step == plan_step::promoting) return;
+    forget_removed_nodes();
     for (const auto& each : seen_.servers) {
         const int id = each.id();
         if (!each.config.is_configured || (compares && id == record_.primary)) continue;

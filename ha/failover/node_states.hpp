@@ -23,6 +23,7 @@ public:
     void fail_back(int node);
 
 private:
+    void forget_removed_nodes();
     void track_standby(const server_evidence& server);
     bool seems_ahead(const server_evidence& standby) const;
     void track_writable(const server_evidence& server);

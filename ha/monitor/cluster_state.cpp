@@ -240,6 +240,8 @@ cluster_view_ptr cluster_state::on_connected(int node, moment when)
 cluster_view_ptr cluster_state::on_configuration(cluster_config config, moment when)
 {
     auto before = std::exchange(records_, {});
+    for (const auto& node : before)
+        unused_generation_ = std::max(unused_generation_, node.generation_max + 1);
     config_ = std::move(config);
     delays_.configure(config_.delay);
     for (std::size_t id = 0; id < config_.nodes.size(); ++id) {
@@ -249,6 +251,9 @@ cluster_view_ptr cluster_state::on_configuration(cluster_config config, moment w
         } else {
             // One that joins while sessions are served gets none before it has answered.
             records_.push_back(record{.config = config_.nodes[id], .is_down = true});
+            // A connection to a removed server with this id may still be opening.
+            auto& added = records_.back();
+            added.generation = added.generation_min = added.generation_max = unused_generation_;
             delays_.forget(static_cast<int>(id));
         }
     }

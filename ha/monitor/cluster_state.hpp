@@ -207,6 +207,7 @@ private:
     clock::time_point now_;  // of the last call
 
     std::uint64_t look_count_ = 0;
+    std::uint32_t unused_generation_ = 0;  // above that of all nodes, at the last reload
     bool had_primary_ = false;
     std::optional<clock::time_point> first_claim_;
     std::optional<clock::time_point> search_start_;

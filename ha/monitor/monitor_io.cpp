@@ -30,6 +30,13 @@ moment present()
     return {clock::now(), std::chrono::system_clock::now()};
 }
 
+bool is_backend(const node_config& server, const cluster_config& config)
+{
+    const auto id = static_cast<std::size_t>(server.id);
+    return id < config.nodes.size() && config.nodes[id].port == server.port &&
+           config.nodes[id].hostname == server.hostname;
+}
+
 const char* text_of(trouble why)
 {
     switch (why) {
@@ -136,6 +143,14 @@ void monitor::reconfigure(const settings_ptr& settings)
 {
     auto config = cluster_config_of(*settings);
     always_assert(config.nodes.size() <= node_count_max);
+    for (const auto& node : state_.config().nodes) {
+        const auto id = static_cast<std::size_t>(node.id);
+        if (id >= watches_.size() || is_backend(node, config)) continue;
+        auto& look = watches_[id]->look;
+        if (const auto kept = std::exchange(look.kept, nullptr)) disconnect(*kept);
+        look.unsupported = 0;
+        checks_.put(node.id, {});
+    }
     publish(state_.on_configuration(std::move(config), present()));
     add_watchers();
     wake_all();
@@ -246,17 +261,19 @@ runtime::awaitable<probe_outcome> monitor::run_probe(watcher& at)
 void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
 {
     auto& seen = outcome.seen;
-    // The configuration may have lost the node meanwhile.
-    const bool is_known = static_cast<std::size_t>(seen.node) < state_.config().nodes.size();
+    // A reload may have removed the node meanwhile, and another one may have reused its id.
+    if (!is_backend(at.config, state_.config())) {
+        if (outcome.connection) disconnect(*outcome.connection);
+        return;
+    }
     if (at.what == look_for::role) {
         at.kept = std::move(outcome.connection);
         at.kept_talk = std::move(outcome.talk);
         if (at.kept) keep_open(at);
-        if (is_known) publish(state_.on(std::move(seen), present()));
+        publish(state_.on(std::move(seen), present()));
         return;
     }
     if (outcome.connection) disconnect(*outcome.connection);
-    if (!is_known) return;
     if (at.what == look_for::space) return state_.on_disk_test(seen);
     const bool is_test = !down_requests_.empty() && seen.verdict == verdict::answered;
     if (is_test && calls_down(read_work_file(down_requests_), seen.node)) {
