@@ -69,12 +69,12 @@ void gate::log(config::message_level level, std::string_view message, std::strin
 }
 
 gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watchdogs,
-           const local_commands& commands, loader load_again)
+           const local_commands& commands, startup_files files)
     : settings_(std::move(first.settings)),
       login_(std::move(first.login)),
       tls_(runtime::load_tls_now(settings_)),
-      tls_settings_(settings_),
-      load_again_(std::move(load_again)),
+      reloader_(control_.get_executor(), std::move(files), settings_, login_,
+                std::bind_front(&gate::install, this)),
       signals_(control_,
                [this](signal_request request, int number) { on_signal(request, number); }),
       tasks_(control_.get_executor()),
@@ -196,7 +196,8 @@ void gate::join_watchdog(const ha::watchdog_config& config)
          .on_permission = [this] { cluster_->publish_view(); },
          .on_agreed = [this](const ha::agreed_state& agreed) { cluster_->adopt(agreed); },
          .decide = [this](ha::proposal wanted) { return cluster_->decide_here(wanted); },
-         .obey = [this](ha::member_order what) { return run_watchdog_command(*this, what); }});
+         .obey = [this](ha::member_order what,
+                        const auto& done) { run_watchdog_command(*this, what, done); }});
     watchdog_acceptor_ =
         std::make_unique<watchdog_acceptor>(control_.get_executor(), config, *watchdog_);
 }
@@ -236,7 +237,7 @@ void gate::on_signal(signal_request request, int signal_number)
     case signal_request::report_usr1:
         log(config::message_level::log, "Pgpool-II parent process received SIGUSR1");
         return;
-    case signal_request::reload: reload(); return;
+    case signal_request::reload: start_reload(*this); return;
     case signal_request::stop_smart:
     case signal_request::stop_fast:
     case signal_request::stop_immediate: break;

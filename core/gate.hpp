@@ -7,6 +7,7 @@
 #include "core/links/cancel_registry.hpp"
 #include "core/listener.hpp"
 #include "core/operations.hpp"
+#include "core/reloader.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/runtime/worker.hpp"
@@ -39,12 +40,9 @@ struct configuration {
 /// Made, run and destroyed by main's thread, which is the control thread.
 class gate final : public operations {
 public:
-    using loader = std::function<configuration(const configuration& running)>;
-
-    /// Opens the listening sockets. Throws listen_failure. `load_again` reads the files at a
-    /// reload: what there is something wrong with stays as it runs (and it has said what).
+    /// Opens the listening sockets. Throws listen_failure.
     gate(configuration first, cluster_status& status, ha::watchdog_board& watchdogs,
-         const local_commands& commands, loader load_again);
+         const local_commands& commands, startup_files files);
     ~gate() override;
 
     /// Who answers PgBouncer's console, on the control thread. To be called before run().
@@ -65,7 +63,9 @@ public:
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
     ha::watchdog_report watchdog() const override { return watchdogs_.get(); }
-    void reload() override;
+    runtime::awaitable<reload_result> reload() override { return reloader_.run(); }
+    const reload_result& last_reload() const override { return reloader_.last(); }
+    config::load_outcome preview_reload() const override { return reloader_.preview(); }
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
     runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override;
@@ -91,8 +91,9 @@ private:
     runtime::awaitable<> sweep();
     runtime::awaitable<> finish_sessions();
     runtime::awaitable<> shut_down();
-    runtime::awaitable<> reload_tls();
-    void tell_of_reload();
+    runtime::awaitable<std::optional<std::string>> install(settings_ptr settings,
+                                                           login_rules_ptr login);
+    void publish_configuration();
     void join_watchdog(const ha::watchdog_config& config);
     runtime::awaitable<> synchronize_workers();
     runtime::awaitable<> answer_console(console_question asked,
@@ -109,10 +110,8 @@ private:
     settings_ptr settings_;
     login_rules_ptr login_;
     runtime::tls_contexts tls_;
-    settings_ptr tls_settings_;  // by which it was made
-    std::uint64_t tls_reload_count_ = 0;
-    loader load_again_;
     boost::asio::io_context control_{1};
+    reloader reloader_;
     signal_watch signals_;
     runtime::task_group tasks_;
     runtime::task_group admin_tasks_;

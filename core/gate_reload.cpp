@@ -25,61 +25,57 @@ bool has_other_tls_to_servers(const config::settings& before, const config::sett
     return wishes(before) != wishes(after);
 }
 
+std::string reason_with_hint(const std::string& message, const std::string& hint)
+{
+    return hint.empty() ? message : fmt::format("{}; hint: {}", message, hint);
+}
+
 }  // namespace
 
-void gate::reload()
+/// Certificates and keys are read at every reload, because their files change under the same names.
+/// Open connections keep the ones that they began with.
+awaitable<std::optional<std::string>> gate::install(settings_ptr settings, login_rules_ptr login)
 {
-    log(config::message_level::log, "reload config files.");
-    auto fresh = load_again_({settings_, login_});
-    settings_ = std::move(fresh.settings);
-    login_ = std::move(fresh.login);
+    runtime::tls_contexts tls;
+    try {
+        tls = co_await runtime::load_tls(control_.get_executor(), settings);
+    } catch (const runtime::tls_failure& wrong) {
+        co_return reason_with_hint(
+            fmt::format("SSL configuration was not reloaded: {}", wrong.what()), wrong.hint);
+    }
+    const bool needs_new_connections = has_other_tls_to_servers(*settings_, *settings);
+    const std::function<void()> commit = [&] {
+        settings_ = settings;
+        login_ = login;
+        tls_ = tls;
+        publish_configuration();
+    };
+    if (const auto refused = co_await cluster_->drain_removed_nodes(*settings, commit))
+        co_return reason_with_hint(refused->message, refused->detail);
+    co_await synchronize_workers();
+    if (needs_new_connections) {
+        // No worker opens a connection in the old way any more.
+        cluster_->renew_connections();
+        co_await synchronize_workers();
+    }
+    co_return std::nullopt;
+}
+
+void gate::publish_configuration()
+{
     derive_ahead(login_, calculations_);
     runtime::log::configure(*settings_);
-    cluster_->reconfigure(settings_, login_);
-    if (watchdog_) watchdog_->reconfigure(settings_);
-    on_each_home([settings = settings_, login = login_](session_home& home) {
-        home.publish(settings, login);
-        for (auto* const each : home.clusters) each->publish(settings);
-    });
-    tasks_.spawn([this] { return reload_tls(); });
-}
-
-/// Certificates and keys are read again at every reload: what is in their files changes, and not
-/// their names. Connections that exist keep what they were made with.
-awaitable<> gate::reload_tls()
-{
-    const auto settings = settings_;
-    const auto number = ++tls_reload_count_;
-    try {
-        auto made = co_await runtime::load_tls(control_.get_executor(), settings);
-        // A passphrase command may take its time: what a later reload wants counts.
-        if (number != tls_reload_count_) co_return;
-        tls_ = std::move(made);
-    } catch (const runtime::tls_failure& wrong) {
-        log(config::message_level::warning,
-            fmt::format("SSL configuration was not reloaded: {}", wrong.what()), {}, wrong.hint);
-        co_return tell_of_reload();
-    }
     cluster_->use_tls(tls_);
-    if (watchdog_) watchdog_->use_tls(tls_);
-    const bool needs_other_links =
-        has_other_tls_to_servers(*std::exchange(tls_settings_, settings), *settings);
-    // Only when no worker opens a link in the old way any more.
-    const auto left = std::make_shared<std::atomic<std::size_t>>(lanes_.size());
-    on_each_home([this, tls = tls_, left, needs_other_links](session_home& home) {
+    cluster_->reconfigure(settings_, login_);
+    if (watchdog_) {
+        watchdog_->use_tls(tls_);
+        watchdog_->reconfigure(settings_);
+    }
+    on_each_home([settings = settings_, login = login_, tls = tls_](session_home& home) {
         home.publish(tls);
         for (auto* const each : home.clusters) each->publish(tls);
-        if (--*left == 0 && needs_other_links) cluster_->renew_connections();
-    });
-    tell_of_reload();
-}
-
-/// Workers take what they are given in its order: when the last of them has this, whoever connects
-/// gets what the files say.
-void gate::tell_of_reload()
-{
-    on_each_home([left = std::make_shared<std::atomic<std::size_t>>(lanes_.size())](auto&) {
-        if (--*left == 0) log(config::message_level::log, "reload is complete.");
+        home.publish(settings, login);
+        for (auto* const each : home.clusters) each->publish(settings);
     });
 }
 

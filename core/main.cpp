@@ -4,6 +4,7 @@
 #include "admin/cli/check_config.hpp"
 #include "admin/cli/import_pgbouncer.hpp"
 #include "admin/cli/passwd_verb.hpp"
+#include "admin/cli/reload_verb.hpp"
 #include "admin/cli/upgrade_config.hpp"
 #include "admin/cli/verbs.hpp"
 #include "admin/commands/control_commands.hpp"
@@ -18,8 +19,6 @@
 #include "admin/show/show_commands.hpp"
 #include "config/load/cross_checks.hpp"
 #include "config/load/load.hpp"
-#include "config/load/reload.hpp"
-#include "config/parameters/names.hpp"
 #include "config/parameters/sample.hpp"
 #include "core/command_line.hpp"
 #include "core/daemon.hpp"
@@ -65,111 +64,41 @@ void say(message_level level, std::string_view message, std::string_view hint = 
     runtime::log::write(level, {}, {.message = message, .hint = hint});
 }
 
-void say(const config::diagnostic& what, message_level level_of_errors,
-         message_level level_of_notices = message_level::notice)
+void say(const config::diagnostic& what, message_level level_of_notices = message_level::notice)
 {
-    const auto level = what.level == config::severity::error     ? level_of_errors
+    const auto level = what.level == config::severity::error     ? message_level::fatal
                        : what.level == config::severity::warning ? message_level::warning
                                                                  : level_of_notices;
     say(level, to_text(what));
 }
 
-config::load_outcome read_config(const core::command_line& call, const config::settings* running)
+/// Reads pgpool.conf and logs its diagnostics. A stop reports only errors, and only a start reports
+/// parameters that have no effect.
+config::config_file load(const core::command_line& call)
 {
-    auto outcome = running ? config::load_for_reload(call.config_file, *running)
-                           : config::load_file(call.config_file);
-    auto warnings = config::warn_if_no_backend(outcome.values, call.config_file);
-    if (!outcome.has_errors()) std::ranges::move(warnings, std::back_inserter(outcome.diagnostics));
-    return outcome;
-}
-
-/// A stop tells errors only. That a parameter has no effect is told when it gets its value, and not
-/// again at each reload.
-bool is_worth_telling(const config::diagnostic& remark, const core::command_line& call,
-                      const config::settings& fresh, const config::settings* running)
-{
-    if (call.what == core::verb::stop) return remark.level == config::severity::error;
-    if (remark.ineffective.empty()) return true;
-    if (!running) return call.what == core::verb::start;
-    const auto [row, index, failure] = config::find_named(remark.ineffective);
-    return row->get(fresh, index) != row->get(*running, index);
-}
-
-/// The settings of the file. Null: it can't be used, and every reason has been told. `running`:
-/// null, unless this is a reload.
-std::shared_ptr<config::settings> load(const core::command_line& call,
-                                       const config::settings* running = nullptr)
-{
-    auto outcome = read_config(call, running);
-    const bool is_start = !running && call.what == core::verb::start;
-    for (const auto& each : outcome.diagnostics) {
-        if (!is_worth_telling(each, call, outcome.values, running)) continue;
-        say(each, running ? message_level::warning : message_level::fatal,
-            is_start ? message_level::log : message_level::notice);
+    auto file = config::read_config_file(call.config_file);
+    auto& remarks = file.loaded.diagnostics;
+    auto warnings = config::warn_if_no_backend(file.loaded.values, call.config_file);
+    if (!file.loaded.has_errors()) std::ranges::move(warnings, std::back_inserter(remarks));
+    const bool is_start = call.what == core::verb::start;
+    for (const auto& each : remarks) {
+        if (call.what == core::verb::stop && each.level != config::severity::error) continue;
+        if (is_start || each.ineffective.empty())
+            say(each, is_start ? message_level::log : message_level::notice);
     }
-    if (outcome.has_errors()) return nullptr;
-    auto values = std::make_shared<config::settings>(std::move(outcome.values));
-    core::fill_in_check_passwords(*values, core::login_files_of(call), running);
-    if (call.is_debug && values->log_min_messages > message_level::debug1) {
-        values->log_min_messages = message_level::debug1;
-    }
-    return values;
-}
-
-/// What of the changed file takes effect now; with an error in it nothing does.
-core::settings_ptr load_again(const core::command_line& call, const config::settings& running)
-{
-    const auto fresh = load(call, &running);
-    if (!fresh) {
-        say(message_level::warning,
-            "configuration was not reloaded: the current values stay in effect");
-        return nullptr;
-    }
-    auto outcome = config::reload(running, *fresh);
-    for (const auto& name : outcome.kept) {
-        say(message_level::log,
-            fmt::format("parameter \"{}\" cannot be changed without restarting the server", name));
-    }
-    for (const auto& name : outcome.changed)
-        say(message_level::log, fmt::format("parameter \"{}\" changed", name));
-    return std::make_shared<const config::settings>(std::move(outcome.values));
+    return file;
 }
 
 /// Null: there are errors, and they have been told.
-core::login_rules_ptr load_login(const core::command_line& call, const config::settings& values,
-                                 message_level level_of_errors,
-                                 const core::login_rules_ptr& running = nullptr)
+core::login_rules_ptr load_login(const core::command_line& call, const config::settings& values)
 {
-    auto outcome = core::load_login_rules(values, core::login_files_of(call), running);
-    for (const auto& each : outcome.diagnostics) say(each, level_of_errors);
+    auto outcome = core::load_login_rules(values, core::login_files_of(call));
+    for (const auto& each : outcome.diagnostics) say(each);
     if (!outcome.rules) return nullptr;
-    for (const auto& each : core::find_unused_login_files(call, values)) say(each, level_of_errors);
+    for (const auto& each : core::find_unused_login_files(call, values)) say(each);
     if (const auto files = core::login_files_in_use(call, values); !files.empty())
         say(message_level::log, fmt::format("authentication uses {}", fmt::join(files, ", ")));
     return outcome.rules;
-}
-
-core::configuration load_all_again(const core::command_line& call,
-                                   const core::configuration& running)
-{
-    auto fresh = running;
-    if (auto settings = load_again(call, *running.settings)) fresh.settings = std::move(settings);
-    if (auto login = load_login(call, *fresh.settings, message_level::warning, running.login)) {
-        fresh.login = std::move(login);
-    } else {
-        say(message_level::warning,
-            "pool_hba.conf and pool_passwd were not reloaded: the old rules stay in effect");
-        // Whether there are rules at all, too.
-        if (fresh.settings->enable_pool_hba != running.settings->enable_pool_hba) {
-            say(message_level::warning,
-                fmt::format("the change of \"enable_pool_hba\" was not applied: it stays {}",
-                            running.settings->enable_pool_hba ? "on" : "off"));
-        }
-        auto kept = std::make_shared<config::settings>(*fresh.settings);
-        kept->enable_pool_hba = running.settings->enable_pool_hba;
-        fresh.settings = std::move(kept);
-    }
-    return fresh;
 }
 
 /// Writes the PID file of this process.
@@ -194,8 +123,8 @@ void tell_start(const config::settings& values, std::optional<core::detachment>&
 }
 
 /// Only votes in the watchdog.
-int bear_witness(const core::command_line& call, const core::settings_ptr& values,
-                 std::optional<core::detachment>& detached)
+int bear_witness(const core::command_line& call, config::config_file file,
+                 const core::settings_ptr& values, std::optional<core::detachment>& detached)
 {
     if (!values->use_watchdog) {
         throw pgtorii::ha::watchdog_refusal{"cannot run as a witness: use_watchdog is off",
@@ -204,9 +133,7 @@ int bear_witness(const core::command_line& call, const core::settings_ptr& value
     const auto config = pgtorii::ha::read_watchdog_config(*values, call.config_file.string());
     const auto pid_file = take_place(call, *values);
     pgtorii::ha::watchdog_board board;
-    core::witness witness{values, config, board, [&call](const config::settings& running) {
-                              return load_again(call, running);
-                          }};
+    core::witness witness{values, config, board, {call, std::move(file)}};
     pgtorii::admin::pcp_server pcp{witness, call.pcp_file.string()};
     pgtorii::admin::web_server web{witness, call};
     witness.run([&] {
@@ -221,11 +148,13 @@ int serve(const core::command_line& call)
 {
     std::optional<core::detachment> detached;
     if (!call.stays_in_foreground) detached = core::detachment::begin();
-    const auto values = load(call);
-    if (!values) return exit_fatal;
+    auto file = load(call);
+    if (file.loaded.has_errors()) return exit_fatal;
+    const auto values = std::make_shared<const config::settings>(
+        core::completed_settings(file.loaded.values, call));
     runtime::log::configure(*values);
-    if (call.is_witness) return bear_witness(call, values, detached);
-    const auto login = load_login(call, *values, message_level::fatal);
+    if (call.is_witness) return bear_witness(call, std::move(file), values, detached);
+    const auto login = load_login(call, *values);
     if (!login) return exit_fatal;
     std::shared_ptr<const pgtorii::ha::watchdog_config> watchdog;
     if (values->use_watchdog) {
@@ -242,8 +171,7 @@ int serve(const core::command_line& call)
         ha::discard_status_file(ha::work_file(*values, ha::status_file::name));
     auto gate = std::make_unique<core::gate>(
         core::configuration{values, login, watchdog, call.discards_status}, status, watchdogs,
-        commands,
-        [&call](const core::configuration& running) { return load_all_again(call, running); });
+        commands, core::startup_files{call, std::move(file)});
     pgtorii::admin::pcp_server pcp{*gate, call.pcp_file.string()};
     pgtorii::admin::web_server web{*gate, call};
     pgtorii::admin::console console{*gate};
@@ -303,11 +231,14 @@ int run(const core::command_line& call, const std::string& program)
         return pgtorii::admin::run_import_pgbouncer(call.verb_arguments, std::cout, std::cerr);
     case core::verb::check: return pgtorii::admin::run_check(call, std::cout);
     case core::verb::check_config: return pgtorii::admin::check_config(call, std::cout);
-    case core::verb::stop:
-    case core::verb::reload: {
-        const auto values = load(call);
-        if (!values) return exit_fatal;
-        const auto pid_path = runtime::pid_file_path(values->pid_file_name, call.config_file);
+    case core::verb::reload:
+        if (const auto code = pgtorii::admin::reload_by_control_socket(call.config_file, std::cerr))
+            return *code;
+        [[fallthrough]];
+    case core::verb::stop: {
+        const auto file = load(call).loaded;
+        if (file.has_errors()) return exit_fatal;
+        const auto pid_path = runtime::pid_file_path(file.values.pid_file_name, call.config_file);
         if (call.what == core::verb::reload)
             return pgtorii::admin::reload_running(pid_path, std::cerr);
         return pgtorii::admin::stop_running(pid_path, call.mode, std::cerr);

@@ -1,8 +1,23 @@
 #include "core/operations.hpp"
 
 #include "core/runtime/log.hpp"
+#include "ha/watchdog/member_orders.hpp"
 
 namespace pgtorii::core {
+namespace {
+
+runtime::awaitable<> reload_and_answer(operations& process, std::function<void(ha::outcome)> done)
+{
+    const auto result = co_await process.reload();
+    if (result.status == reload_status::applied) co_return done(std::nullopt);
+    // The connections of the watchdog may be unencrypted.
+    auto text = process.last_reload().detail();
+    if (result.status == reload_status::restart_required)
+        text = fmt::format("{}: {}", ha::restart_required_mark, text);
+    done(ha::refusal{.message = std::move(text)});
+}
+
+}  // namespace
 
 ha::refusal witness_refusal()
 {
@@ -20,16 +35,25 @@ ha::outcome rotate_log_of(const config::settings& settings)
     return std::nullopt;
 }
 
-ha::outcome run_watchdog_command(operations& process, ha::member_order what)
+void start_reload(operations& process)
+{
+    process.admin_tasks().spawn(
+        [&process] { return reload_and_answer(process, [](const ha::outcome&) {}); });
+}
+
+void run_watchdog_command(operations& process, ha::member_order what,
+                          const std::function<void(ha::outcome)>& done)
 {
     switch (what) {
-    case ha::member_order::reload: process.reload(); break;
-    case ha::member_order::rotate_log: return process.rotate_log();
+    case ha::member_order::reload:
+        return process.admin_tasks().spawn(
+            [&process, done] { return reload_and_answer(process, done); });
+    case ha::member_order::rotate_log: return done(process.rotate_log());
     case ha::member_order::stop_smart: process.stop(stop_mode::smart); break;
     case ha::member_order::stop_fast: process.stop(stop_mode::fast); break;
     case ha::member_order::stop_immediate: process.stop(stop_mode::immediate); break;
     }
-    return std::nullopt;
+    done(std::nullopt);
 }
 
 }  // namespace pgtorii::core

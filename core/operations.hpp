@@ -1,8 +1,10 @@
 #pragma once
 
+#include "config/load/load.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/cluster/cluster_operations.hpp"
 #include "core/command_line.hpp"
+#include "core/reload_result.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/runtime/tls_context.hpp"
@@ -10,6 +12,7 @@
 #include "ha/view/refusal.hpp"
 #include "ha/watchdog/watchdog_report.hpp"
 
+#include <functional>
 #include <memory>
 
 namespace pgtorii::core {
@@ -30,8 +33,13 @@ public:
     /// The state of the watchdog as this node sees it.
     virtual ha::watchdog_report watchdog() const = 0;
 
-    /// Reads the configuration files again, as SIGHUP does. Errors are logged.
-    virtual void reload() = 0;
+    /// Reads the configuration files again, as SIGHUP does, and applies all of them or none.
+    /// Returns when new connections use the result. The reasons may quote authentication files.
+    virtual runtime::awaitable<reload_result> reload() = 0;
+    /// The result of the last reload, without such quotations; `applied` before the first one.
+    virtual const reload_result& last_reload() const = 0;
+    /// pgpool.conf as a reload would read it now. Certificates and the primary are not checked.
+    virtual config::load_outcome preview_reload() const = 0;
     /// Begins the shutdown, as the signals do. A harder mode overrides a softer one.
     virtual void stop(stop_mode mode) = 0;
     /// Begins a new log file, or continues the old one if the name is the same.
@@ -52,7 +60,11 @@ ha::refusal witness_refusal();
 /// Begins a new log file. Fails if logging_collector is off.
 ha::outcome rotate_log_of(const config::settings& settings);
 
-/// Runs a command that another watchdog node has sent to all nodes.
-ha::outcome run_watchdog_command(operations& process, ha::member_order what);
+/// Starts a reload whose result goes to the log and to last_reload().
+void start_reload(operations& process);
+
+/// Runs a command that another watchdog node has sent to all nodes, and then calls `done`.
+void run_watchdog_command(operations& process, ha::member_order what,
+                          const std::function<void(ha::outcome)>& done);
 
 }  // namespace pgtorii::core

@@ -38,10 +38,12 @@ operations::settings_ptr without_address(const config::settings& of)
 }  // namespace
 
 witness::witness(settings_ptr settings, const ha::watchdog_config& config,
-                 ha::watchdog_board& board, loader load_again)
+                 ha::watchdog_board& board, startup_files files)
     : settings_(std::move(settings)),
-      load_again_(std::move(load_again)),
       board_(board),
+      reloader_(
+          control_.get_executor(), std::move(files), settings_, login_,
+          [this](settings_ptr fresh, const login_rules_ptr&) { return install(std::move(fresh)); }),
       signals_(control_,
                [this](signal_request request, int number) { on_signal(request, number); }),
       tasks_(control_.get_executor()),
@@ -54,7 +56,8 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
          .on_permission = [] {},
          .on_agreed = [](const ha::agreed_state&) {},
          .decide = [](ha::proposal) -> awaitable<ha::outcome> { co_return witness_refusal(); },
-         .obey = [this](ha::member_order what) { return run_watchdog_command(*this, what); }});
+         .obey = [this](ha::member_order what,
+                        const auto& done) { run_watchdog_command(*this, what, done); }});
 }
 
 void witness::run(const std::function<void()>& ready)
@@ -81,7 +84,7 @@ void witness::on_signal(signal_request request, int signal_number)
     switch (request) {
     case signal_request::none:
     case signal_request::report_usr1: return;
-    case signal_request::reload: reload(); return;
+    case signal_request::reload: start_reload(*this); return;
     case signal_request::stop_smart:
     case signal_request::stop_fast:
     case signal_request::stop_immediate: break;
@@ -91,14 +94,12 @@ void witness::on_signal(signal_request request, int signal_number)
     stop(request == signal_request::stop_immediate ? stop_mode::immediate : stop_mode::fast);
 }
 
-void witness::reload()
+awaitable<std::optional<std::string>> witness::install(settings_ptr settings)
 {
-    log_of_witness("reload config files.");
-    auto fresh = load_again_(*settings_);
-    if (!fresh) return;
-    settings_ = std::move(fresh);
+    settings_ = std::move(settings);
     runtime::log::configure(*settings_);
     watchdog_.reconfigure(settings_);
+    co_return std::nullopt;
 }
 
 void witness::stop(stop_mode mode)

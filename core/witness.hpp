@@ -2,6 +2,7 @@
 
 #include "config/parameters/settings.hpp"
 #include "core/operations.hpp"
+#include "core/reloader.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "core/signals.hpp"
@@ -21,12 +22,9 @@ namespace pgtorii::core {
 /// stop; it refuses what needs a server.
 class witness final : public operations {
 public:
-    /// Returns the settings after a reload; null: the running ones stay.
-    using loader = std::function<settings_ptr(const config::settings& running)>;
-
     /// Throws listen_failure if the other members can't reach it.
     witness(settings_ptr settings, const ha::watchdog_config& config, ha::watchdog_board& board,
-            loader load_again);
+            startup_files files);
 
     /// Takes part until a signal ends it. `ready` runs once it does.
     void run(const std::function<void()>& ready);
@@ -35,7 +33,9 @@ public:
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
     ha::watchdog_report watchdog() const override { return board_.get(); }
-    void reload() override;
+    runtime::awaitable<reload_result> reload() override { return reloader_.run(); }
+    const reload_result& last_reload() const override { return reloader_.last(); }
+    config::load_outcome preview_reload() const override { return reloader_.preview(); }
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
     runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override;
@@ -43,13 +43,15 @@ public:
 
 private:
     void on_signal(signal_request request, int signal_number);
+    runtime::awaitable<std::optional<std::string>> install(settings_ptr settings);
     runtime::awaitable<> tell_repeats();
     runtime::awaitable<> shut_down();
 
     settings_ptr settings_;
-    loader load_again_;
+    login_rules_ptr login_;  // null: a witness has no clients
     ha::watchdog_board& board_;
     boost::asio::io_context control_{1};
+    reloader reloader_;
     signal_watch signals_;
     runtime::task_group tasks_;
     runtime::task_group admin_tasks_;

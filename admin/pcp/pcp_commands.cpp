@@ -4,6 +4,7 @@
 #include "admin/server/promotion.hpp"
 #include "config/text/text.hpp"
 #include "core/base/ascii.hpp"
+#include "ha/watchdog/member_orders.hpp"
 #include "protocol/pcp_packet.hpp"
 
 #include <fmt/format.h>
@@ -97,7 +98,6 @@ outcome answer_at_once(core::operations& gate, const pcp_request& asked, std::st
         add_failovers(out, source);
         return std::nullopt;
     }
-    case 'Z': gate.reload(); return succeed(out, 'z', std::nullopt);
     default: break;
     }
     return refusal{
@@ -111,7 +111,6 @@ std::optional<ha::member_order> order_to_all(const pcp_request& asked)
 {
     using enum ha::member_order;
     if (asked.letter == 'V' && asked.option == 'c') return rotate_log;
-    if (asked.letter == 'Z' && asked.option == 'c') return reload;
     if (asked.letter != 't') return std::nullopt;
     const auto mode = stop_wanted_by(asked);
     if (!mode) return std::nullopt;
@@ -129,13 +128,36 @@ awaitable<outcome> do_everywhere(core::operations& gate, const pcp_request& aske
     auto refused = answer_at_once(gate, asked, answer);
     if (refused) co_return refused;
     if (elsewhere && !ha::is_stop(what)) {
-        co_return refusal{.message = what == ha::member_order::reload
-                                         ? "PCP: error while processing reload config request for "
-                                           "cluster"
-                                         : "process log rotation request failed",
+        co_return refusal{.message = "process log rotation request failed",
                           .detail = elsewhere->detail};
     }
     out += answer;
+    co_return std::nullopt;
+}
+
+/// Each node has its own files, and applies or rejects them by itself.
+awaitable<outcome> reload_config(core::operations& gate, bool is_cluster_wide, std::string& out)
+{
+    outcome elsewhere;
+    if (is_cluster_wide) elsewhere = co_await gate.tell_members(ha::member_order::reload);
+    const auto here = co_await gate.reload();
+    auto detail = here.detail();
+    const auto watchdog = gate.watchdog();
+    if (const auto* const self = watchdog.find(watchdog.self);
+        self && is_cluster_wide && !detail.empty())
+        detail = fmt::format("{}:{}: {}", self->hostname, self->wd_port, detail);
+    if (elsewhere) detail += (detail.empty() ? "" : "; ") + elsewhere->detail;
+    if (here.status == core::reload_status::rejected ||
+        (elsewhere && elsewhere->message != ha::restart_required_mark)) {
+        co_return refusal{.message =
+                              is_cluster_wide
+                                  ? "PCP: error while processing reload config request for cluster"
+                                  : core::reload_rejected_message,
+                          .detail = detail};
+    }
+    if (detail.empty()) co_return succeed(out, 'z', std::nullopt);
+    // Pgpool-II's programs read only the first text.
+    protocol::add_pcp_packet(out, 'z', {"CommandComplete", detail});
     co_return std::nullopt;
 }
 
@@ -179,6 +201,7 @@ awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, s
         protocol::add_pcp_packet(out, 'd', {"CommandComplete", done.warning});
         co_return std::nullopt;
     }
+    case 'Z': co_return co_await reload_config(gate, asked.option == 'c', out);
     case 'K': co_return succeed(out, 'k', cluster->serve_alone());
     case 'S': co_return succeed(out, 's', co_await cluster->adopt_slot(asked.number));
     case 'U':

@@ -6,7 +6,6 @@
 #include "config/load/reload.hpp"
 #include "config/parameters/parameter.hpp"
 #include "config/parameters/show.hpp"
-#include "core/login_files.hpp"
 #include "routing/rules/decision.hpp"
 #include "routing/rules/rules.hpp"
 #include "routing/sql/analyze.hpp"
@@ -52,23 +51,11 @@ json::object parameter_of(const parameter_states& states, const config::paramete
             {"meaning", json_text(row.meaning)}};
 }
 
-/// pgpool.conf as a reload would use it, which also depends on the authentication files.
-config::load_outcome preview_reload(const core::command_line& command_line, const settings& running)
+json::array message_array(const std::vector<std::string>& messages)
 {
-    auto file = config::load_for_reload(command_line.config_file, running);
-    if (file.has_errors()) return file;
-    const auto login_files = core::login_files_of(command_line);
-    core::fill_in_check_passwords(file.values, login_files, &running);
-    if (file.values.enable_pool_hba != running.enable_pool_hba &&
-        !core::load_login_rules(file.values, login_files).rules) {
-        file.values.enable_pool_hba = running.enable_pool_hba;
-        // The errors themselves may quote those files, which a REST client must not see.
-        file.diagnostics.push_back(
-            {config::severity::warning, command_line.config_file, 0,
-             "\"enable_pool_hba\" cannot change while an authentication file has an error",
-             "Run pgtorii --check-config."});
-    }
-    return file;
+    json::array all;
+    for (const auto& each : messages) all.push_back(json_text(each));
+    return all;
 }
 
 }  // namespace
@@ -76,7 +63,7 @@ config::load_outcome preview_reload(const core::command_line& command_line, cons
 awaitable<web_answer> get_parameters(web_call& call)
 {
     const auto running = call.house.gate.settings();
-    const auto file = preview_reload(call.house.command_line, *running);
+    const auto file = call.house.gate.preview_reload();
     // With an error in the file, a reload changes nothing.
     const auto reloaded =
         file.has_errors() ? *running : config::reload(*running, file.values).values;
@@ -102,8 +89,19 @@ awaitable<web_answer> get_parameters(web_call& call)
 
 awaitable<web_answer> reload_parameters(web_call& call)
 {
-    call.house.gate.reload();
-    co_return answer_of(std::nullopt);
+    const auto result = co_await call.house.gate.reload();
+    json::object body{{"status", json_text(name_of(result.status))},
+                      {"reasons", message_array(result.reasons)},
+                      {"warnings", message_array(result.warnings)}};
+    if (result.status != core::reload_status::rejected) {
+        body["done"] = true;
+        co_return json_answer(body);
+    }
+    body["error"] = core::reload_rejected_message;
+    body["detail"] = json_text(result.detail());
+    auto answer = json_answer(body);
+    answer.status = 409;
+    co_return answer;
 }
 
 awaitable<web_answer> explain_statement(web_call& call)

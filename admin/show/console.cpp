@@ -84,7 +84,7 @@ awaitable<std::string> console::answer(core::console_question asked)
     } else if (!asked.may_act) {
         refuse(out, "admin access needed");
     } else {
-        auto refusal = co_await act(asked, verb, name_of(argument));
+        auto refusal = co_await act(asked, verb, name_of(argument), out);
         if (refusal.empty())
             out.command_complete(upper_case(verb));
         else
@@ -126,7 +126,7 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
 
 /// Does what is asked, and returns why not; empty: it was done.
 awaitable<std::string> console::act(const core::console_question& asked, std::string verb,
-                                    std::string database)
+                                    std::string database, protocol::message_buffer& out)
 {
     if (verb == "kill" && database.empty()) co_return "a database is required";
     if (!database.empty() && database == gate_.settings()->console_database)
@@ -141,7 +141,13 @@ awaitable<std::string> console::act(const core::console_question& asked, std::st
     runtime::log::write(config::message_level::log, {}, {.message = what, .context = context});
     if (verb == "resume") co_return resume(database);
     if (verb == "pause") co_return co_await pause(asked, std::move(database));
-    if (verb == "reload") gate_.reload();
+    if (verb == "reload") {
+        const auto result = co_await gate_.reload();
+        if (result.status == core::reload_status::rejected)
+            co_return fmt::format("{}: {}", core::reload_rejected_message, result.detail());
+        for (const auto& each : result.reasons)
+            out.notice_response({.severity = "WARNING", .sqlstate = "55P02", .message = each});
+    }
     if (verb == "reconnect") gate_.cluster()->reconnect(database);
     if (verb == "kill") {
         gate_.cluster()->pause(database);

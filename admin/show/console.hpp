@@ -26,7 +26,7 @@ private:
     runtime::awaitable<> sample();
     runtime::awaitable<> show(std::string_view what, protocol::message_buffer& out);
     runtime::awaitable<std::string> act(const core::console_question& asked, std::string verb,
-                                        std::string database);
+                                        std::string database, protocol::message_buffer& out);
     runtime::awaitable<std::string> pause(const core::console_question& asked,
                                           std::string database);
     std::string resume(const std::string& database);

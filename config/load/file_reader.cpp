@@ -245,6 +245,7 @@ void file_reader::read_main(const std::string& path)
 
 void file_reader::read_text(const std::string& name, std::string_view bytes, int depth)
 {
+    texts_[name] = bytes;
     const file_text content(bytes);
     const auto refusal = content.refusal() ? content.refusal() : other_file(content);
     if (refusal) return report({severity::error, name, 0, refusal->message, refusal->hint});

@@ -3,6 +3,7 @@
 #include "config/load/load.hpp"
 #include "config/text/lexer.hpp"
 
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -29,6 +30,7 @@ public:
 
     std::vector<file_entry>& entries() { return entries_; }
     std::vector<diagnostic>& diagnostics() { return diagnostics_; }
+    std::map<std::string, std::string>& texts() { return texts_; }
 
 private:
     struct setting;
@@ -46,6 +48,7 @@ private:
 
     std::vector<file_entry> entries_;
     std::vector<diagnostic> diagnostics_;
+    std::map<std::string, std::string> texts_;  // by path
     std::size_t bytes_read_ = 0;
     int include_count_ = 0;
     bool is_stopped_ = false;  // a bound was hit

@@ -1,5 +1,6 @@
 #include "config/load/load.hpp"
 
+#include "config/load/config_file.hpp"
 #include "config/load/cross_checks.hpp"
 #include "config/load/file_reader.hpp"
 #include "config/load/former_settings.hpp"
@@ -90,7 +91,7 @@ private:
         const auto found = find_named(entry.name);
         if (found.row == nullptr)
             return report(severity::warning, entry,
-                          {fmt::format("unknown parameter {}", in_quotes(entry.name)),
+                          {fmt::format("{}{}", unknown_parameter_message, in_quotes(entry.name)),
                            advice_on_unknown(entry.name)});
         if (!found.failure.message.empty()) return report(severity::error, entry, found.failure);
         const auto& row = *found.row;
@@ -307,11 +308,16 @@ bool any_error(const std::vector<diagnostic>& diagnostics)
     return std::ranges::find(diagnostics, severity::error, &diagnostic::level) != diagnostics.end();
 }
 
-load_outcome load_file(const std::string& path)
+config_file read_config_file(const std::string& path)
 {
     file_reader reader;
     reader.read_main(path);
-    return finish_load(path, reader);
+    return {path, finish_load(path, reader), std::move(reader.texts())};
+}
+
+load_outcome load_file(const std::string& path)
+{
+    return read_config_file(path).loaded;
 }
 
 load_outcome load_text(const std::string& name, std::string_view text)

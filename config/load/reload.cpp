@@ -1,7 +1,6 @@
 #include "config/load/reload.hpp"
 
 #include "config/parameters/parameter.hpp"
-#include "core/base/absent_file.hpp"
 #include "core/base/always_assert.hpp"
 
 #include <fmt/format.h>
@@ -15,13 +14,8 @@ namespace {
 void keep_backend(const backend& running, std::size_t id, bool is_detached, reload_outcome& outcome)
 {
     auto& all = outcome.values.backends;
-    if (all.size() <= id) all.resize(id + 1);
+    if (all.size() <= id || !all[id].configured) return;
     auto& fresh = all[id];
-    if (!fresh.configured) {
-        fresh = running;
-        outcome.kept.push_back(fmt::format("backend_port{}", id));
-        return;
-    }
     const auto keep = [&](auto backend::* member, const char* name) {
         if (fresh.*member == running.*member) return;
         fresh.*member = running.*member;
@@ -33,21 +27,6 @@ void keep_backend(const backend& running, std::size_t id, bool is_detached, relo
 }
 
 }  // namespace
-
-load_outcome load_for_reload(const std::string& path, const settings& running)
-{
-    const auto has_backend = [](const settings& values) {
-        return std::ranges::any_of(values.backends, &backend::configured);
-    };
-    auto outcome = load_file(path);
-    if (!outcome.has_errors() && !has_backend(outcome.values) &&
-        (has_backend(running) || is_absent_file(path))) {
-        outcome.diagnostics.push_back({severity::error, path, 0,
-                                       "the file is missing or configures no backend",
-                                       "If the configuration has moved, restart pgtorii."});
-    }
-    return outcome;
-}
 
 reload_outcome reload(const settings& running, settings fresh, const std::vector<bool>& is_detached)
 {

@@ -97,7 +97,8 @@ struct row_builder : parameter {
     constexpr self& at_restart() { return (context = config::context::restart, *this); }
     constexpr self& of_new_nodes()
     {
-        change_text = "A reload adds nodes; a change to an existing node needs a restart.";
+        change_text =
+            "A reload adds and removes nodes; a change to an existing node needs a restart.";
         return *this;
     }
     constexpr self& in_session() { return (context = config::context::session, *this); }

@@ -59,6 +59,11 @@ public:
     /// The second step: ends the monitor and the other background connections.
     runtime::awaitable<> stop_monitoring();
 
+    /// Moves sessions off the nodes that `next` lacks, within a time limit, and then calls
+    /// `remove`, which must call reconfigure(). Returns a refusal instead if a node cannot be
+    /// removed.
+    runtime::awaitable<ha::outcome> drain_removed_nodes(const config::settings& next,
+                                                        const std::function<void()>& remove);
     /// The caller publishes the settings to the contexts, in one step with each session_home.
     void reconfigure(settings_ptr settings, login_rules_ptr login);
     /// The caller publishes the TLS contexts to the workers.
@@ -129,6 +134,7 @@ private:
     runtime::awaitable<std::optional<census>> ask_workers(census_scope scope);
     runtime::awaitable<> log_full_pool(pool_load full);
     runtime::awaitable<ha::outcome> drain(int node);
+    ha::outcome refuses_removal(const std::vector<int>& nodes) const;
     runtime::awaitable<> detach_for_all(int node);
     runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
     runtime::awaitable<> settle();

@@ -13,6 +13,10 @@
 
 namespace pgtorii::ha {
 
+/// Begins the answer of a node that has reloaded, but needs a restart for some parameters. It is
+/// also the message of the combined outcome if no node has failed.
+inline constexpr const char* restart_required_mark = "restart required";
+
 /// The orders of administrators to all members (`-s cluster`), at both ends: a member repeats one
 /// until it is answered, and the others obey it once. Knows no socket and no clock.
 class member_orders {

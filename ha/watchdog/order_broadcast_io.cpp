@@ -81,7 +81,11 @@ outcome order_broadcast::failures_of(std::uint64_t order) const
         text += fmt::format("{}{}:{}: {}", text.empty() ? "" : "; ", place.hostname, place.wd_port,
                             reason);
     }
-    return refusal{.message = "command failed on some watchdog nodes", .detail = text};
+    const bool has_failed = std::ranges::any_of(
+        reasons, [](const auto& each) { return !each.second.starts_with(restart_required_mark); });
+    return refusal{.message =
+                       has_failed ? "command failed on some watchdog nodes" : restart_required_mark,
+                   .detail = text};
 }
 
 void order_broadcast::on_message(const member_message& message)
@@ -90,21 +94,22 @@ void order_broadcast::on_message(const member_message& message)
         orders_.on_answer(message.from, *answer);
     const auto* const order = std::get_if<member_message::order>(&message.content);
     if (!order) return;
-    auto answer = orders_.known_answer(message.from, *order);
-    if (!answer) {
-        const auto& place = *config_.find(message.from);
-        runtime::log::write(
-            config::message_level::log, {},
-            {.message = fmt::format("received cluster-wide command from watchdog node {}:{}",
-                                    place.hostname, place.wd_port)});
-        if (is_stop(order->what)) stop_ = stop::with_others;
-        const auto refused = obey_(order->what);
+    if (const auto answer = orders_.known_answer(message.from, *order))
+        return send_(members_.message_to(message.from, *answer));
+    if (!running_.emplace(message.from, order->number).second) return;
+    const auto& place = *config_.find(message.from);
+    runtime::log::write(
+        config::message_level::log, {},
+        {.message = fmt::format("received cluster-wide command from watchdog node {}:{}",
+                                place.hostname, place.wd_port)});
+    if (is_stop(order->what)) stop_ = stop::with_others;
+    obey_(order->what, [this, from = message.from, given = *order](const outcome& refused) {
         const auto why = !refused                  ? std::string{}
                          : refused->detail.empty() ? refused->message
                                                    : refused->detail;
-        answer = orders_.obeyed(message.from, *order, why);
-    }
-    send_(members_.message_to(message.from, *answer));
+        running_.erase({from, given.number});
+        send_(members_.message_to(from, orders_.obeyed(from, given, why)));
+    });
 }
 
 void order_broadcast::repeat()

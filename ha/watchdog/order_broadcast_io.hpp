@@ -8,6 +8,8 @@
 
 #include <cstdint>
 #include <functional>
+#include <set>
+#include <utility>
 
 namespace pgtorii::ha {
 
@@ -17,7 +19,8 @@ namespace pgtorii::ha {
 class order_broadcast {
 public:
     using sender = std::function<void(const member_message&)>;
-    using servant = std::function<outcome(member_order)>;
+    /// Carries out an order, and calls the function with its outcome, at once or later.
+    using servant = std::function<void(member_order, const std::function<void(outcome)>&)>;
 
     /// `obey_members` runs after each call to `members`. Both references must outlive this object.
     order_broadcast(runtime::executor home, consensus& members, const watchdog_config& config,
@@ -56,6 +59,7 @@ private:
     std::function<void()> obey_members_;
     servant obey_;
     member_orders orders_;
+    std::set<std::pair<int, std::uint64_t>> running_;  // by sender and number
     clock::time_point repeat_at_{};
     stop stop_ = stop::own;
 };

@@ -39,7 +39,7 @@ def test_only_allowed_databases_are_served(cluster):
                 with wire.Wire(gate.port) as client:
                     answer = client.send(wire.start_up(user="postgres", database="hr", replication=kind)).answer()
                     assert answer.error["C"] == "3D000"
-            gate.reload(allowed_database_list=None, denied_database_list="shop")
+            gate.reload(allowed_database_list="", denied_database_list="shop")
             assert gate.one(WHO, dbname="hr") == "postgres@hr" and "no such database" in refusal(gate, dbname="shop")
 
 

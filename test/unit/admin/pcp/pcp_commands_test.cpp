@@ -173,7 +173,14 @@ max_pool = 1
                             {"promoting", std::chrono::milliseconds{90}}},
                  .outcome = "done"}};
     }
-    void reload() override { done += "reload "; }
+    runtime::awaitable<core::reload_result> reload() override
+    {
+        done += "reload ";
+        co_return reloaded;
+    }
+    const core::reload_result& last_reload() const override { return reloaded; }
+    config::load_outcome preview_reload() const override { return {}; }
+    core::reload_result reloaded;
     void stop(core::stop_mode /*mode*/) override { done += "stop "; }
     ha::outcome rotate_log() override
     {

@@ -54,7 +54,7 @@ TEST_CASE("A parameter that is gone from the file goes back to its default")
           names{"client_idle_limit", "write_function_list", "health_check_period0"});
 }
 
-TEST_CASE("Backends are added, never moved or removed")
+TEST_CASE("Backends are added and removed, but not moved")
 {
     const auto running = file("backend_hostname0 = 'a'\nbackend_port0 = 5432\n"
                               "backend_hostname1 = 'b'\nbackend_port1 = 5433\n"
@@ -101,15 +101,13 @@ TEST_CASE("Backends are added, never moved or removed")
         CHECK(outcome.values.backends[0].backend_data_directory == "/new");
         CHECK(outcome.kept.empty());
     }
-    SECTION("one that is gone stays")
+    SECTION("one that is gone is removed")
     {
         const auto outcome = reload(running, file("backend_hostname0 = 'a'\nbackend_port0 = 5432\n"
                                                   "backend_data_directory0 = '/old'"));
-        REQUIRE(outcome.values.backends.size() == 2);
-        CHECK(outcome.values.backends[1].configured);
-        CHECK(outcome.values.backends[1].backend_hostname == "b");
-        CHECK(outcome.kept == names{"backend_port1"});
-        CHECK(outcome.changed.empty());
+        CHECK(outcome.values.backends.size() == 1);
+        CHECK(outcome.kept.empty());
+        CHECK(outcome.changed.front() == "backend_hostname1");
     }
 }
 

@@ -1,0 +1,173 @@
+#include "core/reloader.hpp"
+
+#include "config/load/reload_checks.hpp"
+#include "config/parameters/names.hpp"
+#include "core/base/scope_exit.hpp"
+#include "core/login_files.hpp"
+#include "core/runtime/log.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <utility>
+
+namespace pgtorii::core {
+
+using config::message_level;
+using runtime::awaitable;
+
+namespace {
+
+void log_reload(message_level level, std::string_view message)
+{
+    runtime::log::write(level, {}, {.message = message});
+}
+
+std::string restart_reason(const std::string& name)
+{
+    return fmt::format("parameter \"{}\" cannot be changed without restarting the server", name);
+}
+
+/// The errors of an authentication file may quote it, which read-only REST clients must not see.
+std::optional<config::diagnostic> redacted_error(const login_rules_outcome& login)
+{
+    for (const auto& each : login.diagnostics) {
+        if (each.level != config::severity::error) continue;
+        return config::diagnostic{each.level, each.file, each.line,
+                                  "the authentication file has an error",
+                                  "Run pgtorii --check-config."};
+    }
+    return std::nullopt;
+}
+
+}  // namespace
+
+config::settings completed_settings(config::settings values, const command_line& call,
+                                    const config::settings* running)
+{
+    fill_in_check_passwords(values, login_files_of(call), running);
+    if (call.is_debug && values.log_min_messages > message_level::debug1)
+        values.log_min_messages = message_level::debug1;
+    return values;
+}
+
+reloader::reloader(runtime::executor home, startup_files first, const settings_ptr& settings,
+                   const login_rules_ptr& login, installer install)
+    : call_(std::move(first.call)),
+      applied_(std::move(first.file)),
+      settings_(settings),
+      login_(login),
+      install_(std::move(install)),
+      ended_(home, runtime::timer::time_point::max())
+{
+}
+
+reloader::candidate reloader::read() const
+{
+    candidate fresh{.file = config::read_config_file(call_.config_file)};
+    config::check_reload(fresh.file, applied_, *settings_);
+    if (fresh.file.loaded.has_errors()) return fresh;
+    fresh.wanted = completed_settings(fresh.file.loaded.values, call_, settings_.get());
+    fresh.merged = config::reload(*settings_, fresh.wanted);
+    if (login_) fresh.login = load_login_rules(fresh.merged.values, login_files_of(call_), login_);
+    return fresh;
+}
+
+config::load_outcome reloader::preview() const
+{
+    auto fresh = read();
+    auto& file = fresh.file.loaded;
+    file.values = std::move(fresh.wanted);
+    if (auto error = redacted_error(fresh.login)) file.diagnostics.push_back(std::move(*error));
+    return std::move(file);
+}
+
+awaitable<reload_result> reloader::run()
+{
+    while (is_running_) (void)co_await ended_.async_wait(runtime::tuple_token);
+    is_running_ = true;
+    const scope_exit release{[this] {
+        is_running_ = false;
+        ended_.cancel();
+    }};
+    log_reload(message_level::log, "reload config files.");
+    auto fresh = read();
+    auto result = report(fresh);
+    if (result.reasons.empty()) {
+        const auto settings = std::make_shared<const config::settings>(fresh.merged.values);
+        if (const auto refused = co_await install_(settings, fresh.login.rules)) {
+            log_reload(message_level::warning, *refused);
+            result.reasons.push_back(*refused);
+        }
+    }
+    if (result.reasons.empty()) {
+        log_changes(fresh);
+        for (const auto& name : fresh.merged.kept) result.reasons.push_back(restart_reason(name));
+        if (!result.reasons.empty()) result.status = reload_status::restart_required;
+        applied_ = std::move(fresh.file);
+    } else {
+        result.status = reload_status::rejected;
+        log_rejection(fresh);
+    }
+    result.time = std::chrono::system_clock::now();
+    last_ = {.status = result.status, .reasons = result.reasons, .time = result.time};
+    if (const auto error = redacted_error(fresh.login)) last_.reasons = {to_text(*error)};
+    log_reload(message_level::log, fmt::format("reload result: {}", name_of(result.status)));
+    log_reload(message_level::log, "reload is complete.");
+    co_return result;
+}
+
+/// Logs the diagnostics, and returns them as reasons and warnings.
+reload_result reloader::report(const candidate& fresh) const
+{
+    reload_result result;
+    const auto add = [&result](const config::diagnostic& remark) {
+        const auto text = to_text(remark);
+        if (remark.level == config::severity::notice)
+            return log_reload(message_level::notice, text);
+        log_reload(message_level::warning, text);
+        (remark.level == config::severity::error ? result.reasons : result.warnings)
+            .push_back(text);
+    };
+    for (const auto& each : fresh.file.loaded.diagnostics) {
+        // That a parameter has no effect is reported only when its value changes.
+        if (!each.ineffective.empty()) {
+            const auto [row, index, failure] = config::find_named(each.ineffective);
+            if (row->get(fresh.file.loaded.values, index) == row->get(*settings_, index)) continue;
+        }
+        add(each);
+    }
+    for (const auto& each : fresh.login.diagnostics) add(each);
+    if (fresh.login.rules) {
+        for (const auto& each : find_unused_login_files(call_, fresh.merged.values)) add(each);
+    }
+    return result;
+}
+
+void reloader::log_rejection(const candidate& fresh) const
+{
+    if (config::any_error(fresh.login.diagnostics)) {
+        log_reload(message_level::warning,
+                   "pool_hba.conf and pool_passwd were not reloaded: the old rules stay in effect");
+        if (fresh.wanted.enable_pool_hba != settings_->enable_pool_hba) {
+            log_reload(message_level::warning,
+                       fmt::format("the change of \"enable_pool_hba\" was not applied: it stays {}",
+                                   settings_->enable_pool_hba ? "on" : "off"));
+        }
+    }
+    log_reload(message_level::warning,
+               fmt::format("{}: the current values stay in effect", reload_rejected_message));
+}
+
+void reloader::log_changes(const candidate& fresh) const
+{
+    for (const auto& name : fresh.merged.kept) log_reload(message_level::log, restart_reason(name));
+    for (const auto& name : fresh.merged.changed)
+        log_reload(message_level::log, fmt::format("parameter \"{}\" changed", name));
+    if (const auto files = login_files_in_use(call_, *settings_); login_ && !files.empty()) {
+        log_reload(message_level::log,
+                   fmt::format("authentication uses {}", fmt::join(files, ", ")));
+    }
+}
+
+}  // namespace pgtorii::core

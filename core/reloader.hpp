@@ -1,0 +1,71 @@
+#pragma once
+
+#include "config/load/config_file.hpp"
+#include "config/load/reload.hpp"
+#include "core/command_line.hpp"
+#include "core/login/login_rules.hpp"
+#include "core/reload_result.hpp"
+#include "core/runtime/executor.hpp"
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// The files that the process has started with.
+struct startup_files {
+    command_line call;
+    config::config_file file;
+};
+
+/// Runs the reloads of a process one at a time, and logs them. All files are read and checked
+/// before anything changes. Control thread only.
+class reloader {
+public:
+    using settings_ptr = std::shared_ptr<const config::settings>;
+    /// Puts the configuration into effect, or changes nothing and returns the reason.
+    using installer = std::function<runtime::awaitable<std::optional<std::string>>(
+        settings_ptr, login_rules_ptr)>;
+
+    /// `settings` and `login` are the variables that `install` replaces, and must outlive this
+    /// object. If `login` is null, the authentication files are not read.
+    reloader(runtime::executor home, startup_files first, const settings_ptr& settings,
+             const login_rules_ptr& login, installer install);
+
+    /// See operations::reload(), last_reload() and preview_reload().
+    runtime::awaitable<reload_result> run();
+    const reload_result& last() const { return last_; }
+    config::load_outcome preview() const;
+
+private:
+    /// What the files contain now. Reading stops at the first file with an error.
+    struct candidate {
+        config::config_file file;
+        config::settings wanted{};  // with the passwords of pool_passwd
+        config::reload_outcome merged{};
+        login_rules_outcome login{};
+    };
+
+    candidate read() const;
+    reload_result report(const candidate& fresh) const;
+    void log_rejection(const candidate& fresh) const;
+    void log_changes(const candidate& fresh) const;
+
+    command_line call_;
+    config::config_file applied_;
+    const settings_ptr& settings_;
+    const login_rules_ptr& login_;
+    installer install_;
+    reload_result last_;
+    bool is_running_ = false;
+    runtime::timer ended_;  // never expires: cancelled at the end of each reload
+};
+
+/// Adds what does not come from pgpool.conf: the passwords in pool_passwd, and the option -d.
+config::settings completed_settings(config::settings values, const command_line& call,
+                                    const config::settings* running = nullptr);
+
+}  // namespace pgtorii::core

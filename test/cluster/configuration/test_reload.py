@@ -1,0 +1,223 @@
+"""A reload applies all files or none, and every caller gets its result."""
+
+import subprocess
+
+import harness
+import ledger
+import pcp
+import web
+import wire
+from certificates import Authority
+from gate import Gate
+from scenario import DONE, PORT, Operated, prepared
+from test_console import USERS, Console
+from test_demotion import slots
+from test_switchover import give_slot
+from test_synchronous_mode import until_listed
+from test_witness import Duo, ask
+from web import Web
+
+STANDBYS = 2
+RULES = "host template1 all all reject\nhost pgbouncer all all md5\nhost all all all trust\n"
+GUARDED = {**USERS, "files": {**USERS["files"], "pool_hba.conf": RULES}, "enable_pool_hba": "on"}
+BACKEND = ("backend_hostname", "backend_port", "backend_weight", "backend_application_name")
+
+
+def prepare(cluster):
+    cluster.run(ledger.SCHEMA)
+
+
+def backend(node: int, server: harness.Server | None) -> dict:
+    """The settings that make `server` this node, or that remove the node."""
+    values = (server.address, server.port, 1, server.name) if server else (None,) * len(BACKEND)
+    return {f"{name}{node}": value for name, value in zip(BACKEND, values, strict=True)}
+
+
+def reload(gate: Gate, code: int = 0, **changes) -> str:
+    """Runs pgtorii reload, checks its exit code, and returns what it has printed."""
+    if changes:
+        gate.write_conf(**changes)
+    done = subprocess.run([Gate.program, "reload", "-f", gate.conf], capture_output=True, text=True)
+    assert done.returncode == code, done
+    return done.stderr
+
+
+def admits(gate: Gate, database: str) -> bool:
+    with wire.Wire(gate.port) as client:
+        return client.prove("", user="postgres", database=database).kinds.endswith("Z")
+
+
+def node_ids(gate: Gate) -> list[int]:
+    return [int(each["node_id"]) for each in gate.nodes()]
+
+
+def test_an_error_in_any_file_changes_nothing_and_reaches_every_caller(cluster):
+    certificate = Authority().issue("localhost")
+    with Gate(cluster, **GUARDED, ssl="on", ssl_cert=certificate.certificate, ssl_key=certificate.key) as gate:
+        console = Console(gate)
+        gate.write_conf(client_idle_limit=777)
+        good = {"pgpool.conf": gate.conf.read_text(), "pool_hba.conf": "host all all all trust\n",
+                "pool_ident.conf": "", certificate.key: certificate.key.read_text()}
+        for file, text, cause in (("pgpool.conf", good["pgpool.conf"] + "pool_mode = transation\n", "transation"),
+                                  ("pool_hba.conf", "host all all all trusty\n", "trusty"),
+                                  ("pool_ident.conf", "lonely\n", "pool_ident.conf:1"),
+                                  (certificate.key, "no key", certificate.key.name)):
+            gate.write_files({**good, file: text})
+            mark = gate.log.mark()
+            letter, texts = ask(gate, "Z", "l")
+            assert letter == "E" and cause in " ".join(texts), texts
+            assert cause in reload(gate, 3) and cause in console.refusal("RELOAD")
+            answer = Web(gate).post("/api/reload")
+            assert (answer.status, answer.json["status"]) == (409, "rejected") and cause in answer.json["reasons"][0]
+            gate.log.wait_for("reload result: rejected", mark)
+            assert gate.one("PGPOOL SHOW client_idle_limit") != "777s" and not admits(gate, "template1")
+        gate.write_files(good)
+        assert Web(gate).post("/api/reload").json["status"] == "applied"
+        assert gate.one("PGPOOL SHOW client_idle_limit") == "777s" and admits(gate, "template1")
+
+        pending = 'parameter "worker_threads" cannot be changed without restarting the server'
+        assert pending in reload(gate, worker_threads=13, client_idle_limit=778)
+        assert gate.one("PGPOOL SHOW client_idle_limit") == "778s"
+        assert ask(gate, "Z", "l") == ("z", ["CommandComplete", pending])
+        assert Web(gate).post("/api/reload").json["status"] == "restart_required"
+        assert console.ask("RELOAD") and pending in console.connection.notices[-1]
+
+
+def test_only_a_line_that_says_so_loosens_access(cluster):
+    for name, value, default in (("enable_pool_hba", "on", "off"), ("allowed_database_list", "postgres", "''")):
+        with Gate(cluster, files=GUARDED["files"], old_typo=1, **{name: value}) as gate:
+            assert "old_typo" in reload(gate)
+            assert f'unknown parameter "x{name}"' in reload(gate, 3, **{name: None, f"x{name}": value})
+            assert f"write {name} = {default}." in reload(gate, 3, **{f"x{name}": None})
+            assert not admits(gate, "template1")
+            reload(gate, **{name: default.strip("'")})
+            assert admits(gate, "template1")
+            reload(gate, **{name: None})
+
+
+def test_a_truncated_file_is_rejected(cluster):
+    with Operated(cluster) as gate:
+        whole = gate.conf.read_text()
+        for first_lost in ("auto_promote", "backend_hostname2", "backend_port1"):
+            gate.conf.write_text(whole[:whole.index(first_lost)])
+            assert "truncated" in reload(gate, 3)
+            assert gate.one("PGPOOL SHOW auto_promote") == "on" and node_ids(gate) == [0, 1, 2]
+
+
+def test_a_cluster_wide_reload_names_the_node(cluster):
+    with Duo(cluster) as duo:
+        duo.wait_for_leader()
+        names = [f"127.0.0.1:{duo.settings[f'wd_port{number}']}" for number in range(3)]
+        for gate, name in zip(duo.gates, names, strict=True):
+            for change, wanted in (({"pool_mode": "transation"}, "E"), ({"worker_threads": 13}, "z")):
+                gate.write_conf(**change)
+                letter, texts = ask(duo.gates[0], "Z", "c")
+                told = " ".join(texts)
+                assert letter == wanted and [each for each in names if each in told] == [name], told
+                assert next(iter(change)) in told
+                gate.write_conf(**dict.fromkeys(change))
+        assert "new_typo" in reload(duo.witness, 3, new_typo=1)
+
+
+def test_standbys_are_removed_and_added_under_load(cluster):
+    _, first, second = cluster.servers
+    for mode in ("session", "transaction"):
+        with Operated(cluster, pool_mode=mode, causal_reads="session") as gate, ledger.Load(gate.port, 3) as load:
+            for node, server, left in ((1, None, [0, 2]), (2, None, [0]), (1, second, [0, 1]), (2, first, [0, 1, 2])):
+                reload(gate, **backend(node, server))
+                assert node_ids(gate) == left
+                assert Web(gate).get("/metrics").text.count("\npgtorii_server_up{") == len(left)
+                if server:
+                    gate.until(lambda s=server: gate.one(PORT) == s.port, "the new node serves reads")
+                else:
+                    cluster.servers[node].wait_for_backends(
+                        "backend_type = 'client backend' AND pid <> pg_backend_pid()", 0)
+                load.wait_for_writes()
+            assert "it is the primary" in reload(gate, 3, **backend(0, None))
+            assert load.errors == {} and node_ids(gate) == [0, 1, 2]
+
+
+def test_a_removal_waits_for_transactions_but_not_for_ever(cluster):
+    with Gate(cluster, weights=(0, 0, 1)) as gate, gate.session() as brief, gate.session() as endless:
+        for session in (brief, endless):
+            harness.wait_until(lambda s=session: s.one(PORT) == cluster.servers[2].port, "the standby serves reads")
+            session.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+            assert session.one(PORT) == cluster.servers[2].port
+
+        def finish():
+            harness.wait_until(lambda: gate.one(PORT) == cluster.primary.port, "new sessions avoid the node")
+            assert brief.one(PORT) == cluster.servers[2].port and brief.run("COMMIT") == "COMMIT"
+        harness.run_in_parallel(lambda: reload(gate, **backend(2, None)), finish)
+        endless.fails("40001", PORT)
+        endless.run("ROLLBACK")
+        assert brief.one(PORT) == endless.one(PORT) == cluster.primary.port
+
+
+def test_a_removed_node_leaves_nothing_behind():
+    with prepared(harness.Cluster(2)) as cluster:
+        primary, first, second = cluster.servers
+        for standby in cluster.standbys:
+            give_slot(standby, primary)
+        with Operated(cluster, synchronous_mode="on") as gate:
+            until_listed(gate, primary, first, second)
+            gate.until(lambda: second.name in slots(first), "the slot is copied")
+            reload(gate, **backend(2, None))
+            until_listed(gate, primary, first)
+            gate.until(lambda: second.name not in slots(first), "the copy is dropped")
+
+            reload(gate, **backend(3, second))
+            assert gate.ask("D", 1) == DONE
+            first.stop()
+            reload(gate, **backend(1, None))
+            until_listed(gate, primary, second)
+            gate.until(lambda: (gate.directory / "pgpool_status").read_text() == "up\nunused\nunused\nup\n", "stored")
+            first.start()
+            reload(gate, **backend(1, first))
+            until_listed(gate, primary, first, second)
+
+            reload(gate, **backend(3, None))
+            until_listed(gate, primary, first)
+            primary.stop()
+            gate.until_primary(1)
+            reload(gate, **backend(0, None))
+            gate.restart()
+            gate.until_primary(1)
+            assert gate.write() == first.port and node_ids(gate) == [1]
+
+
+def test_passwords_are_rotated_under_load():
+    with prepared(harness.Cluster(1)) as cluster:
+        cluster.run(ledger.SCHEMA + "; CREATE ROLE keeper LOGIN SUPERUSER PASSWORD 'old';"
+                    "CREATE ROLE listed LOGIN PASSWORD 'old'; CREATE ROLE queried LOGIN PASSWORD 'same'")
+        for server in cluster.servers:
+            server.write_hba("host all keeper,listed,queried 127.0.0.1/32 md5")
+
+        def files(password: str) -> dict:
+            return {"pool_passwd": f"keeper:TEXT{password}\nlisted:TEXT{password}\n",
+                    "pcp.conf": f"{pcp.CONF}other:{pcp.digest(password)}\n",
+                    "pool_hba.conf": "host all postgres all trust\nhost all all all md5\n"}
+        with Operated(cluster, files=files("old"), enable_pool_hba="on", sr_check_user="keeper", auth_user="keeper",
+                      health_check_user="keeper", rest_act_token="old", rest_read_token="revoked", auth_delay=0,
+                      auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1") as gate:
+            with ledger.Load(gate.port, 2) as load:
+                assert gate.one("SELECT 1", user="queried", password="same") == 1
+                cluster.run("ALTER ROLE keeper PASSWORD 'new'")
+                gate.log.wait_for('password authentication failed for user "keeper"')
+                load.wait_for_writes()
+                assert gate.one("SELECT 1", user="queried", password="same") == 1
+                gate.write_files(files("new"))
+                reload(gate, rest_act_token="new", rest_read_token=None, num_init_children=8)
+                cluster.run("ALTER ROLE listed PASSWORD 'new'")
+                for user, password in (("queried", "same"), ("listed", "new")):
+                    assert gate.one("SELECT 1", user=user, password=password) == 1
+                for secret, status in (("old", 401), ("revoked", 401), ("new", 200)):
+                    for login in (f"Bearer {secret}", web.basic("other", secret)):
+                        assert Web(gate, login).get("/api/servers").status == status
+                with pcp.Pcp(gate.pcp_port) as administrator:
+                    administrator.log_in("other", "new")
+                load.wait_for_writes()
+                assert load.errors == {}
+            for server in cluster.servers:
+                gate.until_probed(server, 1)
+            cluster.primary.stop()
+            gate.until_primary(1)

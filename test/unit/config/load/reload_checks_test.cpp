@@ -1,0 +1,79 @@
+#include "config/load/reload_checks.hpp"
+
+#include <catch2/catch.hpp>
+
+using namespace pgtorii::config;
+using Catch::Contains;
+
+namespace {
+
+/// Returns the errors of a reload. Both texts follow the lines of node 0.
+std::string reload_errors(const std::string& before, const std::string& after)
+{
+    const auto file_with = [](const std::string& rest) {
+        const auto text = "backend_port0 = 5432\n" + rest;
+        return config_file{"f", load_text("f", text), {{"f", text}}};
+    };
+    const auto applied = file_with(before);
+    REQUIRE_FALSE(applied.loaded.has_errors());
+    auto fresh = file_with(after);
+    check_reload(fresh, applied, applied.loaded.values);
+    std::string errors;
+    for (const auto& each : fresh.loaded.diagnostics) {
+        if (each.level == severity::error) errors += to_text(each);
+    }
+    return errors;
+}
+
+}  // namespace
+
+TEST_CASE("A reload rejects an unknown name only if it is new")
+{
+    CHECK(reload_errors("typo = 1\n", "\ntypo = 2\n").empty());
+    CHECK_THAT(reload_errors("typo = 1\n", "typo = 1\nother = 1\n"),
+               Contains("f:3: error: unknown parameter \"other\""));
+}
+
+TEST_CASE("A reload resets an access parameter only with the line of its hint")
+{
+    for (const auto* const line :
+         {"server_user_list = 'a:b'", "denied_database_list = 'a'", "backend_ssl_mode = require",
+          "ssl = on", "ssl_crl_file = 'a'", "ssl_min_protocol_version = 'TLSv1.3'",
+          "ssl_ciphers = 'HIGH'", "rest_open_metrics = off", "pcp_rejoin_user = 'a'",
+          "wd_authkey = 'a'", "auth_query = 'a'", "unix_socket_permissions = 0700"}) {
+        CAPTURE(line);
+        const auto errors = reload_errors(line, "");
+        REQUIRE_THAT(errors, Contains("is no longer set"));
+        auto hinted = errors.substr(errors.find("write ") + 6);
+        hinted.pop_back();
+        CHECK(reload_errors(line, hinted).empty());
+        CHECK(reload_errors(hinted, "").empty());
+    }
+    CHECK(reload_errors("rest_act_token = 'a'\nadmin_users = 'a'\n", "").empty());
+}
+
+TEST_CASE("A reload tells a truncated file from deleted last lines")
+{
+    CHECK_THAT(reload_errors("max_pool = 81\n", "max_pool = 8"), Contains("truncated"));
+    CHECK_THAT(reload_errors("auto_promote = on\n", ""), Contains("truncated"));
+    CHECK_THAT(reload_errors("max_pool = 1\nmin_pool_size = 1\nlog_statement = on\n"
+                             "client_idle_limit = 1\nbackend_weight0 = 1\n",
+                             ""),
+               Contains("truncated"));
+    CHECK(reload_errors("auto_promote = on\n", "#auto_promote = on\n").empty());
+    CHECK(reload_errors("log_statement = on\nlog_connections = on\n", "").empty());
+    CHECK(reload_errors("connect_timeout = 5\n", "").empty());
+    CHECK(reload_errors("max_pool = 81", "max_pool = 8").empty());
+}
+
+TEST_CASE("A reload removes a backend only as a whole, and renumbers none")
+{
+    const std::string one = "backend_hostname1 = 'b'\nbackend_port1 = 5432\n";
+    const std::string two = "backend_hostname2 = 'c'\nbackend_port2 = 5432\n";
+    CHECK(reload_errors(one + two, two).empty());
+    CHECK(reload_errors(one + two, "").empty());
+    CHECK_THAT(reload_errors(one, "backend_hostname1 = 'b'\n"), Contains("backend_port1"));
+    CHECK_THAT(reload_errors(one + two, "backend_hostname1 = 'c'\nbackend_port1 = 5432\n"),
+               Contains("node 2 cannot become node 1"));
+    CHECK_THAT(reload_errors(one, "auth_query_node = 1\n"), Contains("cannot remove node 1"));
+}
