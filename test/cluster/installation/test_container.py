@@ -133,6 +133,21 @@ def test_what_is_missing_or_wrong_is_one_line():
         assert code == 1 and words in told and len(told.splitlines()) == 1, told
 
 
+def test_the_node_id_is_found_in_bitnamis_directory():
+    with harness.Cluster(0) as cluster:
+        entry = Entry(**bitnami(cluster))
+        directory = entry.home / "opt/bitnami/pgpool/conf"
+        directory.mkdir(parents=True)
+        (directory / "pgpool_node_id").write_text("0\n")
+        (directory / "pool_hba.conf").write_text("host all all all trust\n")
+        (entry.home / "user.conf").write_text(
+            f"use_watchdog = on\nwd_authkey = 'secret'\nhostname0 = '127.0.0.1'\nwd_port0 = {harness.hold_port()}\n"
+            f"pgpool_port0 = {entry.environment['PGPOOL_PORT_NUMBER']}\n")
+        entry.environment["PGPOOL_USER_CONF_FILE"] = str(entry.home / "user.conf")
+        with entry.started():
+            assert "host all all all scram-sha-256" in (entry.home / "run/pool_hba.conf").read_text()
+
+
 def test_values_arrive_as_they_are_and_the_health_check_follows():
     with harness.Cluster(0) as cluster:
         entry = Entry(**bitnami(cluster), PGPOOL_PARAMS_SYSLOG_IDENT=ODD)
