@@ -67,6 +67,9 @@ struct user_lookup {
 user_lookup lookup_of(const pgbouncer_conversion& made, const pgbouncer_database& database);
 /// The one that pgtorii takes over, for all databases: that of the first line that has one.
 user_lookup first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster);
+/// Whether the users of first_lookup() may connect to this database.
+bool uses_first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+                       const pgbouncer_database& database);
 
 /// An auth_hba_file.
 struct hba_source {

@@ -10,6 +10,7 @@
 
 #include <algorithm>
 #include <array>
+#include <set>
 
 namespace pgtorii::config {
 namespace {
@@ -96,6 +97,11 @@ std::string unsupported_part(const std::vector<std::string>& fields, std::size_t
     return method_at > 3 && is_plain_network(fields[3], fields[4]) ? "" : fields[3];
 }
 
+std::string rejecting_record(const std::vector<std::string>& fields, std::size_t method_at)
+{
+    return fmt::format("{} reject", fmt::join(std::span{fields}.first(method_at), " "));
+}
+
 class hba_converter {
 public:
     hba_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
@@ -103,9 +109,11 @@ public:
         : made_(made),
           databases_(cluster.databases),
           users_(users),
-          lookup_(first_lookup(made, cluster)),
           auth_type_(lower_case(made.value("auth_type")))
     {
+        for (const auto* const each : databases_) {
+            if (uses_first_lookup(made, cluster, *each)) with_lookup_.insert(each);
+        }
         const auto tls = lower_case(made.value("client_tls_sslmode"));
         demands_certificate_ = tls.starts_with("verify");
         demands_tls_ = tls == "require" || demands_certificate_ || auth_type_ == "cert";
@@ -114,17 +122,7 @@ public:
     std::string of_auth_type()
     {
         const auto method = method_of(auth_type_, made_.value("auth_ldap_options"));
-        const auto is_limited = [&](const pgbouncer_database* each) {
-            return auth_type_ != "any" && needs_file_user(*each, method);
-        };
-        const auto fallback = std::ranges::find_if(databases_, &pgbouncer_database::is_fallback);
-        const bool is_rest_limited = fallback != databases_.end()
-                                         ? is_limited(*fallback)
-                                         : std::ranges::any_of(databases_, is_limited);
-        std::vector<std::string> others;
-        for (const auto* const each : databases_) {
-            if (is_limited(each) != is_rest_limited) others.push_back(hba_name(each->name()));
-        }
+        const auto [is_rest_limited, others] = limit_of(method, {"all"});
         auto text = fmt::format("# auth_type = {}\n", printable(auth_type_));
         if (!others.empty()) {
             const auto names = fmt::format("{}", fmt::join(others, ","));
@@ -147,9 +145,34 @@ public:
     }
 
 private:
-    bool has_auth_user(const pgbouncer_database& database) const
+    /// Where a method accepts only the users of auth_file.
+    struct user_limit {
+        bool is_default = false;
+        std::vector<std::string> exceptions;  ///< The databases for which the opposite holds.
+    };
+
+    /// `named`: the databases of a record.
+    user_limit limit_of(std::string_view method, const std::vector<std::string>& named) const
     {
-        return !lookup_.user.empty() && lookup_of(made_, database) == lookup_;
+        const auto is_limited = [&](const pgbouncer_database* each) {
+            return auth_type_ != "any" && needs_file_user(*each, method);
+        };
+        const auto has = [&](std::string_view name) { return std::ranges::count(named, name) > 0; };
+        const bool is_indirect =
+            has("sameuser") ||
+            std::ranges::any_of(named, [](const auto& each) { return each.starts_with('@'); });
+        const auto fallback = std::ranges::find_if(databases_, &pgbouncer_database::is_fallback);
+        user_limit limit;
+        limit.is_default = fallback != databases_.end() && !is_indirect
+                               ? is_limited(*fallback)
+                               : std::ranges::any_of(databases_, is_limited);
+        for (const auto* const each : databases_) {
+            auto name = hba_name(each->name());
+            if (!each->is_fallback() && is_limited(each) != limit.is_default &&
+                (has("all") || has(each->name()) || has(name)))
+                limit.exceptions.push_back(std::move(name));
+        }
+        return limit;
     }
 
     /// Whether this method would let in users whom PgBouncer refuses, because neither auth_file nor
@@ -160,9 +183,9 @@ private:
             return false;
         const bool has_no_password = method == "trust" || method == "cert";
         // With a server user, no server finds out that the client's user does not exist.
-        if (has_auth_user(database)) return has_no_password && !database.option("user").empty();
-        return has_no_password || method == "password" ||
-               std::ranges::any_of(databases_, [this](auto* each) { return has_auth_user(*each); });
+        if (with_lookup_.contains(&database))
+            return has_no_password && !database.option("user").empty();
+        return has_no_password || method == "password" || !with_lookup_.empty();
     }
 
     /// Those users of auth_file that a field of auth_hba_file names.
@@ -213,38 +236,44 @@ private:
                 "To accept these clients, uncomment the line in pool_hba.conf.");
             return fmt::format("# {}", line);
         }
-        const auto joined = [&fields] { return fmt::format("{}", fmt::join(fields, " ")); };
-        const auto refusal = [&] {
-            return fmt::format("{} reject", fmt::join(std::span{fields}.first(at), " "));
-        };
         if (fields[0] == "hostnossl" && demands_tls_)
             return fmt::format("# TLS is required: {}", line);
         if (fields[0] == "host" && demands_tls_) fields[0] = "hostssl";
         if (fields[at] == "peer") {
             made_.warn(place, "peer authentication is not supported: these clients are refused",
                        "To authenticate them by password, write md5 in pool_hba.conf.");
-            return refusal() + "  # was: peer";
+            return rejecting_record(fields, at) + "  # was: peer";
         }
         if (fields[0] == "hostssl" && demands_certificate_ && fields[at] != "reject" &&
             fields[at] != "cert")
             fields.emplace_back("clientcert=verify-ca");
-        const bool is_limited = std::ranges::any_of(
-            databases_, [&](auto* each) { return needs_file_user(*each, fields[at]); });
-        if (!is_limited) return joined();
-        if (std::ranges::any_of(databases_, [this](auto* each) { return has_auth_user(*each); }))
+        const auto limit = limit_of(fields[at], hba_parts(fields[1], ","));
+        const auto rest = record_of(fields, at, limit.is_default);
+        if (!limit.exceptions.empty()) {
+            fields[1] = fmt::format("{}", fmt::join(limit.exceptions, ","));
+            return record_of(fields, at, !limit.is_default) + '\n' + rest;
+        }
+        if (limit.is_default && !with_lookup_.empty())
             made_.warn(place, "the record applies only to the users in auth_file",
                        "Add the auth_query users to pool_hba.conf, for the databases that used "
                        "auth_query.");
+        return rest;
+    }
+
+    std::string record_of(std::vector<std::string> fields, std::size_t method_at,
+                          bool is_limited) const
+    {
+        if (!is_limited) return fmt::format("{}", fmt::join(fields, " "));
         // The others must not go on to a later record.
-        auto others = refusal();
+        auto others = rejecting_record(fields, method_at);
         fields[2] = file_users_in(fields[2]);
-        return fields[2].empty() ? others : fmt::format("{}\n{}", joined(), others);
+        return fields[2].empty() ? others : fmt::format("{}\n{}", fmt::join(fields, " "), others);
     }
 
     pgbouncer_conversion& made_;
     const std::vector<const pgbouncer_database*>& databases_;
     const std::vector<std::string>& users_;
-    user_lookup lookup_;
+    std::set<const pgbouncer_database*> with_lookup_;
     std::string auth_type_;
     bool demands_tls_ = false;
     bool demands_certificate_ = false;

@@ -3,6 +3,7 @@
 #include "core/base/ascii.hpp"
 
 #include <fmt/format.h>
+#include <re2/re2.h>
 
 #include <algorithm>
 #include <array>
@@ -127,7 +128,7 @@ private:
             made_.warn(*each->entry,
                        fmt::format("auth_query runs as {} in database {} only{}",
                                    in_quotes(taken.user), in_quotes(place),
-                                   own == taken
+                                   uses_first_lookup(made_, cluster_, *each)
                                        ? ""
                                        : fmt::format(": {} accepts only the users in auth_file",
                                                      in_quotes(each->name()))),
@@ -226,6 +227,23 @@ user_lookup first_lookup(const pgbouncer_conversion& made, const pgbouncer_clust
         if (auto found = lookup_of(made, *each); !found.user.empty()) return found;
     }
     return {};
+}
+
+/// PgBouncer's usual setup has a function that reads pg_authid in each database. A table of users,
+/// or a line with user=, indicates that each database has users of its own instead.
+bool uses_first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+                       const pgbouncer_database& database)
+{
+    const auto first = first_lookup(made, cluster);
+    const auto own = lookup_of(made, database);
+    if (own.user.empty() || own.user != first.user || own.query != first.query) return false;
+    if (own == first) return true;
+    const auto has_own_users = [&](const pgbouncer_database* each) {
+        return (each == &database || lookup_of(made, *each) == first) &&
+               !(each->option("user").empty() && each->option("auth_dbname").empty());
+    };
+    return RE2::PartialMatch(own.query, R"((?i)\bfrom\s+[\w."]+\s*\(\s*\$1(::\w+)?\s*\)[\s;]*$)") &&
+           std::ranges::none_of(cluster.databases, has_own_users);
 }
 
 pgbouncer_logins convert_logins(pgbouncer_conversion& made, const std::string& main_file,

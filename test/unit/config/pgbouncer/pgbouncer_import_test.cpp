@@ -286,6 +286,32 @@ TEST_CASE("The answer of auth_query in one database lets nobody into another")
     CHECK(imported(with("a =\nb =\n", "auth_user = alice\n")).remarks.empty());
 }
 
+TEST_CASE(
+    "A record of auth_hba_file accepts the users of auth_query in the databases that have them")
+{
+    const auto converted = [](const std::string& databases, const std::string& source,
+                              const std::string& named = "all") {
+        const auto hba =
+            imported(with(databases, "auth_type = hba\nauth_hba_file = hba\nauth_user = alice\n"
+                                     "auth_query = SELECT u, p FROM " +
+                                         source + "\n"),
+                     {}, {{"/etc/hba", "local " + named + " all md5\n"}})
+                .hba;
+        return hba.substr(hba.find('\n') + 1);
+    };
+    const std::string only_a =
+        "local \"a\" all md5\nlocal all \"alice\",\"bob\" md5\nlocal all all reject\n";
+    CHECK(converted("a =\nb =\n", "s.lookup($1);") == "local all all md5\n");
+    CHECK(converted("a =\nb =\n", "own WHERE u = $1") == only_a);
+    for (const auto* const lines : {"a =\nb = user=bob\n", "a = user=bob\nb =\n",
+                                    "a =\nb = auth_user=bob\n", "a =\nb = auth_dbname=b\n"})
+        CHECK(converted(lines, "lookup($1)") == only_a);
+    CHECK(converted("a =\nb =\n", "own WHERE u = $1", "b") ==
+          "local b \"alice\",\"bob\" md5\nlocal b all reject\n");
+    CHECK(converted("a =\nb = auth_user=bob\n* =\n", "lookup($1)") ==
+          "local \"b\" \"alice\",\"bob\" md5\nlocal \"b\" all reject\nlocal all all md5\n");
+}
+
 TEST_CASE("Lines keep their names from the fallback")
 {
     const auto values =
