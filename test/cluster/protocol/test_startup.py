@@ -231,3 +231,14 @@ def test_the_socket_file_has_the_configured_permissions_and_goes_at_the_end(clus
         assert path.stat().st_mode & 0o777 == 0o700
         gate.stop()
         assert not path.exists() and not (gate.directory / "pgpool.pid").exists()
+
+
+def test_a_proxy_protocol_header_is_named_in_the_log(cluster):
+    headers = {1: b"PROXY TCP4 127.0.0.1 127.0.0.1 40000 9999\r\n",
+               2: b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c" + b"\x7f\0\0\x01" * 2 + struct.pack("!HH", 40000, 9999)}
+    with Gate(cluster) as gate:
+        for version, header in headers.items():
+            with gate.socket() as client:
+                client.sendall(header + wire.SSL_REQUEST)
+                assert client.recv(1) == b""
+            gate.log.wait_for(f"(?s)PROXY protocol version {version} header.*HINT.*send-proxy")

@@ -252,3 +252,30 @@ TEST_CASE("A reload begins and ends health checks")
     }
     CHECK(cluster.node(2).status == node_status::up);
 }
+
+TEST_CASE("A lost host was alive at its last answer, and an ended server until it was missed")
+{
+    auto cluster = checked_cluster();
+    const auto alive_at = [&] { return cluster.state.evidence().servers[1].progress.alive_at; };
+    const auto first = alive_at();
+    cluster.pass(5s);
+    cluster.check(standby(1));
+    const auto checked = alive_at();
+    CHECK(checked >= first + 5s);
+    cluster.pass(4s);
+    auto ended = absent(1);
+    ended.failure = error_code{ECONNREFUSED, boost::system::system_category()};
+    SECTION("the process has ended")
+    {
+        cluster.see(ended);
+        CHECK(alive_at() >= checked + 4s);
+    }
+    SECTION("the host is lost, and returns without its server")
+    {
+        auto lost = absent(1);
+        lost.failure = errc::connect_late;
+        cluster.see(lost);
+        cluster.check(ended);
+        CHECK(alive_at() == checked);
+    }
+}
