@@ -1,5 +1,6 @@
 #pragma once
 
+#include "admin/check/rehearsal_facts.hpp"
 #include "admin/problems/login_problems.hpp"
 #include "admin/problems/server_problems.hpp"
 #include "config/parameters/settings.hpp"
@@ -54,8 +55,6 @@ struct replication_facts {
     bool lacks_feedback = false;               ///< A standby with hot_standby_feedback off.
     std::optional<std::string> slot_name{};    ///< primary_slot_name
     std::vector<std::string> awaited_slots{};  ///< synchronized_standby_slots
-    /// The failover candidates to which this standby could not open a replication connection.
-    std::vector<int> unreachable_candidates{};
 };
 
 /// One configured server.
@@ -66,6 +65,7 @@ struct server_facts {
     std::vector<attempt> others;        ///< With other users or databases than that of the look.
     rewind_facts rewind{};
     replication_facts replication{};
+    rehearsal_facts rehearsal{};
 };
 
 /// What an online recovery needs of the primary. Nothing: the server does not tell.

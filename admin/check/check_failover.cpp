@@ -9,24 +9,6 @@ namespace {
 
 using config::severity;
 
-void check_followers(const configuration& of, const cluster_facts& facts,
-                     std::vector<config::diagnostic>& found)
-{
-    for (const auto& each : facts.servers) {
-        for (const int candidate : each.replication.unreachable_candidates) {
-            found.push_back(
-                finding(severity::warning, place_of(of.node(each.node)),
-                        fmt::format("after a failover to {}, this standby will not follow: it "
-                                    "could not open a replication connection to that node",
-                                    place_of(of.node(candidate))),
-                        fmt::format("The server log of node {0} has the cause. Check pg_hba.conf "
-                                    "on node {1}, and that backend_hostname{1} matches its "
-                                    "certificate and the password file of node {0}.",
-                                    each.node, candidate)));
-        }
-    }
-}
-
 void check_restart(const ha::cluster_evidence& seen, std::vector<config::diagnostic>& found)
 {
     for (const auto& each : seen.servers) {
@@ -62,7 +44,6 @@ std::vector<config::diagnostic> check_failover(const configuration& of, const cl
                         "Enable allow_alter_system on this node, or set follow_primary_command."));
         }
     }
-    check_followers(of, facts, found);
     return found;
 }
 

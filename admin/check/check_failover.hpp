@@ -7,7 +7,7 @@
 
 namespace pgtorii::admin::check {
 
-/// Finds what would block a failover, or keep the standbys from following it.
+/// Finds settings that would block any failover. See rehearsal.hpp for the single candidates.
 std::vector<config::diagnostic> check_failover(const configuration& of, const cluster_facts& facts);
 
 }  // namespace pgtorii::admin::check

@@ -108,6 +108,14 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
     return std::nullopt;  // He was let in, and then something else was in the way.
 }
 
+/// Whether sr_check_user has pg_monitor and is no superuser, unlike the role of an application.
+bool has_monitoring_role(const cluster_facts& facts)
+{
+    return std::ranges::any_of(facts.servers, [](const server_facts& each) {
+        return each.rights && each.rights->sees_statistics && !each.rights->is_superuser;
+    });
+}
+
 }  // namespace
 
 std::vector<diagnostic> check_logins(const configuration& of, const cluster_facts& facts)
@@ -146,6 +154,14 @@ std::vector<diagnostic> check_unknown_passwords(const configuration& of, const c
     if (!facts.wants_passwords || is_told || !values.auth_query.empty() ||
         !values.server_user_list.empty() || std::ranges::any_of(rules.credentials, is_client))
         return {};
+    if (rules.credentials.contains(values.sr_check_user) && !has_monitoring_role(facts))
+        return {finding(
+            severity::notice, of.passwd_file,
+            fmt::format("pgtorii has passwords only for users that it also uses itself, such as {}",
+                        config::in_quotes(values.sr_check_user)),
+            fmt::format(
+                "If clients connect as other users, set auth_query, or run this for each user: {}",
+                passwd_call(of, "NAME")))};
     return {finding(
         severity::warning, of.file,
         fmt::format("the servers require passwords, but pgtorii has none for its clients: their "
@@ -154,6 +170,26 @@ std::vector<diagnostic> check_unknown_passwords(const configuration& of, const c
                                : ""),
         fmt::format("Set auth_query, as pgtorii init does, or run this for each user: {}",
                     passwd_call(of, "NAME")))};
+}
+
+std::vector<diagnostic> check_lookup_rules(const configuration& of, const core::login_rules& rules)
+{
+    const auto needs_lookup = [&](const config::auth_name& user) {
+        return user.what != config::auth_name::kind::exact ||
+               !rules.credentials.contains(user.text);
+    };
+    const auto accepts_others = [&](const config::hba_record& each) {
+        return each.method != config::hba_method::reject &&
+               std::ranges::any_of(each.users, needs_lookup);
+    };
+    if (of.values.auth_query.empty() || !of.values.enable_pool_hba ||
+        std::ranges::any_of(rules.hba.records(), accepts_others))
+        return {};
+    return {
+        finding(severity::warning, of.file,
+                "no user of auth_query can log in: pool_hba.conf accepts only users in pool_passwd",
+                "Add a record for the other users to pool_hba.conf, above any that rejects them, "
+                "or remove auth_query.")};
 }
 
 std::vector<diagnostic> check_secrets(const configuration& of, const cluster_facts& facts)

@@ -19,4 +19,8 @@ std::vector<config::diagnostic> check_unknown_passwords(const configuration& of,
                                                         const cluster_facts& facts,
                                                         const core::login_rules& rules);
 
+/// Reports an auth_query whose users pool_hba.conf all rejects.
+std::vector<config::diagnostic> check_lookup_rules(const configuration& of,
+                                                   const core::login_rules& rules);
+
 }  // namespace pgtorii::admin::check

@@ -1,5 +1,6 @@
 #include "admin/check/check_probes.hpp"
 
+#include "admin/check/rehearsal_probes.hpp"
 #include "admin/check/replication_probes.hpp"
 #include "admin/cli/server_challenge.hpp"
 #include "config/parameters/database_names.hpp"
@@ -116,9 +117,6 @@ private:
         for (const auto& each : other_watchdog_nodes())
             visits_.spawn([this, each] { return reach_watchdog_node(each); });
         co_await visits_.join();
-        for (auto& server : facts_.servers)
-            rehearsals_.spawn([this, &server] { return rehearse_failovers(server); });
-        co_await rehearsals_.join();
         for (const auto& url : of_.values.patroni_urls) {
             const auto answer = co_await ha::ask_patroni(home_, url, patroni_tls_);
             if (!answer.failure.empty()) facts_.patroni_failures.push_back(answer.failure);
@@ -134,22 +132,51 @@ private:
         if (const auto& as = asked_server().look.by.as; !as.password.empty())
             facts_.wants_passwords = (co_await challenge_of(as)).wants_password;
         co_await try_secrets();
+        if (!of_.cluster.failover.promotes() || asked_server().look.seen.facts.in_recovery)
+            co_return;
+        for (auto& server : facts_.servers)
+            rehearsals_.spawn([this, &server] { return rehearse_on(server); });
+        co_await rehearsals_.join();
     }
 
-    awaitable<void> rehearse_failovers(server_facts& standby)
+    /// Tests the server as a failover candidate, and as a standby of each other candidate.
+    awaitable<void> rehearse_on(server_facts& server)
     {
-        const auto& own = standby.look.seen.facts;
-        if (!of_.cluster.failover.moves_standbys() || !own.in_recovery || !own.may_alter_system)
-            co_return;
+        if (server.look.seen.verdict != ha::verdict::answered) co_return;
+        const auto& own = server.look.seen.facts;
+        const auto node = node_of(server.node, server.look.by.as);
+        ha::order_target target{home_, tls_, node, {}, {}, nullptr};
+        server.rehearsal = co_await read_rehearsal_facts(target);
+        const auto& rules = of_.cluster.failover;
         const auto seen = evidence_of(of_, facts_);
         for (const auto& each : seen.servers) {
-            if (!is_candidate(each) || each.id() == standby.node ||
-                each.facts.system_identifier != own.system_identifier)
+            if (!is_candidate(each) || each.facts.system_identifier != own.system_identifier)
                 continue;
-            const ha::order_target target{
-                home_, tls_, node_of(standby.node, standby.look.by.as), each.config, {}, nullptr};
-            const bool fails = co_await fails_to_follow(target);
-            if (fails) standby.replication.unreachable_candidates.push_back(each.id());
+            if (each.id() == server.node) {
+                co_await try_clients_on(server);
+            } else if (rules.moves_standbys() && own.may_alter_system) {
+                target.other = node_of(each.id(), logins_at(of_, each.config).front().as);
+                const auto test = co_await test_stream(target, own.in_recovery);
+                server.rehearsal.streams[each.id()] = test;
+            }
+        }
+    }
+
+    /// Repeats logins from pool_passwd that the primary has accepted.
+    awaitable<void> try_clients_on(server_facts& candidate)
+    {
+        constexpr int count_max = 20;
+        int count = 0;
+        for (const auto& each : facts_.secrets) {
+            if (each.seen.verdict != ha::verdict::answered) continue;
+            if (++count > count_max) break;
+            const auto& known =
+                each.is_for_servers ? users_->server_credentials : users_->credentials;
+            const auto as = client_login_of(each.user, *known.at(each.user));
+            auto seen = co_await look(candidate.node, as, ha::look_for::life);
+            if (seen.verdict == ha::verdict::answered) continue;
+            candidate.rehearsal.rejected_client = {each.user, std::move(seen)};
+            break;
         }
     }
 
@@ -370,18 +397,22 @@ private:
         facts_.untried_secret_count = sorted.size() - facts_.secrets.size();
     }
 
+    ha::check_login client_login_of(const std::string& user, const core::credential& known) const
+    {
+        using kind = core::credential::kind;
+        ha::check_login as{user, asked_server().look.by.as.database, {}, application_name};
+        if (known.what() == kind::password) as.password = known.password();
+        if (known.what() == kind::md5) as.password = known.md5_verifier(user);
+        return as;
+    }
+
     awaitable<secret_facts> try_secret(const std::string& user, const core::credential& known)
     {
         using kind = core::credential::kind;
         secret_facts tried;
         tried.user = user;
         tried.kind = known.what();
-        ha::check_login as;
-        as.user = user;
-        as.database = asked_server().look.by.as.database;
-        as.application_name = application_name;
-        if (tried.kind == kind::password) as.password = known.password();
-        if (tried.kind == kind::md5) as.password = known.md5_verifier(user);
+        const auto as = client_login_of(user, known);
         tried.seen = co_await look(facts_.asked_node, as, ha::look_for::life);
         // A verifier alone logs in nowhere: it has to be the server's own.
         const auto own = known.verifier();

@@ -11,6 +11,8 @@
 #include "admin/check/check_state.hpp"
 #include "admin/check/check_synchronous.hpp"
 #include "admin/check/check_watchdog.hpp"
+#include "admin/check/detection_time.hpp"
+#include "admin/check/rehearsal.hpp"
 #include "admin/cli/check_config.hpp"
 #include "admin/problems/certificate_problems.hpp"
 #include "core/login_files.hpp"
@@ -52,6 +54,12 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
     const auto add = [&](std::vector<config::diagnostic> more) {
         std::ranges::move(more, std::back_inserter(outcome.diagnostics));
     };
+    std::vector<config::diagnostic> risks;  // to a failover
+    const auto add_risks = [&](std::vector<config::diagnostic> more) {
+        risks.insert(risks.end(), more.begin(), more.end());
+        add(std::move(more));
+    };
+    std::vector<std::string> verdicts;
     if (outcome.has_errors()) {
         add({{config::severity::notice,
               call.config_file,
@@ -65,7 +73,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         const auto who = check::find_runner(pid_file);
         const bool is_here = scope == check_scope::everything;
         if (is_here) add(check::check_start(of, call, who));
-        add(check::check_commands(of, who));
+        add_risks(check::check_commands(of, who));
         if (is_here && !call.is_witness) add(check::check_watchdog(of, who));
         add(check::check_secrets(of, facts));
         const auto stored = check::read_stored_state(of);
@@ -76,20 +84,30 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         add(check::check_cache(of, facts));
         add(check::check_pooling(of, facts));
         add(check::check_unknown_passwords(of, facts, *read.login));
-        if (is_here && !call.is_witness) add(check::check_state(of, facts, stored, who.is_running));
-        if (is_here) add(check::check_quorum(of, facts, who.is_running));
+        if (is_here && !call.is_witness)
+            add_risks(check::check_state(of, facts, stored, who.is_running));
+        if (is_here) add_risks(check::check_quorum(of, facts, who.is_running));
         add(check::check_failover(of, facts));
-        add(check::check_synchronous(of, facts, stored.record));
-        add(check::check_slots(of, facts, stored.record));
+        add_risks(check::check_synchronous(of, facts, stored.record));
+        add_risks(check::check_slots(of, facts, stored.record));
         add(check::check_rejoin(of, facts));
         add(check::check_logins(of, facts));
         add(check::check_recovery(of, facts));
+        add(check::check_lookup_rules(of, *read.login));
+        auto rehearsed = check::rehearse_failovers(of, facts, risks);
+        add(std::move(rehearsed.findings));
+        verdicts = std::move(rehearsed.verdicts);
+        if (!facts.servers.empty()) verdicts.push_back(check::describe_detection(of));
         config::sort_by_place(outcome.diagnostics, call.config_file);
     }
     auto files = core::login_files_in_use(call, outcome.values);
     files.push_back(call.config_file);
     const auto report = config::report_of(outcome, fmt::format("{}", fmt::join(files, ", ")));
-    out << report.text;
+    // The summary stays the last line.
+    const auto summary = report.text.rfind('\n', report.text.size() - 2) + 1;
+    out << report.text.substr(0, summary);
+    for (const auto& each : verdicts) out << each << '\n';
+    out << report.text.substr(summary);
     return report.exit_status;
 }
 

@@ -1,9 +1,6 @@
 #include "admin/check/replication_probes.hpp"
 
 #include "config/text/text.hpp"
-#include "ha/client/conninfo.hpp"
-#include "ha/orders/demotion_actions_io.hpp"
-#include "ha/orders/demotion_conninfo.hpp"
 #include "ha/orders/sql_action_io.hpp"
 #include "ha/view/number_text.hpp"
 
@@ -38,17 +35,6 @@ runtime::awaitable<replication_facts> ask_about_replication(ha::sql_connection& 
     facts.lacks_feedback = feedback == "off";
     facts.reload_error = co_await server.ask(ha::reload_error_query);
     co_return facts;
-}
-
-runtime::awaitable<bool> fails_to_follow(ha::order_target target)
-{
-    ha::sql_connection standby{target.home, target.node, target.tls, target.node.check_timeout};
-    const auto own = co_await standby.ask("SELECT pg_catalog.current_setting('primary_conninfo')");
-    const auto repointed = ha::conninfos_for_demotion(ha::without_seal(own), {}, target.other, {});
-    if (repointed.empty()) co_return false;
-    const auto result = co_await ha::try_replication(target, repointed.front());
-    // In every language, the error of a failed program quotes its command.
-    co_return result.cause.find("psql") != std::string::npos;
 }
 
 }  // namespace pgtorii::admin::check

@@ -161,6 +161,21 @@ bool has_stored_clients(const config::settings& values, const core::login_rules&
     });
 }
 
+std::string advice_on_lookup(const configuration& of, std::string_view error)
+{
+    // In every language, a denied permission names the catalog.
+    if (error.find(" pg_authid") != error.npos || error.find(" pg_shadow") != error.npos)
+        return "auth_query needs a SECURITY DEFINER function that a superuser owns. Without a "
+               "superuser, as on Amazon RDS, "
+               "Cloud SQL and Azure, remove auth_query, set ssl = on and enable_pool_hba = on, and "
+               "let the servers verify "
+               "the passwords with this line in pool_hba.conf: hostssl all all all password";
+    return fmt::format(
+        "Correct auth_query, or create its function in database {} and grant auth_user "
+        "permission to execute it. Until then, only users in pool_passwd can log in.",
+        sql_name(core::login_of_directory(of.values).database));
+}
+
 }  // namespace
 
 bool is_hba_refusal(const ha::login_rejection& seen)
@@ -191,10 +206,7 @@ problem failed_auth_query(const configuration& of, int node, const std::string& 
             .node = node,
             .message = "auth_query failed",
             .detail = shortened(error),
-            .hint = fmt::format(
-                "Correct auth_query, or create its function in database {} and grant auth_user "
-                "permission to execute it. Until then, only users in pool_passwd can log in.",
-                sql_name(core::login_of_directory(of.values).database))};
+            .hint = advice_on_lookup(of, error)};
 }
 
 std::optional<problem> find_lookup_problem(const configuration& of, const lookup_test& test)

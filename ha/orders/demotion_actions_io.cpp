@@ -5,7 +5,6 @@
 #include "ha/client/conninfo.hpp"
 #include "ha/orders/demotion_conninfo.hpp"
 #include "ha/orders/slot_actions_io.hpp"
-#include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
 
@@ -50,10 +49,7 @@ awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int n
     co_return own.empty() || own == candidates || is_taken == "t" || is_awaited ? other : own;
 }
 
-}  // namespace
-
-/// Password files, certificates and pg_hba.conf depend on the host, so the server's own psql tries
-/// the connection. It reads the options from a pipe, where no other user sees a password. Only its
+/// Tests whether the host of `target.node` can open a replication connection with `conninfo`. Only
 /// exit status 2 is a failure: a host without psql cannot tell.
 awaitable<order_result> try_replication(const order_target& target, std::string conninfo)
 {
@@ -62,17 +58,12 @@ awaitable<order_result> try_replication(const order_target& target, std::string 
     if (lines.empty()) co_return server.result();
     const auto directory =
         co_await server.ask("SELECT setting FROM pg_config WHERE name = 'BINDIR'");
-    const auto program =
-        "PGSERVICEFILE=/dev/stdin " + shell_word(directory + "/psql") +
-        " -Xw -d 'service=pgtorii replication=true dbname=replication connect_timeout=4'"
-        " -c IDENTIFY_SYSTEM >/dev/null; status=$?; cat >/dev/null; test $status != 2";
     co_await server.hide_statements();
-    co_await server.run(
-        fmt::format("COPY (SELECT unnest(string_to_array({}, chr(10)))) TO PROGRAM {}"
-                    " (FORMAT csv, QUOTE E'\\x01', DELIMITER E'\\x02')",
-                    quote_literal(lines), quote_literal(program)));
+    co_await server.run(replication_test_of(directory, lines, "test $status != 2"));
     co_return server.result();
 }
+
+}  // namespace
 
 awaitable<order_result> prepare_demotion(order_target target, std::string name)
 {

@@ -7,9 +7,6 @@
 /// The SQL that makes the primary `target.node` a standby of `target.other` at its next start.
 namespace pgtorii::ha {
 
-/// Tests whether the host of `target.node` can open a replication connection with `conninfo`.
-runtime::awaitable<order_result> try_replication(const order_target& target, std::string conninfo);
-
 /// Verifies that it could follow, and returns the primary_conninfo for that. Changes no setting.
 /// `name` is its application_name; empty if that is not known.
 runtime::awaitable<order_result> prepare_demotion(order_target target, std::string name);

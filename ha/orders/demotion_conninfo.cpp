@@ -1,6 +1,8 @@
 #include "ha/orders/demotion_conninfo.hpp"
 
+#include "core/base/sql_text.hpp"
 #include "ha/client/conninfo.hpp"
+#include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>
 
@@ -49,6 +51,23 @@ std::string service_file_of(std::string_view conninfo)
         text += "\n" + line;
     }
     return text;
+}
+
+/// Password files, certificates and pg_hba.conf depend on the host, so the server's own psql tries
+/// the connection. It reads the options from a pipe, where no other user sees a password. Its error
+/// also goes to the server log.
+std::string replication_test_of(const std::string& directory, std::string_view service_file,
+                                std::string_view verdict)
+{
+    const auto program =
+        fmt::format("error=$(LC_ALL=C PGSERVICEFILE=/dev/stdin {} -Xw"
+                    " -d 'service=pgtorii replication=true dbname=replication connect_timeout=4'"
+                    " -c IDENTIFY_SYSTEM 2>&1 >/dev/null); status=$?; cat >/dev/null;"
+                    " test -z \"$error\" || echo \"$error\" >&2; {}",
+                    shell_word(directory + "/psql"), verdict);
+    return fmt::format("COPY (SELECT unnest(string_to_array({}, chr(10)))) TO PROGRAM {}"
+                       " (FORMAT csv, QUOTE E'\\x01', DELIMITER E'\\x02')",
+                       quote_literal(service_file), quote_literal(program));
 }
 
 }  // namespace pgtorii::ha

@@ -255,7 +255,7 @@ def test_pcp(cluster):
 
 def test_configuration(cluster):
     machine = Machine(cluster)
-    init, _, check, faults, ask, _, upgrade = blocks_of(ROOT / "docs/configuration.md")
+    init, _, check, faults, ask, _, verdicts, upgrade = blocks_of(ROOT / "docs/configuration.md")
     assert "CREATE ROLE" in machine.run(f"PGPORT=5432 {init}")
     machine.run(check)
     machine.run(ask)

@@ -238,3 +238,6 @@ def test_init_writes_names_and_check_rehearses_the_failovers():
         assert "0 errors, 0 warnings" in (report := check(text)), report
         report = check(re.sub(r"backend_hostname1 = .*", f"backend_hostname1 = '{lan['db1'].address}'", text))
         assert re.findall(r"(?m)^node (\d).*failover to node (\d).*will not follow", report) == [("2", "1")], report
+        assert report.count("the certificate of node 1 does not match host name") == 2, report
+        assert re.findall(r"(?m)^failover to node (\d) \S+ (ready|at risk)", report) == [
+            ("1", "at risk"), ("2", "ready")], report

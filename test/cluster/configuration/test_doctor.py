@@ -54,7 +54,9 @@ class Doctor:
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=harness.WAIT_LIMIT,
                               check=False)
         assert not told.stderr, told
-        *self.lines, self.summary = told.stdout.splitlines()
+        *lines, self.summary = told.stdout.splitlines()
+        self.verdicts = [each for each in lines if re.match("failover( to node|:)|failure detection:", each)]
+        self.lines = [each for each in lines if each not in self.verdicts]
         assert told.returncode == (0 if ": 0 errors," in self.summary else 1), told
 
     def has_one(self, *words: str) -> None:

@@ -60,6 +60,7 @@ def replaced(cluster, ini: Path, log_name: str = "gate.log", expected: str = "")
         checked = subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], capture_output=True,
                                  text=True, timeout=harness.WAIT_LIMIT)
         assert checked.returncode == 0, checked.stdout
+        gate.report = checked.stdout
         if log_name != "gate.log":
             gate.log = harness.LogFile(ini.parent / log_name)
         mark = gate.log.mark()
@@ -201,3 +202,34 @@ def test_what_can_not_be_imported_is_told():
         told = run_import(*wrong)
         assert told.returncode == 1 and told.stdout == "" and told.stderr, told
     assert "import-pgbouncer [OPTION]... FILE" in run_import("--help").stdout
+
+
+def ini_with_bob(cluster, databases: tuple, settings: str) -> Path:
+    """bob is the only user in auth_file."""
+    directory = harness.make_directory()
+    (directory / "userlist.txt").write_text(f'"bob" "{PASSWORDS["bob"]}"\n')
+    (directory / "hba").write_text("host all all 127.0.0.1/32 scram-sha-256\n")
+    lines = "".join(f"{name} = host=127.0.0.1 port={cluster.primary.port}\n" for name in databases)
+    ini = directory / "pgbouncer.ini"
+    ini.write_text(f"[databases]\n{lines}[pgbouncer]\nlisten_addr = 127.0.0.1\nunix_socket_dir = {directory}\n"
+                   f"auth_file = userlist.txt\ndefault_pool_size = 5\n{settings}")
+    return ini
+
+
+def test_a_function_for_auth_query_serves_all_databases(cluster):
+    databases = ("shop", "postgres")
+    for name in databases:
+        cluster.primary.run("CREATE FUNCTION lookup(INOUT u text, OUT p text) LANGUAGE sql SECURITY DEFINER"
+                            " AS 'SELECT $1, rolpassword FROM pg_authid WHERE rolname = $1'", dbname=name)
+    ini = ini_with_bob(cluster, databases, "auth_type = hba\nauth_hba_file = hba\nauth_user = bob\n"
+                                           "auth_query = SELECT u, p FROM public.lookup($1)\n")
+    with replaced(cluster, ini, expected='in database "shop" only') as gate:
+        for name in databases:
+            with session(gate.port, "alice", dbname=name) as own:
+                assert own.one("SELECT current_database()") == name
+
+
+def test_the_only_user_is_a_client_too(cluster):
+    with replaced(cluster, ini_with_bob(cluster, ("shop",), "auth_type = scram-sha-256\n")) as gate:
+        assert "0 errors, 0 warnings" in gate.report, gate.report
+        session(gate.port, "bob").close()

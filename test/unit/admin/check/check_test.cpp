@@ -1,5 +1,7 @@
 #include "admin/check/check_cluster.hpp"
 #include "admin/check/check_logins.hpp"
+#include "admin/check/detection_time.hpp"
+#include "admin/check/rehearsal.hpp"
 #include "config/load/load.hpp"
 #include "ha/view/error.hpp"
 
@@ -294,4 +296,57 @@ TEST_CASE("What an online recovery would fail for")
     CHECK_THAT(told, Catch::Contains("CREATE EXTENSION pgpool_recovery") &&
                          Catch::Contains("no script \"copy\"") &&
                          Catch::Contains("no script \"pgpool_remote_start\""));
+}
+
+TEST_CASE("The detection time follows from the periods, timeouts and retries")
+{
+    using Catch::Contains;
+    const auto described = [](const std::string& more) {
+        return describe_detection(world{more}.of);
+    };
+    CHECK_THAT(described(""), Contains("20 s for a lost host, and 30 s"));
+    const std::string retried = "health_check_period = 5\nhealth_check_max_retries = 2\n";
+    CHECK_THAT(described(retried), Contains("42 s for a lost host, and 67 s"));
+    CHECK_THAT(described(retried + "health_check_timeout = 2\nconnect_timeout = 1500"),
+               Contains("11.5 s for a lost host, and 13 s"));
+    CHECK_THAT(described("health_check_period = 600"), Contains("30 s for a lost host, and 50 s"));
+    CHECK_THAT(described("health_check_timeout1 = 0"),
+               Contains("node 1, because health_check_timeout"));
+    CHECK_THAT(described("sr_check_period = 0"), Contains("no time limit for node 0"));
+}
+
+TEST_CASE("A candidate is ready only if everything was verified")
+{
+    world here{"auto_promote = on"};
+    for (auto& each : here.facts.servers) {
+        each.look.seen.facts.may_alter_system = true;
+        each.look.seen.facts.hot_standby_settings = {100, 8, 1, 0, 64};
+        each.rehearsal = {.free_slot_count = 0, .client_rules = "same"};
+    }
+    auto& stream = here.facts.servers[0].rehearsal.streams[1];
+    stream.what = stream_test::outcome::connected;
+    std::string expected = "ready";
+    SECTION("nothing is wrong") {}
+    SECTION("a host has no psql")
+    {
+        stream = {.cause = "no psql"};
+        expected = "no problem found; not verified: replication to node 0 (no psql)";
+    }
+    SECTION("max_wal_senders is too low")
+    {
+        here.told(0).hot_standby_settings[2] = here.told(1).hot_standby_settings[2] = 0;
+        expected = "at risk: it will lack WAL senders";
+    }
+    SECTION("a setting is lower than on the primary")
+    {
+        here.told(1).hot_standby_settings[4] = 32;
+        expected = "at risk: it can shut down";
+    }
+    SECTION("allow_alter_system is off")
+    {
+        here.told(1).may_alter_system = false;
+        expected = "at risk: it cannot be sealed";
+    }
+    CHECK(rehearse_failovers(here.of, here.facts, {}).verdicts ==
+          std::vector{"failover to node 1 (db1:5433): " + expected});
 }

@@ -1,0 +1,282 @@
+#include "admin/check/rehearsal.hpp"
+
+#include "admin/check/check_findings.hpp"
+#include "config/text/text.hpp"
+#include "ha/orders/slot_order.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+#include <array>
+#include <set>
+
+namespace pgtorii::admin::check {
+namespace {
+
+/// In the order of ha::server_facts::hot_standby_settings.
+constexpr std::array hot_standby_names{"max_connections", "max_worker_processes", "max_wal_senders",
+                                       "max_prepared_transactions", "max_locks_per_transaction"};
+constexpr std::size_t wal_senders_index = 2;
+
+const ha::server_facts& state_of(const server_facts& server)
+{
+    return server.look.seen.facts;
+}
+
+bool has_answered(const attempt& tried)
+{
+    return tried.seen.verdict == ha::verdict::answered;
+}
+
+/// Lists the settings because of which `standby` cannot replay the WAL of `primary`.
+std::string lower_settings(const server_facts& standby, const server_facts& primary)
+{
+    std::vector<std::string> lower;
+    for (std::size_t i = 0; i < hot_standby_names.size(); ++i) {
+        const int own = state_of(standby).hot_standby_settings[i];
+        const int needed = state_of(primary).hot_standby_settings[i];
+        if (own < needed)
+            lower.push_back(fmt::format("{} = {} is lower than {} on node {}", hot_standby_names[i],
+                                        own, needed, primary.node));
+    }
+    return fmt::format("{}", fmt::join(lower, ", and "));
+}
+
+/// The failover to one candidate.
+class candidate_rehearsal {
+public:
+    candidate_rehearsal(const configuration& of, const cluster_facts& facts,
+                        const server_facts& primary, const server_facts& candidate,
+                        std::vector<config::diagnostic>& findings)
+        : of_(of),
+          rules_(of.cluster.failover),
+          facts_(facts),
+          primary_(primary),
+          candidate_(candidate),
+          findings_(findings)
+    {
+    }
+
+    std::string verdict(const std::vector<config::diagnostic>& related)
+    {
+        if (const auto why = exclusion(); !why.empty()) return "not a candidate: " + why;
+        if (const auto why = obstacle(); !why.empty()) return "will fail: " + why;
+        check_promotion();
+        for (const auto& each : facts_.servers) {
+            if (&each != &candidate_) check_follower(each);
+        }
+        check_senders();
+        check_slot_room();
+        check_clients();
+        refer_to(related);
+        auto text = risks_.empty() ? std::string{unverified_.empty() ? "ready" : "no problem found"}
+                                   : fmt::format("at risk: {}", fmt::join(risks_, "; "));
+        if (!unverified_.empty())
+            text += fmt::format("; not verified: {}", fmt::join(unverified_, ", "));
+        return text;
+    }
+
+private:
+    std::string exclusion() const
+    {
+        for (const int node : {candidate_.node, primary_.node}) {
+            if (of_.node(node).disallow_failover)
+                return fmt::format("node {} has DISALLOW_TO_FAILOVER", node);
+        }
+        return of_.node(candidate_.node).failover_priority == 0 ? "its priority is 0" : "";
+    }
+
+    /// Returns why the candidate cannot be promoted at all.
+    std::string obstacle() const
+    {
+        const auto& own = state_of(candidate_);
+        if (!has_answered(candidate_.look)) return "sr_check_user cannot connect to it";
+        if (own.system_identifier != state_of(primary_).system_identifier)
+            return "it belongs to another cluster";
+        if (rules_.failover_command.empty() && candidate_.rights &&
+            !candidate_.rights->is_superuser)
+            return "sr_check_user is not a superuser";
+        return {};
+    }
+
+    /// Adds a risk to the verdict, and a warning with its cause and remedy.
+    void warn(const std::string& effect, std::string_view cause, std::string_view hint)
+    {
+        risks_.push_back(effect);
+        findings_.push_back(
+            finding(config::severity::warning, place_of(of_.node(candidate_.node)),
+                    fmt::format("after a failover to this node, {}: {}", effect, cause), hint));
+    }
+
+    void warn_of_follower(const server_facts& server, std::string_view cause, std::string_view hint)
+    {
+        const bool is_primary = &server == &primary_;
+        const auto* const effect = is_primary ? "cannot become its standby" : "will not follow";
+        const auto risk = fmt::format("node {} {}", server.node, effect);
+        if (std::ranges::count(risks_, risk) == 0) risks_.push_back(risk);
+        findings_.push_back(finding(config::severity::warning, place_of(of_.node(server.node)),
+                                    fmt::format("after a failover to {}, this {} {}: {}",
+                                                place_of(of_.node(candidate_.node)),
+                                                is_primary ? "server" : "standby", effect, cause),
+                                    hint));
+    }
+
+    bool can_be_reconfigured(const server_facts& server) const
+    {
+        return state_of(server).may_alter_system && server.replication.reload_error.empty();
+    }
+
+    void check_promotion()
+    {
+        const auto& own = state_of(candidate_);
+        if (!rules_.fence_command.empty()) unverified_.emplace_back("fence_command");
+        if (!rules_.failover_command.empty()) unverified_.emplace_back("failover_command");
+        if (!rules_.moves_standbys())
+            unverified_.emplace_back("replication from it (pgtorii does not repoint the standbys)");
+        if (rules_.seals_standbys() && !can_be_reconfigured(candidate_))
+            risks_.emplace_back("it cannot be sealed");
+        if (candidate_.rights && candidate_.rights->sees_statistics && !own.is_receiving)
+            risks_.emplace_back("it is not streaming");
+        if (const auto lower = lower_settings(candidate_, primary_); !lower.empty())
+            warn("it can shut down", lower, "Raise the setting on this node, and restart it.");
+        if (own.is_read_only && own.fenced_timeline == 0 && !state_of(primary_).is_read_only)
+            warn("writes will fail", "default_transaction_read_only is on",
+                 "Turn it off on this node. A standby is read-only without it.");
+    }
+
+    void check_follower(const server_facts& server)
+    {
+        const auto leave_open = [&](std::string_view why) {
+            unverified_.push_back(fmt::format("replication to node {} ({})", server.node, why));
+        };
+        if (!has_answered(server.look)) return leave_open("sr_check_user cannot connect to it");
+        if (state_of(server).system_identifier != state_of(candidate_).system_identifier)
+            return leave_open("it belongs to another cluster");
+        if (const auto lower = lower_settings(server, candidate_); !lower.empty())
+            warn_of_follower(server, lower,
+                             "Use the same value on all servers. A change needs a restart.");
+        if (!rules_.moves_standbys()) return;
+        if (&server != &primary_ && !can_be_reconfigured(server))
+            return risks_.push_back(
+                fmt::format("node {} cannot be sealed or repointed", server.node));
+        const auto found = server.rehearsal.streams.find(candidate_.node);
+        if (found == server.rehearsal.streams.end())
+            return leave_open("sr_check_user may not run ALTER SYSTEM there");
+        const auto& test = found->second;
+        if (test.what == stream_test::outcome::untested) leave_open(test.cause);
+        if (test.what == stream_test::outcome::failed)
+            warn_of_follower(server, test.cause, test.hint);
+    }
+
+    void check_senders()
+    {
+        const auto needed = std::ssize(facts_.servers) - 1;
+        const int limit = state_of(candidate_).hot_standby_settings[wal_senders_index];
+        if (limit < needed)
+            warn("it will lack WAL senders",
+                 fmt::format("max_wal_senders = {}, but the other servers need {}", limit, needed),
+                 "Raise max_wal_senders on all servers, and restart them, the standbys first.");
+    }
+
+    void check_slot_room()
+    {
+        const auto& own = candidate_.rehearsal;
+        const auto slot_of = [](const server_facts& each) {
+            return each.replication.slot_name.value_or("");
+        };
+        const auto exists = [&](const std::string& name) {
+            return std::ranges::count(state_of(candidate_).slots, name,
+                                      &ha::replication_slot::name) > 0;
+        };
+        int missing_count = 0;
+        for (const auto& each : facts_.servers) {
+            if (&each == &candidate_ || exists(slot_of(each))) continue;
+            // A former primary gets a slot if its successor has used one.
+            if (&each == &primary_
+                    ? !slot_of(candidate_).empty() && !exists(ha::default_slot_name(each.node))
+                    : !slot_of(each).empty())
+                ++missing_count;
+        }
+        if (!own.free_slot_count)
+            unverified_.emplace_back("its replication slots");
+        else if (*own.free_slot_count < missing_count)
+            warn("it will lack replication slots",
+                 fmt::format("the other servers need {} more, but max_replication_slots leaves {}",
+                             missing_count, *own.free_slot_count),
+                 "Drop unused slots on this node, or raise max_replication_slots and restart it.");
+    }
+
+    void check_clients()
+    {
+        for (const auto& each : candidate_.others) {
+            if (!has_answered(each))
+                risks_.push_back(
+                    fmt::format("user {} cannot log in there", config::in_quotes(each.by.as.user)));
+        }
+        if (!facts_.directory_refusal.empty()) risks_.emplace_back("auth_query fails");
+        if (!of_.values.auth_query.empty() && of_.values.auth_query_node == primary_.node)
+            warn("users cannot be looked up", "auth_query_node names the present primary",
+                 "Set auth_query_node = -1.");
+        const auto& own = candidate_.rehearsal;
+        if (own.rejected_client)
+            warn(fmt::format("clients cannot log in as {}",
+                             config::in_quotes(own.rejected_client->user)),
+                 cause_of(own.rejected_client->seen),
+                 "Compare its pg_hba.conf with that of the primary.");
+        else if (own.client_rules.empty() || primary_.rehearsal.client_rules.empty())
+            unverified_.emplace_back("client logins (sr_check_user cannot read pg_hba.conf)");
+        else if (own.client_rules != primary_.rehearsal.client_rules)
+            unverified_.emplace_back("client logins (its pg_hba.conf differs from the primary's)");
+    }
+
+    void refer_to(const std::vector<config::diagnostic>& related)
+    {
+        std::set<std::string> places;
+        for (const auto& each : related) {
+            if (each.level != config::severity::notice) places.insert(each.file);
+        }
+        for (const auto& each : facts_.servers) {
+            if (&each != &candidate_ && &each != &primary_)
+                places.erase(place_of(of_.node(each.node)));
+        }
+        if (!places.empty())
+            risks_.push_back(fmt::format("see above for {}", fmt::join(places, " and ")));
+    }
+
+    const configuration& of_;
+    const ha::failover_config& rules_;
+    const cluster_facts& facts_;
+    const server_facts& primary_;
+    const server_facts& candidate_;
+    std::vector<config::diagnostic>& findings_;
+    std::vector<std::string> risks_;
+    std::vector<std::string> unverified_;
+};
+
+}  // namespace
+
+rehearsal rehearse_failovers(const configuration& of, const cluster_facts& facts,
+                             const std::vector<config::diagnostic>& related)
+{
+    rehearsal result;
+    if (!of.cluster.failover.promotes()) return result;
+    const auto is_primary = [](const server_facts& each) {
+        return has_answered(each.look) && !state_of(each).in_recovery;
+    };
+    if (const auto count = std::ranges::count_if(facts.servers, is_primary); count != 1) {
+        result.verdicts.push_back(fmt::format("failover: not verified: found {} primaries", count));
+        return result;
+    }
+    const auto& primary = *std::ranges::find_if(facts.servers, is_primary);
+    for (const auto& each : facts.servers) {
+        if (&each == &primary) continue;
+        const auto verdict =
+            candidate_rehearsal{of, facts, primary, each, result.findings}.verdict(related);
+        result.verdicts.push_back(config::printable(
+            fmt::format("failover to {}: {}", place_of(of.node(each.node)), verdict)));
+    }
+    return result;
+}
+
+}  // namespace pgtorii::admin::check

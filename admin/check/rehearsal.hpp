@@ -1,0 +1,22 @@
+#pragma once
+
+#include "admin/check/check_facts.hpp"
+#include "config/load/load.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pgtorii::admin::check {
+
+struct rehearsal {
+    std::vector<config::diagnostic> findings;  ///< Only what no other check reports.
+    std::vector<std::string> verdicts;         ///< One line for each server except the primary.
+};
+
+/// Works out a failover to each candidate. Returns nothing unless pgtorii promotes standbys.
+/// `related` has the findings of other checks that bear on a failover. A warning or error among
+/// them rules out the verdict "ready", unless it concerns another standby.
+rehearsal rehearse_failovers(const configuration& of, const cluster_facts& facts,
+                             const std::vector<config::diagnostic>& related);
+
+}  // namespace pgtorii::admin::check

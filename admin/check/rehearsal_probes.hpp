@@ -1,0 +1,16 @@
+#pragma once
+
+#include "admin/check/rehearsal_facts.hpp"
+#include "ha/orders/server_actions_io.hpp"
+
+namespace pgtorii::admin::check {
+
+/// Reads the free slots and the client rules of `target.node`.
+runtime::awaitable<rehearsal_facts> read_rehearsal_facts(ha::order_target target);
+
+/// Connects from the host of `target.node` to `target.other`, with the primary_conninfo that a
+/// failover would give it. A primary also tries the candidate's setting, as it does when it
+/// rejoins.
+runtime::awaitable<stream_test> test_stream(ha::order_target target, bool is_standby);
+
+}  // namespace pgtorii::admin::check
