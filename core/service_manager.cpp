@@ -54,9 +54,6 @@ std::vector<runtime::descriptor> take_given_sockets()
         ::fcntl(fd, F_SETFL, ::fcntl(fd, F_GETFL) | O_NONBLOCK);
         found.emplace_back(fd);
     }
-    // Scripts that we run are not meant.
-    ::unsetenv("LISTEN_PID");
-    ::unsetenv("LISTEN_FDS");
     return found;
 }
 

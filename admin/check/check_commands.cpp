@@ -173,7 +173,53 @@ std::string name_of_user(uid_t id)
     return known ? std::string{known->pw_name} : std::to_string(id);
 }
 
+/// Whether the command, or the script that it names, starts PostgreSQL on this host.
+bool leaves_server_behind(std::string_view text)
+{
+    if (starts_local_server(text)) return true;
+    const auto program = program_of(text);
+    std::error_code failure;
+    if (!program || !fs::is_regular_file(*program, failure)) return false;
+    std::string script(64 * 1024, '\0');
+    std::ifstream file{*program, std::ios::binary};
+    file.read(script.data(), static_cast<std::streamsize>(script.size()));
+    script.resize(static_cast<std::size_t>(file.gcount()));
+    // A script can pass commands to ssh in ways that only a shell can follow.
+    return script.starts_with("#!") && script.find("ssh") == std::string::npos &&
+           starts_local_server(script);
+}
+
 }  // namespace
+
+bool starts_local_server(std::string_view text)
+{
+    constexpr std::array<std::string_view, 6> other_launchers{"ssh",    "systemd-run", "kubectl",
+                                                              "docker", "podman",      "echo"};
+    bool is_elsewhere = false;
+    bool is_pg_ctl = false;
+    char quote = '\0';
+    while (!text.empty()) {
+        const bool is_comment = quote == '\0' && text.front() == '#';
+        const auto word = text.substr(0, text.find_first_of(is_comment ? "\n" : " \t\n;&|()'\""));
+        const auto name = word.substr(word.rfind('/') + 1);
+        if (is_pg_ctl && !is_elsewhere && (word == "start" || word == "restart")) return true;
+        is_elsewhere |= std::ranges::find(other_launchers, name) != other_launchers.end();
+        is_pg_ctl |= name == "pg_ctl" || name == "pg_ctlcluster";
+        if (word.size() == text.size()) break;
+        const char next = text[word.size()];
+        text.remove_prefix(word.size() + 1);
+        if (word.ends_with('\\')) continue;
+        if (next == quote) {
+            quote = '\0';
+        } else if (quote == '\0' && (next == '\'' || next == '"')) {
+            quote = next;
+        } else if (std::string_view{"\n;&|"}.find(next) != std::string_view::npos) {
+            is_pg_ctl = false;
+            is_elsewhere = is_elsewhere && quote != '\0';
+        }
+    }
+    return false;
+}
 
 bool has_service()
 {
@@ -320,6 +366,13 @@ std::vector<config::diagnostic> check_commands(const configuration& of, const ru
     std::vector<config::diagnostic> found;
     for (const auto& each : commands_of(of.values)) {
         if (auto wrong = check_command(of.file, each, who)) found.push_back(std::move(*wrong));
+        if (!leaves_server_behind(each.text)) continue;
+        found.push_back(
+            finding(severity::warning, of.file,
+                    fmt::format("{} starts PostgreSQL as part of pgtorii's service or container",
+                                each.parameter),
+                    "The server inherits pgtorii's limits and capabilities, and can be killed with "
+                    "it. Start the server with systemctl, or through ssh."));
     }
     return found;
 }

@@ -27,6 +27,9 @@ std::vector<command> commands_of(const config::settings& values);
 /// knows.
 std::optional<std::string> program_of(std::string_view text);
 
+/// Whether this shell text starts PostgreSQL on this host, with pg_ctl or pg_ctlcluster.
+bool starts_local_server(std::string_view text);
+
 enum class program_fault : std::uint8_t {
     none,
     unknown,         ///< No directory of PATH has it.

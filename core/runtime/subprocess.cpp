@@ -8,22 +8,42 @@
 #include <boost/asio/this_coro.hpp>
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <array>
 #include <cerrno>
 #include <csignal>
 #include <fcntl.h>
 #include <memory>
 #include <spawn.h>
+#include <string_view>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 #include <utility>
+#include <vector>
 
 namespace pgtorii::runtime {
 namespace {
 
 namespace asio = boost::asio;
 using stream_descriptor = asio::posix::basic_stream_descriptor<executor>;
+
+/// Returns the environment without the variables that systemd means for this process alone. With
+/// them, a PostgreSQL server that a command starts would report its state as that of this service.
+std::vector<char*> command_environment()
+{
+    constexpr std::array<std::string_view, 9> omitted{
+        "NOTIFY_SOCKET=", "LISTEN_PID=",    "LISTEN_PIDFDID=",   "LISTEN_FDS=",   "LISTEN_FDNAMES=",
+        "WATCHDOG_PID=",  "WATCHDOG_USEC=", "SYSTEMD_EXEC_PID=", "INVOCATION_ID="};
+    std::vector<char*> kept;
+    for (char** each = environ; *each; ++each) {
+        const std::string_view entry = *each;
+        if (std::ranges::none_of(omitted, [entry](auto name) { return entry.starts_with(name); }))
+            kept.push_back(*each);
+    }
+    kept.push_back(nullptr);
+    return kept;
+}
 
 /// What posix_spawn is told, freed at the end.
 class spawn_plan {
@@ -61,8 +81,8 @@ public:
         std::string copy = text;
         const std::array<char*, 4> arguments{shell.data(), option.data(), copy.data(), nullptr};
         pid_t pid = -1;
-        const int failure =
-            ::posix_spawn(&pid, "/bin/sh", &actions_, &attributes_, arguments.data(), environ);
+        const int failure = ::posix_spawn(&pid, "/bin/sh", &actions_, &attributes_,
+                                          arguments.data(), command_environment().data());
         if (failure != 0) return error_code(failure, boost::system::system_category());
         return pid;
     }

@@ -17,7 +17,7 @@ UNIT = dict(re.findall(r"^(\w+)=(.*)$", UNIT_FILE.read_text().split("[Service]")
 # Most restrictions of systemd.exec(5) imply NoNewPrivileges, so every line that is not listed here is taken to.
 LEAVES_PRIVILEGES = {"Type", "User", "ExecStart", "ExecReload", "KillSignal", "TimeoutStopSec", "Restart", "WantedBy",
                      "LimitNOFILE", "RuntimeDirectory", "StateDirectory", "LogsDirectory", "AmbientCapabilities",
-                     "ProtectSystem", "ProtectControlGroups", "PrivateTmp"}
+                     "ProtectSystem", "ProtectControlGroups", "PrivateTmp", "KillMode"}
 HARDENED = {**UNIT, "NoNewPrivileges": "yes"}
 POWERLESS = {**HARDENED, "AmbientCapabilities": ""}
 RECIPE = {"if_up_cmd": "ip addr add $_IP_$/24 dev eth0 label eth0:0", "if_down_cmd": "ip addr del $_IP_$/24 dev eth0"}
