@@ -20,6 +20,7 @@
 #include "config/load/cross_checks.hpp"
 #include "config/load/load.hpp"
 #include "config/parameters/sample.hpp"
+#include "core/base/absent_file.hpp"
 #include "core/command_line.hpp"
 #include "core/daemon.hpp"
 #include "core/gate.hpp"
@@ -146,6 +147,13 @@ int bear_witness(const core::command_line& call, config::config_file file,
 
 int serve(const core::command_line& call)
 {
+    if (pgtorii::is_absent_file(call.config_file)) {
+        say(message_level::fatal,
+            fmt::format("could not open configuration file \"{}\": No such file or directory",
+                        call.config_file.string()),
+            "Create it with \"pgtorii init\", or specify another file with -f.");
+        return exit_fatal;
+    }
     std::optional<core::detachment> detached;
     if (!call.stays_in_foreground) detached = core::detachment::begin();
     auto file = load(call);
