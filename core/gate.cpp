@@ -1,6 +1,7 @@
 #include "core/gate.hpp"
 
 #include "core/abandoned_connections.hpp"
+#include "core/address_clients.hpp"
 #include "core/base/counted.hpp"
 #include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
@@ -28,6 +29,12 @@ namespace {
 constexpr std::chrono::milliseconds smart_look_period{50};
 
 constexpr std::chrono::seconds goodbye_limit{2};
+
+/// Half of the service's TimeoutStopSec.
+constexpr std::chrono::seconds failover_wait_limit{30};
+
+/// A server that does not respond must not keep the process in the state `starting`.
+constexpr std::chrono::seconds first_check_limit{5};
 
 /// One thread, so that a flood of passwords leaves room for queries.
 constexpr std::size_t calculation_thread_count = 1;
@@ -144,6 +151,7 @@ void gate::open_listeners()
         if (auto made = listening_socket::adopt(std::move(given), settings_->port))
             listeners_.push_back(std::move(*made));
     }
+    connection_hold::release(listeners_);
     // Where a service manager listens for us, the configuration has nothing to add.
     const bool has_unix = std::ranges::any_of(listeners_, &listening_socket::is_unix);
     const bool has_tcp = !std::ranges::all_of(listeners_, &listening_socket::is_unix);
@@ -185,6 +193,18 @@ std::size_t gate::session_count() const
     return count;
 }
 
+awaitable<std::size_t> gate::count_sessions(leader_handover::session_test test)
+{
+    const auto count = std::make_shared<std::atomic<std::size_t>>(0);
+    on_each_home([count, test](session_home& home) {
+        home.for_each_session([&](hosted_session& session) {
+            if (test(session)) ++*count;
+        });
+    });
+    co_await synchronize_workers();
+    co_return count->load();
+}
+
 void gate::join_watchdog(const ha::watchdog_config& config)
 {
     watchdog_ = std::make_unique<ha::watchdog>(control_, settings_, config, watchdogs_, [this] {
@@ -200,6 +220,18 @@ void gate::join_watchdog(const ha::watchdog_config& config)
                         const auto& done) { run_watchdog_command(*this, what, done); }});
     watchdog_acceptor_ =
         std::make_unique<watchdog_acceptor>(control_.get_executor(), config, *watchdog_);
+    handover_ = std::make_unique<leader_handover>(
+        control_.get_executor(),
+        leader_handover::process_parts{
+            .gate = *this,
+            .watchdog = *watchdog_,
+            .listeners = listeners_,
+            .stopping = stopping_,
+            .is_failing_over = [this] { return cluster_->is_failing_over(); },
+            .count_sessions =
+                [this](leader_handover::session_test test) {
+                    return count_sessions(std::move(test));
+                }});
 }
 
 void gate::start_workers()
@@ -213,9 +245,11 @@ void gate::run(const std::function<void()>& ready)
 {
     start_workers();
     tasks_.spawn([this] { return sweep(); });
+    if (handover_) handover_->start();
     if (watchdog_) watchdog_acceptor_->open();
     cluster_->start();
     if (watchdog_) admin_tasks_.spawn([this] { return release_abandoned_connections(*this); });
+    tasks_.spawn([this] { return finish_startup(); });
     lanes_.front()->loop.post([this] { acceptor_->open(); });
     ready();
     control_.run();
@@ -228,6 +262,37 @@ void gate::run(const std::function<void()>& ready)
         each->cluster.reset();
     }
     listeners_.clear();
+}
+
+awaitable<> gate::finish_startup()
+{
+    const auto limit = clock::now() + first_check_limit;
+    while (clock::now() < limit) {
+        if (const auto seen = cluster_->evidence(); seen.is_complete || seen.primary >= 0) break;
+        runtime::timer pause{control_.get_executor(), smart_look_period / 5};
+        (void)co_await pause.async_wait(tuple_token);
+    }
+    is_starting_ = false;
+    if (handover_) handover_->update();
+}
+
+ha::availability gate::availability() const
+{
+    if (stopping_) return ha::availability::stopping;
+    if (is_draining_) return ha::availability::draining;
+    return is_starting_ ? ha::availability::starting : ha::availability::serving;
+}
+
+void gate::set_draining(bool is_draining)
+{
+    is_draining_ = is_draining;
+    if (handover_) handover_->update();
+}
+
+awaitable<ha::outcome> gate::hand_over(bool waits)
+{
+    if (!handover_) co_return ha::refusal{.message = "watchdog is not enabled"};
+    co_return co_await handover_->request(waits);
 }
 
 void gate::on_signal(signal_request request, int signal_number)
@@ -257,7 +322,11 @@ void gate::stop(stop_mode mode)
     if (is_first) tell_service_manager("STOPPING=1");
     if (is_first) cluster_->resume_all();  // the console cannot resume them any more
     // A harder mode overtakes a softer one that is under way; never the other way round.
-    if (is_first || mode > *stopping_) stopping_ = mode;
+    if (is_first || mode > *stopping_) {
+        stopping_ = mode;
+        stopping_since_ = clock::now();
+    }
+    if (handover_) handover_->update();
     if (watchdog_ && mode == stop_mode::immediate) watchdog_->stop_alone();
     if (is_first) tasks_.spawn([this] { return shut_down(); });
 }
@@ -281,6 +350,23 @@ awaitable<> gate::synchronize_workers()
     while (*left > 0) (void)co_await done->async_wait(tuple_token);
 }
 
+/// Lets a failover and its scripts end, unless the shutdown is not to wait for anything.
+awaitable<> gate::finish_failover()
+{
+    while (cluster_->is_failing_over() && *stopping_ < stop_mode::fast &&
+           settings_->shutdown_timeout.count() > 0) {
+        if (!failover_wait_end_) {
+            failover_wait_end_ = clock::now() + failover_wait_limit;
+            log(config::message_level::log,
+                fmt::format("waiting up to {} s for the failover and its commands to finish",
+                            failover_wait_limit.count()));
+        }
+        if (clock::now() >= *failover_wait_end_) break;
+        runtime::timer pause{control_.get_executor(), smart_look_period};
+        (void)co_await pause.async_wait(tuple_token);
+    }
+}
+
 /// Closes each client between two transactions. Returns when none is left, at shutdown_timeout, or
 /// when a harder stop has been asked for.
 awaitable<> gate::finish_sessions()
@@ -289,7 +375,9 @@ awaitable<> gate::finish_sessions()
     // A worker may have handed a client to another one just before its acceptor closed.
     co_await synchronize_workers();
     on_each_home([](session_home& home) { home.finish_sessions(); });
-    const auto limit = clock::now() + settings_->shutdown_timeout;
+    // A handover may have used up the time.
+    const auto limit = std::max(stopping_since_ + settings_->shutdown_timeout,
+                                clock::now() + leader_handover::grace_period);
     runtime::timer pause{control_.get_executor()};
     while (session_count() > 0 && *stopping_ == stop_mode::draining) {
         if (clock::now() >= limit) {
@@ -302,10 +390,12 @@ awaitable<> gate::finish_sessions()
     }
 }
 
-/// Ends everything, in order: no new clients, the clients there are, the control plane.
+/// Ends everything, in order: the leadership, new clients, the sessions, the control plane.
 awaitable<> gate::shut_down()
 {
     runtime::timer pause{control_.get_executor()};
+    co_await finish_failover();
+    if (handover_) co_await handover_->prepare_stop();
     co_await close_acceptor();
     listeners_.clear();
     while (*stopping_ == stop_mode::smart && session_count() > 0) {
@@ -321,10 +411,12 @@ awaitable<> gate::shut_down()
             (void)co_await pause.async_wait(tuple_token);
         }
     }
+    co_await finish_failover();
     if (watchdog_ && *stopping_ != stop_mode::immediate) co_await watchdog_->wait_for_others();
     // Only now: until the last client has gone, an administrator may want to see or hurry it.
     admin_tasks_.stop();
     co_await admin_tasks_.join();
+    if (handover_) co_await handover_->stop();
     co_await cluster_->stop_failover();
     if (watchdog_) co_await watchdog_acceptor_->leave(*stopping_ != stop_mode::immediate);
     co_await cluster_->stop_monitoring();

@@ -4,6 +4,7 @@
 #include "core/client_acceptor.hpp"
 #include "core/cluster/cluster.hpp"
 #include "core/command_line.hpp"
+#include "core/leader_handover.hpp"
 #include "core/links/cancel_registry.hpp"
 #include "core/listener.hpp"
 #include "core/operations.hpp"
@@ -69,6 +70,9 @@ public:
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
     runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override;
+    ha::availability availability() const override;
+    void set_draining(bool is_draining) override;
+    runtime::awaitable<ha::outcome> hand_over(bool waits) override;
     runtime::task_group& admin_tasks() override { return admin_tasks_; }
 
 private:
@@ -89,6 +93,8 @@ private:
     runtime::awaitable<> close_acceptor();
     void on_signal(signal_request request, int signal_number);
     runtime::awaitable<> sweep();
+    runtime::awaitable<> finish_startup();
+    runtime::awaitable<> finish_failover();
     runtime::awaitable<> finish_sessions();
     runtime::awaitable<> shut_down();
     runtime::awaitable<std::optional<std::string>> install(settings_ptr settings,
@@ -99,6 +105,7 @@ private:
     runtime::awaitable<> answer_console(console_question asked,
                                         std::function<void(std::string)> deliver);
     std::size_t session_count() const;
+    runtime::awaitable<std::size_t> count_sessions(leader_handover::session_test test);
     template <class Function>
     void on_each_home(Function function)
     {
@@ -121,6 +128,7 @@ private:
     ha::watchdog_board& watchdogs_;
     std::unique_ptr<ha::watchdog> watchdog_;  // null: use_watchdog is off
     std::unique_ptr<watchdog_acceptor> watchdog_acceptor_;
+    std::unique_ptr<leader_handover> handover_;
     std::unique_ptr<core::cluster> cluster_;  // outlives the lanes, which hold its connections
     console console_;
     std::vector<listening_socket> listeners_;
@@ -132,7 +140,11 @@ private:
     runtime::side_threads look_ups_;
     runtime::side_threads names_;
     runtime::side_threads analyses_;
+    bool is_starting_ = true;
+    bool is_draining_ = false;
     std::optional<stop_mode> stopping_;
+    clock::time_point stopping_since_{};  // in the present mode
+    std::optional<clock::time_point> failover_wait_end_;
 };
 
 }  // namespace pgtorii::core

@@ -25,6 +25,11 @@ ha::refusal witness_refusal()
             .detail = "A witness has no backends. Send the command to another watchdog node."};
 }
 
+runtime::awaitable<ha::outcome> operations::hand_over(bool /*waits*/)
+{
+    co_return witness_refusal();
+}
+
 ha::outcome rotate_log_of(const config::settings& settings)
 {
     if (!settings.logging_collector) {

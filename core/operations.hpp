@@ -49,6 +49,14 @@ public:
     /// after a stop command this node leaves last.
     virtual runtime::awaitable<ha::outcome> tell_members(ha::member_order what) = 0;
 
+    /// Whether this process takes clients, whatever the state of the servers.
+    virtual ha::availability availability() const { return ha::availability::serving; }
+    /// A draining process serves, but fails its readiness probes and avoids the leadership.
+    virtual void set_draining(bool /*is_draining*/) {}
+    /// Gives the watchdog's leadership and the virtual IP to another node. Returns when that node
+    /// leads if `waits`, and otherwise when the handover has begun.
+    virtual runtime::awaitable<ha::outcome> hand_over(bool waits);
+
     /// The tasks of the admin servers. They are cancelled when the last client has left, and joined
     /// before run() returns.
     virtual runtime::task_group& admin_tasks() = 0;

@@ -53,6 +53,7 @@ runtime::awaitable<web_answer> promote_server(web_call& call);
 runtime::awaitable<web_answer> switch_over(web_call& call);
 // web_watchdog.cpp
 runtime::awaitable<web_answer> get_watchdog(web_call& call);
+runtime::awaitable<web_answer> hand_over_leadership(web_call& call);
 // web_sessions.cpp
 runtime::awaitable<web_answer> get_pools(web_call& call);
 runtime::awaitable<web_answer> get_sessions(web_call& call);
@@ -78,6 +79,7 @@ runtime::awaitable<web_answer> get_problems(web_call& call);
 runtime::awaitable<web_answer> get_metrics(web_call& call);
 runtime::awaitable<web_answer> get_page(web_call& call);
 runtime::awaitable<web_answer> get_api_document(web_call& call);
+runtime::awaitable<web_answer> get_instance_readiness(web_call& call);
 runtime::awaitable<web_answer> drain(web_call& call);
 
 }  // namespace pgtorii::admin

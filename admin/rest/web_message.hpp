@@ -1,5 +1,7 @@
 #pragma once
 
+#include "config/auth/ip_address.hpp"
+
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -25,6 +27,7 @@ struct web_request {
     std::string fetch_site;  ///< Sec-Fetch-Site and Sec-Fetch-Mode: browsers send them.
     std::string fetch_mode;
     bool keeps_alive = false;
+    std::optional<config::ip_address> local_address{};  ///< To which the client has connected.
 };
 
 struct web_answer {

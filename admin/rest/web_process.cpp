@@ -23,7 +23,8 @@ constexpr std::string_view plain_text = "text/plain; charset=utf-8";
 /// Why new clients should go elsewhere; empty: they are welcome.
 std::string_view unreadiness_of(const web_house& house)
 {
-    if (house.is_draining) return "draining";
+    if (house.gate.availability() == ha::availability::draining) return "draining";
+    if (house.gate.availability() == ha::availability::stopping) return "stopping";
     const auto& view = *house.gate.cluster()->view();
     if (view.main_node() < 0) return "no server is up";
     if (view.is_valid(view.primary) &&
@@ -69,11 +70,23 @@ awaitable<web_answer> get_readiness(web_call& call)
     co_return web_answer{.status = 503, .body = std::string{why} + "\n", .type = plain_text};
 }
 
+awaitable<web_answer> get_instance_readiness(web_call& call)
+{
+    web_answer answer{.status = 503, .body = "ok\n", .type = plain_text};
+    switch (call.house.gate.availability()) {
+    case ha::availability::serving: answer.status = 200; break;
+    case ha::availability::draining: answer.body = "draining\n"; break;
+    case ha::availability::starting: answer.body = "starting\n"; break;
+    case ha::availability::stopping: answer.body = "stopping\n"; break;
+    }
+    co_return answer;
+}
+
 awaitable<web_answer> drain(web_call& call)
 {
     const auto* const wish = call.body.if_contains("drain");
     if (wish && !wish->is_bool()) co_return web_error(400, "\"drain\" must be true or false");
-    call.house.is_draining = !wish || wish->get_bool();
+    call.house.gate.set_draining(!wish || wish->get_bool());
     co_return answer_of(std::nullopt);
 }
 

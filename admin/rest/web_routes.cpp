@@ -24,6 +24,7 @@ constexpr web_route routes[] = {
     {"GET", "/", none, &get_page},
     {"GET", "/livez", none, &get_liveness},
     {"GET", "/readyz", none, &get_readiness},
+    {"GET", "/readyz/instance", none, &get_instance_readiness},
     {"GET", "/openapi.json", none, &get_api_document},
     {"GET", "/metrics", read, &get_metrics},
     {"GET", "/api/overview", read, &get_overview},
@@ -49,6 +50,7 @@ constexpr web_route routes[] = {
     {"POST", "/api/queries/reset", act, &reset_queries, "reset the query statistics"},
     {"POST", "/api/failover/pause", act, &pause_failover, "pause automatic failover"},
     {"POST", "/api/failover/resume", act, &resume_failover, "resume automatic failover"},
+    {"POST", "/api/watchdog/handover", act, &hand_over_leadership, "hand over the leadership"},
     {"POST", "/api/watchdog/serve-alone", act, &serve_alone, "serve without a quorum"},
     {"POST", "/api/reload", act, &reload_parameters, "reload the configuration"},
     {"POST", "/api/cache/forget", act, &forget_cache, "invalidate the query cache"},
@@ -98,7 +100,7 @@ found_route find_route(const web_request& request)
         int id = -1;
         if (!fits(each.path, request.path, id)) continue;
         // Load balancers probe by OPTIONS, as HAProxy does by default.
-        const bool is_probe = each.path == "/readyz" || each.path == "/livez";
+        const bool is_probe = each.path.starts_with("/readyz") || each.path == "/livez";
         if (each.method == method || (is_probe && method == "OPTIONS")) return {&each, id};
         allowed = is_probe               ? "GET, HEAD, OPTIONS"
                   : each.method == "GET" ? "GET, HEAD"

@@ -21,7 +21,6 @@ namespace pgtorii::admin {
 struct web_house {
     core::operations& gate;
     core::command_line command_line;  ///< Locates the configuration files.
-    bool is_draining = false;         ///< /readyz says no, so that new clients go elsewhere.
     std::uint64_t scrape_count = 0;   ///< With format=pgpool2.
     problems::problem_monitor problem_monitor{gate, command_line.config_file};
     sample_ring samples{};

@@ -1,6 +1,7 @@
 #include "admin/rest/web_server.hpp"
 
 #include "admin/rest/web_access.hpp"
+#include "core/address_clients.hpp"
 #include "core/control_socket.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/pid_file.hpp"
@@ -134,7 +135,8 @@ awaitable<bool> web_server::take_step(client_state& client)
     client.is_within = false;
     client.connection.disarm();
     client.connection.is_busy = true;
-    const auto request = client.reader.request();
+    auto request = client.reader.request();
+    request.local_address = core::local_address_of(client.connection.fd());
     const auto told = co_await answer(client, request);
     client.connection.is_busy = false;
     client.connection.arm(idle_limit);

@@ -49,4 +49,13 @@ runtime::awaitable<web_answer> get_watchdog(web_call& call)
                      {"members", std::move(members)}});
 }
 
+runtime::awaitable<web_answer> hand_over_leadership(web_call& call)
+{
+    auto& gate = call.house.gate;
+    // No response can be sent from the virtual IP once it has moved.
+    const auto address = config::ip_address::parse(gate.settings()->delegate_ip);
+    const bool waits = !address || call.request.local_address != address;
+    co_return answer_of(co_await gate.hand_over(waits));
+}
+
 }  // namespace pgtorii::admin

@@ -29,6 +29,7 @@ public:
     admin_connection& operator=(const admin_connection&) = delete;
 
     const core::peer_address& address() const { return address_; }
+    int fd() const { return socket_.get(); }
 
     /// The connection ends `limit` from now, unless disarm() comes before.
     void arm(clock::duration limit);

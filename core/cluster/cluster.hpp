@@ -54,6 +54,7 @@ public:
     /// Creates a worker's part, before start(). The caller keeps it until all workers have stopped.
     std::unique_ptr<cluster_context> make_context(session_home& home);
     void start();
+    bool is_failing_over() const { return failover_->has_unfinished_work(); }
     /// The first step of stopping: ends recovery and failover, which need the watchdog.
     runtime::awaitable<> stop_failover();
     /// The second step: ends the monitor and the other background connections.

@@ -9,6 +9,7 @@
 #include "core/session/session_report.hpp"
 #include "core/session/startup/client_login.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <exception>
 #include <utility>
@@ -198,6 +199,16 @@ std::optional<session_process> client_session::as_process() const
 session_facts client_session::facts_now() const
 {
     return facts_of(session_);
+}
+
+bool client_session::is_busy_since(clock::time_point then) const
+{
+    const auto& client = session_.client;
+    if (session_.idle_time.is_now() && !session_.transaction.is_open()) return false;
+    if (!client.is_logged_in || !client.has_key || client.is_replication || client.wants_console())
+        return false;
+    const auto facts = facts_now();
+    return client.home.loop.now() - std::max(facts.transaction_time, facts.state_time) <= then;
 }
 
 bool client_session::is_admitted_to(const pool_set& pools, clock::time_point then) const

@@ -32,6 +32,8 @@ public:
     void signal(std::uint32_t pid, session_signal what) override;
     std::optional<session_process> as_process() const override;
     session_facts facts_now() const override;
+    int socket() const override { return session_.client.socket.fd(); }
+    bool is_busy_since(clock::time_point then) const override;
     bool is_in(const cluster_context& cluster) const override
     {
         return session_.client.is_in(cluster);

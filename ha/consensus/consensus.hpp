@@ -54,6 +54,8 @@ struct peer_sight {
     /// Nullopt until the node has sent one; a node of the first release never does.
     std::optional<member_message::status> status{};
     clock::time_point status_at{};  ///< When it arrived.
+
+    availability state() const { return status ? status->state : availability::serving; }
 };
 
 /// One member's part in the agreement: who leads, and on which state all go on. Knows no socket,
@@ -88,6 +90,13 @@ public:
     void on_written(bool is_done, clock::time_point now);
     /// Why this member should not lead, now: its network, for example. Empty: it may.
     void on_flaw(std::string flaw, clock::time_point now);
+    /// A node that is less available than another is not the first choice as leader. It stays
+    /// eligible, because no node can write without a leader.
+    void on_availability(availability state, clock::time_point now);
+    availability own_availability() const { return availability_; }
+    /// Whether this leader can hand over to a node that accepts clients, and that is not draining
+    /// unless this node accepts none.
+    bool has_successor(clock::time_point now) const;
     /// Whether all trusted_servers answer: takes_half_votes needs it.
     void on_trusted(bool do_answer) { trusted_answer_ = do_answer; }
     /// What this member sees of the servers: goes to the leader.
@@ -329,6 +338,7 @@ private:
     int vote_owed_ = -1;  // to this candidate, when the vote is on disk
     clock::time_point vote_asked_at_{};
     std::string flaw_;
+    availability availability_ = availability::serving;
     bool trusted_answer_ = true;
     bool was_mute_ = false;
 

@@ -70,15 +70,17 @@ bool consensus::may_stand(std::uint64_t released) const
     return !config_.is_witness && flaw_.empty() && votes(released);
 }
 
-/// No member that is there has a higher priority. The leader isn't counted: another one is needed
-/// only when it is lost.
+/// No member that is there is more available, or as available with a higher priority. The leader
+/// isn't counted: another one is needed only when it is lost.
 bool consensus::is_first_choice() const
 {
     return std::none_of(peers_.begin(), peers_.end(), [this](const peer& each) {
         const auto& sight = each.sight;
         const bool is_there = now_ < sight.heard_at + 3 * config_.times.election &&
                               sight.id != leader_ && !each.is_lost && !sight.has_left;
-        return is_there && !sight.is_witness && sight.priority > config_.priority;
+        const bool is_preferred = sight.state() == availability_ ? sight.priority > config_.priority
+                                                                 : sight.state() < availability_;
+        return is_there && !sight.is_witness && is_preferred;
     });
 }
 

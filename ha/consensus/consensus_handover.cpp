@@ -20,11 +20,39 @@ clock::time_point vip_failure_of(const peer_sight& peer)
     return peer.status_at - *peer.status->vip_failure_age;
 }
 
+bool is_eligible_leader(const peer_sight& peer)
+{
+    return !peer.is_witness && !peer.has_left && (!peer.status || peer.status->can_lead);
+}
+
+bool has_recent_vip_failure(const peer_sight& peer, clock::time_point now)
+{
+    return vip_failure_of(peer) >= now - vip_series_length;
+}
+
 }  // namespace
+
+void consensus::on_availability(availability state, clock::time_point now)
+{
+    begin(now);
+    availability_ = state;
+    finish();
+}
+
+bool consensus::has_successor(clock::time_point now) const
+{
+    const auto worst =
+        accepts_clients(availability_) ? availability::serving : availability::draining;
+    return std::ranges::any_of(peers_, [&](const peer& each) {
+        return now < each.answered + 2 * config_.times.heartbeat &&
+               is_eligible_leader(each.sight) && each.sight.state() <= worst &&
+               !has_recent_vip_failure(each.sight, now);
+    });
+}
 
 void consensus::send_status()
 {
-    member_message::status own{.can_vote = is_certain() && has_disk_};
+    member_message::status own{.can_vote = is_certain() && has_disk_, .state = availability_};
     own.can_lead = own.can_vote && !config_.is_witness && flaw_.empty();
     for (const auto& each : reports_) {
         if (each.found == server_report::finding::unreachable)
@@ -53,11 +81,11 @@ bool consensus::should_leave_for_vip(clock::time_point now) const
 {
     if (!can_decide(now) || !vip_failing_since_ || now < *vip_failing_since_ + vip_patience)
         return false;
-    const auto series_begun = *vip_failing_since_ - vip_series_length;
     return std::ranges::any_of(peers_, [&](const peer& each) {
         const bool answers = now < each.answered + 2 * config_.times.heartbeat;
         return answers && each.sight.status && can_succeed(each) &&
-               vip_failure_of(each.sight) < series_begun;
+               accepts_clients(each.sight.state()) &&
+               !has_recent_vip_failure(each.sight, *vip_failing_since_);
     });
 }
 
@@ -84,17 +112,21 @@ void consensus::enter(departure::step next)
 
 bool consensus::can_succeed(const peer& other) const
 {
-    const auto& sight = other.sight;
-    return !sight.is_witness && !sight.has_left && other.confirmed == memory_.state.id &&
-           (!sight.status || sight.status->can_lead);
+    return is_eligible_leader(other.sight) && other.confirmed == memory_.state.id;
 }
 
-/// Prefers a node that can inherit grants, then the oldest failure to set the virtual IP, then the
-/// highest wd_priority. Returns null if no suitable node has answered in this step.
+/// Prefers a node that will serve at the virtual IP, then one that is not draining, then one that
+/// can inherit grants, then the oldest failure to set the virtual IP, then the highest wd_priority.
+/// Returns null if no suitable node has answered in this step.
 const consensus::peer* consensus::best_successor() const
 {
-    const auto rank = [](const peer_sight& sight) {
-        return std::tuple{!sight.status, vip_failure_of(sight), -std::int64_t{sight.priority}};
+    const auto rank = [this](const peer_sight& sight) {
+        return std::tuple{!accepts_clients(sight.state()),
+                          has_recent_vip_failure(sight, now_),
+                          sight.state(),
+                          !sight.status,
+                          vip_failure_of(sight),
+                          -std::int64_t{sight.priority}};
     };
     const peer* best = nullptr;
     for (const auto& each : peers_) {

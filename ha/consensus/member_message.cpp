@@ -315,6 +315,7 @@ void put(writer& out, const message::status& what)
     put_set(out, what.unreachable);
     out.put(what.vip_failure_age.has_value());
     if (what.vip_failure_age) out.put(*what.vip_failure_age);
+    if (what.state != availability::serving) out.put(what.state);
 }
 void take(reader& in, message::status& what)
 {
@@ -322,6 +323,9 @@ void take(reader& in, message::status& what)
     what.can_lead = in.flag(bad_status);
     what.unreachable = take_set(in, bad_status);
     if (in.flag(bad_status)) what.vip_failure_age = in.length(bad_status);
+    if (in.left() == 0) return;
+    what.state = in.choice(bad_status, availability::stopping);
+    if (what.state == availability::serving) in.fail("unexpected data after end of message");
 }
 
 void put(writer& out, const message::succession& what)
@@ -346,6 +350,15 @@ message::body take_body(reader& in, std::size_t index, std::index_sequence<Index
 }
 
 }  // namespace
+
+member_message without_availability(member_message message)
+{
+    if (auto* const status = std::get_if<member_message::status>(&message.content)) {
+        status->can_lead = status->can_lead && status->state == availability::serving;
+        status->state = availability::serving;
+    }
+    return message;
+}
 
 std::vector<std::byte> encode(const member_message& message)
 {

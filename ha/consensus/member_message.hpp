@@ -30,6 +30,15 @@ enum class recall : std::uint8_t {
     lost,   ///< Its file was damaged, or another member's.
 };
 
+/// Whether a node takes clients. The leader should be a node with the lowest value.
+enum class availability : std::uint8_t { serving, draining, starting, stopping };
+
+/// Whether a leader in this state may take the virtual IP.
+inline bool accepts_clients(availability state)
+{
+    return state <= availability::draining;
+}
+
 /// What one member has seen of one server, at its last looks.
 struct server_report {
     enum class finding : std::uint8_t { answers, refuses, unreachable };
@@ -170,6 +179,7 @@ struct status {
     server_set unreachable{};  ///< The servers that the sender can't reach.
     /// Time since the sender last failed to set the virtual IP; nullopt if it has not failed.
     std::optional<clock::duration> vip_failure_age{};
+    availability state = availability::serving;  ///< Only another value is encoded.
     friend bool operator==(const status&, const status&) = default;
 };
 
@@ -222,6 +232,9 @@ inline bool is_extension(const member_message& message)
     return std::holds_alternative<member_message::status>(message.content) ||
            std::holds_alternative<member_message::succession>(message.content);
 }
+
+/// Returns the message for a node that can't read status::state: see reads_availability().
+member_message without_availability(member_message message);
 
 /// Why bytes are no message: for the log.
 struct unreadable {

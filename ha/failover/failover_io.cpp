@@ -270,7 +270,10 @@ awaitable<void> failover::run_queue()
 awaitable<void> failover::carry_out(failover_order order, std::uint64_t machine)
 {
     order_result how{.is_done = true};
+    const bool is_script = order.what == failover_order::kind::command;
+    if (is_script) ++script_count_;
     if (role_ == role::deciding && machine == machine_number_) how = co_await result_of(order);
+    if (is_script) --script_count_;
     if (tasks_.is_stopped() || machine != machine_number_) co_return;
     machine_.on_result(order.id, std::move(how));
     servers_.probe_from(order.node, clock::now());

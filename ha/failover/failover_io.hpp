@@ -51,6 +51,12 @@ public:
 
     /// A failover or switchover is making progress, or about to begin.
     bool is_at_work() const { return has_news_ || is_storing_ || machine_.is_at_work(); }
+    /// Whether stop() would interrupt a failover, a switchover or a script.
+    bool has_unfinished_work() const
+    {
+        return script_count_ > 0 ||
+               (role_ == role::deciding && (!queue_.empty() || machine_.is_at_work()));
+    }
 
     /// False while no leader of the watchdog has confirmed the record.
     bool has_current_record() const { return role_ == role::deciding || role_ == role::following; }
@@ -119,6 +125,7 @@ private:
     bool has_news_ = false;
     bool is_storing_ = false;
     bool is_script_running_ = false;  // an exclusive one
+    std::size_t script_count_ = 0;    // that are running or about to run
     runtime::timer wake_;
     std::deque<failover_order> queue_;
     runtime::timer queue_wake_;

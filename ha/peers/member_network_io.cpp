@@ -88,6 +88,7 @@ struct member_network::peer {
     line_ptr calls;                                          // the other way round
     std::string calls_from;
     bool reads_extensions = false;  // by its newest connection
+    bool reads_availability = false;
     std::string trouble = "not connected yet";
 };
 
@@ -196,7 +197,9 @@ void member_network::send(const member_message& message)
     cluster_ = message.cluster;
     if (is_extension(message) && !to->reads_extensions) return;
     for (const auto& line : {to->called, to->calls}) {
-        if (line && !line->has_ended()) return line->send(message);
+        if (!line || line->has_ended()) continue;
+        return to->reads_availability ? line->send(message)
+                                      : line->send(without_availability(message));
     }
 }
 
@@ -272,6 +275,7 @@ runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line
         co_return false;
     }
     other.reads_extensions = reads_extensions(its.substr(1));
+    other.reads_availability = reads_availability(its.substr(1));
     if (!found.remark.empty()) {
         complain_of(
             other.id, found.remark, told_,

@@ -19,6 +19,7 @@ constexpr char vital_mark = '!';
 constexpr std::string_view node_name = "node ";
 /// A capability, not a setting: a node that doesn't know the name ignores it.
 constexpr std::string_view extensions_name = "reads status and succession";
+constexpr std::string_view availability_name = "reads availability";
 
 // Of these only the leader's value counts.
 constexpr std::string_view leaders_parameters[] = {
@@ -91,6 +92,7 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
     add("!enable_consensus_with_half_votes",
         settings.enable_consensus_with_half_votes ? "on" : "off");
     add(extensions_name, "on");
+    add(availability_name, "on");
     for (const auto name : leaders_parameters) {
         const auto* const row = config::find_plain(name);
         always_assert(row != nullptr);
@@ -109,6 +111,11 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
 bool reads_extensions(std::string_view its)
 {
     return values_from(its).contains(extensions_name);
+}
+
+bool reads_availability(std::string_view its)
+{
+    return values_from(its).contains(availability_name);
 }
 
 settings_difference compare_settings(std::string_view own, std::string_view its)

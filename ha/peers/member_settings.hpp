@@ -14,6 +14,8 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
 
 /// Whether the node with these shared settings reads the messages that is_extension() names.
 bool reads_extensions(std::string_view its);
+/// Whether that node reads the availability in a status message.
+bool reads_availability(std::string_view its);
 
 /// How the settings of another member differ, in sentences for the log.
 struct settings_difference {

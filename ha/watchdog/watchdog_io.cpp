@@ -215,6 +215,30 @@ awaitable<void> watchdog::give_way(std::string why)
     lets_go_ = is_stopping_;  // it may lead again later
 }
 
+void watchdog::set_availability(availability state)
+{
+    consensus_.on_availability(state, boot_now());
+    wake_.cancel();
+}
+
+bool watchdog::has_successor() const
+{
+    return consensus_.has_successor(boot_now());
+}
+
+awaitable<bool> watchdog::step_aside(std::string why)
+{
+    const auto term = consensus_.term();
+    if (!std::exchange(gives_way_, true)) co_await give_way(std::move(why));
+    // The successor may need this node's vote, and has its lease with its first agreed state.
+    const auto limit = clock::now() + config_.consensus.times.election;
+    while (!(has_leader() && agreed().id.term > term) && clock::now() < limit) {
+        runtime::timer pause{home_, goodbye_pause / 5};
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+    }
+    co_return is_following();
+}
+
 /// A leader that can't set the virtual IP lets another node try. That is no flaw: if no node can
 /// set it, one must lead all the same.
 void watchdog::watch_address()
@@ -396,6 +420,7 @@ void watchdog::follow_lease()
     const auto now = boot_now();
     const auto until = consensus_.lease_until();
     if (until <= now || lets_go_) return;
+    if (!has_led_ && !accepts_clients(consensus_.own_availability())) return;
     if (!std::exchange(has_led_, true)) {
         log_of_watchdog(message_level::log,
                         "I am the cluster leader node. Starting escalation process", {});

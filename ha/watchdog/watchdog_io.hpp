@@ -84,6 +84,15 @@ public:
     const agreed_state& newest() const { return consensus_.newest(); }
     const agreed_state& agreed() const { return consensus_.agreed(); }
     bool has_leader() const { return consensus_.leader() >= 0; }
+    bool is_following() const { return has_leader() && consensus_.leader() != consensus_.self(); }
+
+    /// A leader that accepts no clients does not take the virtual IP, but keeps it.
+    void set_availability(availability state);
+    /// See consensus::has_successor().
+    bool has_successor() const;
+    /// Releases the virtual IP and hands the leadership over, while this node's clients go on.
+    /// Returns false if no other node leads within the election timeout.
+    runtime::awaitable<bool> step_aside(std::string why);
 
     /// As the leader: see leader_decisions.
     std::uint64_t leading_term() const { return decisions_.leading_term(); }
@@ -105,6 +114,7 @@ public:
     runtime::awaitable<outcome> tell_members(member_order what) { return orders_.tell(what); }
     runtime::awaitable<void> wait_for_others() { return orders_.wait_for_others(); }
     void stop_alone() { orders_.stop_alone(); }
+    bool is_common_stop() const { return orders_.is_common_stop(); }
 
     int node_id() const { return config_.consensus.self; }
     peer_queries& queries() { return queries_; }

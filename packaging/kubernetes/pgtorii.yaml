@@ -74,7 +74,8 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: {path: /readyz, port: http}
+            # /readyz would fail on all pods at once while there is no primary.
+            httpGet: {path: /readyz/instance, port: http}
             periodSeconds: 5
             timeoutSeconds: 3
           lifecycle:

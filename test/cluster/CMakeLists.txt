@@ -93,7 +93,7 @@ if(NOT PGTORII_SANITIZE)
     test_recovery.py
     # What members of a watchdog do among themselves, and on networks of their own.
     test_virtual_address.py test_watchdog_hosts.py test_watchdog_members.py test_watchdog_record.py
-    test_watchdog_service.py test_witness.py
+    test_watchdog_service.py test_witness.py test_watchdog_handover.py
     # Files, the command line, the resolver, the service manager and the browser.
     test_configuration_files.py test_names.py test_service.py test_status_page.py test_verbs.py
     # They have their own servers in every run.

@@ -73,6 +73,10 @@ public:
     virtual std::optional<session_process> as_process() const = 0;
     /// Describes the session for the session list.
     virtual session_facts facts_now() const = 0;
+    /// Returns the client's socket, or -1 once it is closed.
+    virtual int socket() const = 0;
+    /// Returns true if a transaction or request is open that began no later than `then`.
+    virtual bool is_busy_since(clock::time_point then) const = 0;
     virtual bool is_in(const cluster_context& cluster) const = 0;
     virtual bool is_of(std::string_view database) const = 0;
     /// Returns true if the session began before `then`, and has logged in to one of these pools.

@@ -177,6 +177,11 @@ public:
     {
         for (const auto& [id, session] : sessions_) visit(std::as_const(*session));
     }
+    template <class Visit>
+    void for_each_session(Visit visit)
+    {
+        for (auto& [id, session] : sessions_) visit(*session);
+    }
 
     void publish(settings_ptr new_settings, login_rules_ptr new_login);
     void publish(runtime::tls_contexts new_tls) { tls = std::move(new_tls); }

@@ -241,6 +241,37 @@ TEST_CASE("A leader that stops hands over")
     CHECK(three.machine(three.leader()).agreed().memory.epoch == 1);
 }
 
+TEST_CASE("A node that does not serve leads only if no other can")
+{
+    auto configs = configs_of(3);
+    for (auto& each : configs) each.priority = 3 - each.self;
+    const bool has_witness = configs[2].is_witness = GENERATE(false, true);
+    cluster three{configs, GENERATE(range<std::uint64_t>(1, 4))};
+    REQUIRE(three.leader() == 0);
+    const auto state =
+        GENERATE(availability::draining, availability::starting, availability::stopping);
+    three.machine(1).on_availability(state, three.local(three.at(1)));
+    three.obey(1);
+    three.run_for(second);
+    const auto now = three.local(three.at(0));
+    CHECK(three.machine(0).has_successor(now) == !has_witness);
+    SECTION("the leader stops")
+    {
+        three.machine(0).on_availability(availability::stopping, now);
+        CHECK(three.machine(0).has_successor(now) ==
+              (!has_witness || state == availability::draining));
+        three.machine(0).leave(now);
+        three.obey(0);
+        three.run_for(second);
+    }
+    SECTION("the leader fails")
+    {
+        three.crash(0);
+        three.run_for(3 * election);
+    }
+    CHECK(three.leader() == (has_witness ? 1 : 2));
+}
+
 TEST_CASE("The other nodes write without a pause while the leader hands over")
 {
     cluster three{configs_of(3), GENERATE(range<std::uint64_t>(1, 10))};

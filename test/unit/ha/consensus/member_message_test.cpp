@@ -205,3 +205,18 @@ TEST_CASE("Texts in a state take one line, and no more than they may")
     CHECK(read->plan.evidence.size() == agreed_state::text_bytes_max);
     CHECK(read->plan.steps[0].name == "two_words");
 }
+
+TEST_CASE("An older node is told that a node that does not serve cannot lead")
+{
+    const auto serving = message_with(member_message::status{true, true});
+    CHECK(without_availability(serving) == serving);
+    const auto draining = message_with(member_message::status{
+        .can_vote = true, .can_lead = true, .state = availability::draining});
+    CHECK(without_availability(draining) == message_with(member_message::status{true, false}));
+    auto encoded = encode(draining);
+    CHECK(decode_member_message(encoded).value() == draining);
+    encoded.back() = std::byte{4};
+    CHECK(cause_of(encoded) == "malformed node status");
+    encoded.pop_back();
+    CHECK(encoded == encode(serving));
+}

@@ -1,0 +1,76 @@
+#pragma once
+
+#include "config/auth/ip_address.hpp"
+#include "core/listener.hpp"
+#include "core/operations.hpp"
+#include "core/runtime/task_group.hpp"
+#include "core/session/worker/hosted_session.hpp"
+#include "ha/watchdog/watchdog_io.hpp"
+
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// Moves the watchdog's leadership and the virtual IP to another node when this one stops or
+/// drains, or on request. Control thread only.
+///
+/// A connection cannot move with the address, and cannot be closed once the address is gone. So the
+/// node serves until the open transactions have ended, disconnects the clients of the virtual IP,
+/// and only then releases it.
+class leader_handover {
+public:
+    /// Runs on the session's worker.
+    using session_test = std::function<bool(hosted_session&)>;
+
+    /// The parts of the process that a handover uses. They outlive it.
+    struct process_parts {
+        const operations& gate;
+        ha::watchdog& watchdog;
+        const std::vector<listening_socket>& listeners;
+        const std::optional<stop_mode>& stopping;
+        std::function<bool()> is_failing_over;
+        /// Applies the test to all sessions, and returns how many have passed it.
+        std::function<runtime::awaitable<std::size_t>(session_test)> count_sessions;
+    };
+
+    /// The time for the last short transactions, while new connections are held.
+    static constexpr std::chrono::milliseconds grace_period{300};
+
+    leader_handover(runtime::executor home, process_parts process);
+
+    void start();
+    runtime::awaitable<> stop();
+    /// Call it when operations::availability() has changed.
+    void update();
+
+    /// See operations::hand_over().
+    runtime::awaitable<ha::outcome> request(bool waits);
+    /// Returns when this node is not the leader, or no other node can take over.
+    runtime::awaitable<> prepare_stop();
+
+private:
+    runtime::awaitable<> run();
+    ha::outcome obstacle() const;
+    runtime::awaitable<ha::outcome> hand_over();
+    runtime::awaitable<> wait_for_transactions(std::optional<config::ip_address> address);
+    runtime::awaitable<> disconnect_clients();
+    runtime::awaitable<std::size_t> signal_clients(std::uint32_t events);
+    runtime::awaitable<> end_stranded_sessions();
+    bool has_address() const;
+    bool is_hurried() const { return process_.stopping >= stop_mode::fast; }
+    runtime::awaitable<> pause() const;
+
+    process_parts process_;
+    const std::optional<config::ip_address> address_;  // delegate_ip
+    bool is_running_ = false;                          // a handover is in progress or requested
+    bool interrupts_failover_ = false;
+    bool had_address_ = false;  // since another node was last the leader
+    ha::outcome last_outcome_;
+    runtime::timer wake_;
+    runtime::task_group tasks_;
+};
+
+}  // namespace pgtorii::core

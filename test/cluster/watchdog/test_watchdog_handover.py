@@ -1,0 +1,258 @@
+"""The holder of the virtual IP serves: a stop or a drain moves the address first, and leaves no client behind."""
+
+import contextlib
+import itertools
+import os
+import select
+import signal
+import socket
+import threading
+import time
+
+import psycopg2
+
+import harness
+from hosts import HostedCluster, HostedGate, Lan
+from test_watchdog_hosts import ADDRESS, PORT, HostedTrio
+from test_witness import ask
+from web import Web
+from witnesses import AddressWatch
+
+PATIENT = 600  # seconds of shutdown_timeout: no test waits for them
+ROUNDS = int(os.environ.get("PGTORII_RESTARTS", "1"))
+PRIORITIES = tuple({"wd_priority": each} for each in (3, 2, 1))
+HANDOVER = "/api/watchdog/handover"
+
+
+def make_cluster() -> HostedCluster:
+    return HostedCluster(Lan("gate0", "gate1", "gate2", "server", "client"), ["server"])
+
+
+def prepare(cluster) -> None:
+    cluster.run("CREATE TABLE t (i int); CREATE TABLE written (i int)")
+
+
+def connect(cluster, address: str = ADDRESS) -> harness.Session:
+    with cluster.lan["client"].entered():
+        return harness.Session(host=address, port=PORT, user="postgres", dbname="postgres")
+
+
+def post(gate: HostedGate, path: str, body: dict | None = None):
+    with gate.entered():
+        return Web(gate).post(path, body)
+
+
+def holder(trio: HostedTrio, but: HostedGate | None = None, address: str = ADDRESS) -> HostedGate:
+    return harness.wait_until(lambda: next((gate for gate in trio.others(but) if gate.host.has(address)), None),
+                              "a node has taken the virtual IP")
+
+
+def assert_was_told(client: harness.Session) -> None:
+    """The client learns of its end without sending anything."""
+    assert select.select([client.connection], [], [], harness.WAIT_LIMIT)[0]
+    assert b"57P01" in os.read(client.connection.fileno(), 1000)
+
+
+def restart(trio: HostedTrio, gate: HostedGate) -> None:
+    assert harness.wait_for_end(gate.process) == 0
+    gate.start(waits=False)
+    trio.wait_for_leader()
+
+
+def test_every_stop_hands_over_first(cluster):
+    with HostedTrio(cluster.lan, cluster, shutdown_timeout=PATIENT) as trio:
+        for how in (signal.SIGTERM, signal.SIGINT):
+            leader = holder(trio)
+            idle, working, direct = connect(cluster), connect(cluster), connect(cluster, leader.host.address)
+            working.run(f"BEGIN; INSERT INTO t VALUES ({how.value})")
+            direct.run(f"BEGIN; INSERT INTO t VALUES ({how.value})")
+            mark = leader.log.mark()
+            leader.process.send_signal(how)
+            leader.log.wait_for("shutting down by signal", mark)
+            time.sleep(0.5)  # longer than the grace period
+            assert connect(cluster).one("SELECT 1") == idle.one("SELECT 1") == 1
+            working.run("COMMIT")
+            holder(trio, but=leader)
+            assert_was_told(idle)
+            assert_was_told(working)
+            direct.run("COMMIT")
+            direct.close()
+            assert connect(cluster).one(f"SELECT count(*) FROM t WHERE i = {how.value}") == 2
+            restart(trio, leader)
+
+        # A transaction that does not end holds up neither the stop nor other clients.
+        for mode, timeout in (("s", 1), ("f", PATIENT)):
+            leader = holder(trio)
+            leader.reload(shutdown_timeout=timeout)
+            stuck = connect(cluster)
+            stuck.run("BEGIN; LOCK t")
+            with leader.entered():
+                ask(leader, "T", mode)
+            assert_was_told(stuck)
+            holder(trio, but=leader)
+            connect(cluster).run("TRUNCATE t")
+            restart(trio, leader)
+
+        # If all nodes stop, the address stays with its clients.
+        leader = holder(trio)
+        with connect(cluster) as last, leader.entered():
+            ask(leader, "t", "s")
+            time.sleep(0.5)
+            last.run("INSERT INTO t VALUES (0)")
+        assert [harness.wait_for_end(gate.process) for gate in trio.gates] == [0, 0, 0]
+
+
+def test_drain_and_handover_with_commands_for_the_address(cluster):
+    commands = {"if_up_cmd": "/usr/bin/env ip addr add $_IP_$/24 dev eth0",
+                "if_down_cmd": "/usr/bin/env ip addr del $_IP_$/24 dev eth0",
+                "arping_cmd": f"/usr/bin/nsenter --net={cluster.lan['client'].path} ip neighbour flush dev eth0"}
+    with HostedTrio(cluster.lan, cluster, own=PRIORITIES, **commands) as trio:
+        first = trio.wait_for_leader()
+        second, third = trio.others(holder(trio))
+        idle = connect(cluster)
+        post(second, "/api/drain")
+        post(first, "/api/drain")
+        assert holder(trio, but=first) is third
+        assert_was_told(idle)
+        trio.wait_for_leader()
+        for gate, why in ((first, third.host.address), (third, "No other watchdog node")):
+            refused = post(gate, HANDOVER)
+            assert refused.status == 409 and why in refused.json["detail"], refused
+
+        # The last node serves while it drains, until another one can.
+        post(third, "/api/drain")
+        connect(cluster).run("INSERT INTO t VALUES (0)")
+        post(first, "/api/drain", {"drain": False})
+        assert holder(trio, but=third) is first
+        post(second, "/api/drain", {"drain": False})
+        connect(cluster).run("INSERT INTO t VALUES (0)")
+        assert post(first, HANDOVER).status == 200
+        assert not first.host.has(ADDRESS) and holder(trio) is second
+
+        # Without a successor, a smart stop keeps the address for its clients.
+        with connect(cluster) as last, first.session():
+            first.process.send_signal(signal.SIGTERM)
+            third.stop()
+            second.process.send_signal(signal.SIGTERM)
+            second.log.wait_for("shutting down without a handover")
+            last.run("INSERT INTO t VALUES (0)")
+            third.start(waits=False)
+            assert holder(trio, but=second) is third
+            assert_was_told(last)
+        assert harness.wait_for_end(first.process) == harness.wait_for_end(second.process) == 0
+
+
+class Load:
+    """Two clients keep their connections, and two connect for each transaction. None has a timeout."""
+
+    def __init__(self, cluster, address: str):
+        self.cluster, self.address = cluster, address
+        self.numbers = itertools.count()
+        self.confirmed: list[int] = []
+        self.errors: list[str] = []
+        self.times: list[list[float]] = [[] for _ in range(4)]
+        self.is_over = threading.Event()
+        self.threads = [threading.Thread(target=self.write, args=(each,), daemon=True) for each in range(4)]
+        for thread in self.threads:
+            thread.start()
+
+    def write(self, client: int) -> None:
+        while not self.is_over.wait(0.02):
+            try:
+                with connect(self.cluster, self.address) as session:
+                    while True:
+                        number = next(self.numbers)
+                        session.run(f"BEGIN; INSERT INTO written VALUES ({number})")
+                        session.run("COMMIT")
+                        self.confirmed.append(number)
+                        self.times[client].append(time.monotonic())
+                        if client % 2 or self.is_over.wait(0.01):
+                            break
+            except psycopg2.Error as error:
+                self.errors.append(str(error))
+
+    def wait_for_all(self) -> None:
+        now = time.monotonic()
+        harness.wait_until(lambda: all(each and each[-1] > now for each in self.times), "every client writes")
+
+    def longest_pause(self, since: float) -> float:
+        return max(end - begin for each in self.times for begin, end in itertools.pairwise(each) if end > since)
+
+    def close(self) -> None:
+        self.is_over.set()
+        for thread in self.threads:
+            thread.join(harness.WAIT_LIMIT)
+
+
+def restart_leaders_under_load(cluster, trio: HostedTrio, address: str) -> None:
+    cluster.run("TRUNCATE written")
+    holder(trio, address=address)
+    pauses = []
+    with contextlib.closing(Load(cluster, address)) as load:
+        load.wait_for_all()
+        for how in (signal.SIGINT, signal.SIGTERM, signal.SIGINT) * ROUNDS:
+            begun = time.monotonic()
+            leader = holder(trio, address=address)
+            leader.stop(how)
+            load.wait_for_all()
+            leader.start(waits=False)
+            pauses.append(round(load.longest_pause(begun), 2))
+    print(f"longest pause of a client at each restart: {sorted(pauses)} s; {len(load.errors)} errors")
+    assert not [each for each in load.errors if "refused" in each]
+    assert set(load.confirmed) <= set(cluster.primary.one("SELECT array_agg(i) FROM written"))
+
+
+def check_that_a_request_is_forwarded(cluster, trio: HostedTrio, address: str) -> None:
+    """A client connects while no host has the address. The switch drops any SYN that it sends later."""
+    leader, switch = trio.wait_for_leader(), cluster.lan.switch
+    leader.reload(wd_de_escalation_command=f"until [ -e {leader.directory}/go ]; do sleep 0.02; done")
+    connect(cluster, address).close()
+    post(leader, "/api/drain")
+    harness.wait_until(lambda: not leader.host.has(address), "the address is released")
+    with cluster.lan["client"].entered(), socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET) as early:
+        early.setblocking(False)
+        early.connect_ex((address, PORT))
+        switch.run("nft", "add rule bridge cuts forward iifname client tcp flags syn drop")
+        (leader.directory / "go").touch()
+        select.select([], [early], [], harness.WAIT_LIMIT)
+        cluster.lan.heal()
+        assert early.getpeername()[0] == address
+    post(leader, "/api/drain", {"drain": False})
+
+
+def test_a_rolling_restart_refuses_no_client(cluster):
+    with HostedTrio(cluster.lan, cluster, shutdown_timeout=None, rest_listen_addresses="*") as trio:
+        with AddressWatch(cluster.lan.switch, "lan", ADDRESS) as watch:
+            restart_leaders_under_load(cluster, trio, ADDRESS)
+        assert not watch.shared
+        check_that_a_request_is_forwarded(cluster, trio, ADDRESS)
+
+        # A request to the virtual IP gets its response.
+        leader = trio.wait_for_leader()
+        with leader.entered():
+            web = Web(leader)
+        web.line.close()
+        web.line.host = ADDRESS
+        with cluster.lan["client"].entered():
+            assert web.post(HANDOVER).status == 200
+
+        # A node that loses the address without a handover ends the sessions that it can no longer reach.
+        leader = holder(trio, but=leader)
+        stranded = connect(cluster)
+        cluster.lan.cut(leader.host, *(gate.host for gate in trio.others(leader)))
+        holder(trio, but=leader)
+        cluster.lan.heal()
+        leader.stop(signal.SIGTERM)
+        stranded.close()
+
+
+def test_a_rolling_restart_with_a_witness_and_ipv6(cluster):
+    address = "fd07::100"
+    with HostedTrio(cluster.lan, cluster, shutdown_timeout=None, delegate_ip=address,
+                    if_up_cmd="ip addr add $_IP_$/64 dev eth0", if_down_cmd="ip addr del $_IP_$/64 dev eth0") as trio:
+        witness = trio.gates[-1]
+        witness.stop()
+        witness.arguments.append("--witness")
+        witness.start(waits=False)
+        restart_leaders_under_load(cluster, trio, address)
+        check_that_a_request_is_forwarded(cluster, trio, address)
