@@ -214,6 +214,16 @@ int print_manual(const std::string& name)
     return 0;
 }
 
+/// Stops or reloads a process that has no control socket.
+int signal_by_pid_file(const core::command_line& call)
+{
+    const auto file = load(call).loaded;
+    if (file.has_errors()) return exit_fatal;
+    const auto pid_path = runtime::pid_file_path(file.values.pid_file_name, call.config_file);
+    if (call.what == core::verb::reload) return pgtorii::admin::reload_running(pid_path, std::cerr);
+    return pgtorii::admin::stop_running(pid_path, call.mode, std::cerr);
+}
+
 int run(const core::command_line& call, const std::string& program)
 {
     switch (call.what) {
@@ -242,15 +252,11 @@ int run(const core::command_line& call, const std::string& program)
     case core::verb::reload:
         if (const auto code = pgtorii::admin::reload_by_control_socket(call.config_file, std::cerr))
             return *code;
-        [[fallthrough]];
-    case core::verb::stop: {
-        const auto file = load(call).loaded;
-        if (file.has_errors()) return exit_fatal;
-        const auto pid_path = runtime::pid_file_path(file.values.pid_file_name, call.config_file);
-        if (call.what == core::verb::reload)
-            return pgtorii::admin::reload_running(pid_path, std::cerr);
-        return pgtorii::admin::stop_running(pid_path, call.mode, std::cerr);
-    }
+        return signal_by_pid_file(call);
+    case core::verb::stop:
+        if (const auto pid = pgtorii::admin::find_process(call.config_file))
+            return pgtorii::admin::stop_process(*pid, call.mode, std::cerr);
+        return signal_by_pid_file(call);
     }
     return exit_fatal;
 }

@@ -1,5 +1,6 @@
 #include "admin/cli/verbs.hpp"
 
+#include "admin/control/control_client.hpp"
 #include "core/runtime/descriptor.hpp"
 #include "core/runtime/pid_file.hpp"
 
@@ -54,22 +55,17 @@ bool ends_within(int process, std::chrono::milliseconds time)
 
 }  // namespace
 
-int stop_running(const std::filesystem::path& pid_file, core::stop_mode mode,
-                 std::ostream& terminal, std::chrono::milliseconds dot_interval)
+int stop_process(pid_t pid, core::stop_mode mode, std::ostream& terminal,
+                 std::chrono::milliseconds dot_interval)
 {
-    const auto pid = runtime::read_pid_file(pid_file);
-    if (!pid) {
-        return fatal(terminal, "could not read pid file", missing_file_text(pid_file),
-                     exit_stop_failed);
-    }
     const auto refused = [&](int cause) {
-        return fatal(terminal, fmt::format("could not stop process with pid: {}", *pid),
+        return fatal(terminal, fmt::format("could not stop process with pid: {}", pid),
                      std::strerror(cause), exit_stop_failed);
     };
     // A descriptor of the process: signals sent later can't hit another one that got its number,
     // and its end is seen at once, even while nobody has collected it.
     // glibc has no wrappers for these system calls before 2.36.
-    const runtime::descriptor process{static_cast<int>(::syscall(SYS_pidfd_open, *pid, 0))};
+    const runtime::descriptor process{static_cast<int>(::syscall(SYS_pidfd_open, pid, 0))};
     const auto send_signal = [&] {
         return ::syscall(SYS_pidfd_send_signal, process.get(), signal_of(mode), nullptr, 0);
     };
@@ -77,7 +73,7 @@ int stop_running(const std::filesystem::path& pid_file, core::stop_mode mode,
     if (send_signal() != 0) return refused(errno);
     terminal << fmt::format(
                     "LOG:  stop request sent to pgpool (pid: {}). waiting for termination...\n",
-                    *pid)
+                    pid)
              << std::flush;
 
     // The first SIGINT waits for open transactions. Two at the same moment would count as one.
@@ -90,6 +86,28 @@ int stop_running(const std::filesystem::path& pid_file, core::stop_mode mode,
         }
     }
     terminal << "done.\n" << std::flush;
+    return 0;
+}
+
+std::optional<pid_t> find_process(const std::filesystem::path& config_file)
+{
+    try {
+        if (const auto pid = control_client{config_file}.pid(); pid > 0) return pid;
+    } catch (const control_failure&) {
+        // The caller falls back on the PID file.
+    }
+    return std::nullopt;
+}
+
+int stop_running(const std::filesystem::path& pid_file, core::stop_mode mode,
+                 std::ostream& terminal, std::chrono::milliseconds dot_interval)
+{
+    const auto pid = runtime::read_pid_file(pid_file);
+    if (!pid) {
+        return fatal(terminal, "could not read pid file", missing_file_text(pid_file),
+                     exit_stop_failed);
+    }
+    if (const int code = stop_process(*pid, mode, terminal, dot_interval); code != 0) return code;
     // It removes the file itself; one that was killed could not. A new process may have made its
     // own.
     if (runtime::read_pid_file(pid_file) == pid) {
