@@ -84,7 +84,10 @@ options parse_options(std::span<const std::string> arguments)
         if (code >= first_flag_code) asked.*flags[code - first_flag_code].flag = true;
     };
     const auto refuse = [](bool lacks_value, const std::string& word) {
-        const auto name = config::in_quotes(word);
+        // Within a group of letters, `word` is the argument before.
+        const bool is_letter = !lacks_value && optopt > 0 && optopt < first_flag_code;
+        const auto name =
+            config::in_quotes(is_letter ? std::string{'-', static_cast<char>(optopt)} : word);
         throw core::bad_usage{lacks_value ? fmt::format("option {} needs a value", name)
                                           : fmt::format("unrecognized option {}", name)};
     };

@@ -46,7 +46,8 @@ bound_session judge_bound(const session_facts& session, const bound_query& query
             .is_blocking = (has_state || is_old) && !will_be_evicted,
             // A session with state may finish its present transaction first.
             .is_terminated =
-                query.terminates && (is_old || (has_state && session.activity == idle))};
+                query.terminates && (is_old || (has_state && session.activity == idle)),
+            .age = will_be_evicted ? 0ms : std::chrono::floor<std::chrono::milliseconds>(age)};
 }
 
 }  // namespace
@@ -71,7 +72,11 @@ void narrow_suspects(std::vector<bound_session>& suspects, std::span<const bound
     for (const auto& each : suspects) {
         const auto now = present.find({each.watchdog_node, each.pid});
         if (now == present.end()) continue;
-        remaining.push_back(each.is_blocking && !now->second->is_blocking ? each : *now->second);
+        const auto& latest = *now->second;
+        if (each.is_blocking && !latest.is_blocking)
+            remaining.push_back(each);
+        else if (latest.is_blocking || latest.age > each.age)
+            remaining.push_back(latest);
     }
     suspects = std::move(remaining);
 }
@@ -119,7 +124,7 @@ std::string encode_bound_page(std::span<const bound_session> sessions)
     for (const auto& each : sessions) {
         rows.push_back(boost::json::array{each.watchdog_node, each.pid, each.user, each.database,
                                           each.address, each.application, each.reason,
-                                          each.is_blocking, each.is_terminated});
+                                          each.is_blocking, each.is_terminated, each.age.count()});
     }
     return boost::json::serialize(rows);
 }
@@ -140,7 +145,8 @@ try {
                             .application = field(5),
                             .reason = field(6),
                             .is_blocking = row.at(7).as_bool(),
-                            .is_terminated = row.at(8).as_bool()});
+                            .is_terminated = row.at(8).as_bool(),
+                            .age = std::chrono::milliseconds{row.at(9).to_number<std::int64_t>()}});
     }
     return sessions;
 } catch (const std::exception&) {

@@ -24,6 +24,8 @@ struct bound_session {
     std::string reason{};
     bool is_blocking = false;  ///< It is not expected to leave within the time limit.
     bool is_terminated = false;
+    /// Of its transaction or statement. Zero if waiting for its end is pointless.
+    std::chrono::milliseconds age{};
 
     bool is_same_session(const bound_session& other) const
     {
@@ -53,8 +55,8 @@ inline constexpr std::size_t bound_page_size = 25;
 std::vector<bound_session> select_bound(std::span<const session_facts> sessions,
                                         const bound_query& query, std::chrono::seconds idle_limit);
 
-/// Removes the suspects that are missing from a `later` list: they can leave the server. A session
-/// that has once been blocking stays so, because a running statement may hide its state.
+/// Removes the suspects that are missing from a `later` list, or have finished their transaction. A
+/// session that has been blocking stays so while it is bound: a statement may hide its state.
 void narrow_suspects(std::vector<bound_session>& suspects, std::span<const bound_session> later);
 
 /// Names up to `count_max` sessions, for an error message.

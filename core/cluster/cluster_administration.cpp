@@ -290,13 +290,18 @@ awaitable<promotion_result> cluster::check_promotion(promotion_request request, 
 
     const bool waits = request.is_graceful && !request.is_dry_run && !preview.refused;
     const auto patience = waits ? query.limit : blocker_patience;
-    result.bound = co_await switchover_->observe(query, patience);
+    // A transaction that outlasts query.limit becomes blocking.
+    const auto limit =
+        request.is_dry_run || preview.refused ? blocker_patience : query.limit + blocker_patience;
+    const auto begun = clock::now();
+    result.bound = co_await switchover_->observe(query, patience, limit);
     if (!request.terminates) refuse_for_blockers(result);
     if (result.refused && preview.refused) result.refused = preview.refused;
     if (result.refused) co_return result;
-    // The wait must not turn a switchover into a forced promotion.
+    // A long wait must not turn a switchover into a forced promotion.
     const auto later = failover_->preview(result.candidate);
-    if (!later.is_switchover && (waits || request.is_switchover_only))
+    const bool has_waited = clock::now() >= begun + blocker_patience;
+    if (!later.is_switchover && (has_waited || request.is_switchover_only))
         result.refused = later.refused.value_or(ha::not_promotable("the primary has failed"));
     co_return result;
 }

@@ -34,17 +34,19 @@ switchover_sessions::switchover_sessions(runtime::executor home, cluster_operati
         watchdog_->queries().serve(std::bind_front(&switchover_sessions::answer_peer, this));
 }
 
-awaitable<bound_list> switchover_sessions::observe(bound_query query, clock::duration patience)
+awaitable<bound_list> switchover_sessions::observe(bound_query query, clock::duration patience,
+                                                   clock::duration limit)
 {
     bound_list suspects;
     suspects = co_await list(query, suspects.silent_nodes);
-    const auto until = clock::now() + patience;
-    while (!suspects.sessions.empty() && clock::now() < until) {
+    const auto begun = clock::now();
+    while (!suspects.sessions.empty()) {
         co_await pause(observation_period);
         const auto later = co_await list(query, suspects.silent_nodes);
         narrow_suspects(suspects.sessions, later.sessions);
         suspects.silent_nodes = later.silent_nodes;
-        if (std::ranges::none_of(suspects.sessions, &bound_session::is_blocking)) break;
+        const bool is_blocked = std::ranges::any_of(suspects.sessions, &bound_session::is_blocking);
+        if (clock::now() >= begun + (is_blocked ? patience : limit)) break;
     }
     co_return suspects;
 }

@@ -19,9 +19,10 @@ public:
                         const std::shared_ptr<const config::settings>& settings,
                         ha::watchdog* watchdog, std::function<void(int node)> evict_idle);
 
-    /// Returns the sessions that stay bound for `patience`, or earlier if none of them is blocking.
-    /// Holds no client.
-    runtime::awaitable<bound_list> observe(bound_query query, clock::duration patience);
+    /// Waits for the sessions that are bound now, and returns those that remain. Gives up after
+    /// `patience` if one is blocking, and after `limit` in any case. Holds no client.
+    runtime::awaitable<bound_list> observe(bound_query query, clock::duration patience,
+                                           clock::duration limit);
 
     /// Waits, while new transactions are held, until no session is bound to the node. Returns why
     /// not, or an empty string.

@@ -9,6 +9,7 @@ import socket
 import stat
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 
 import harness
 import pcp
@@ -96,6 +97,9 @@ def test_the_process_is_found_whatever_its_files_contain(cluster):
         gate.conf.unlink()
         command(gate, "history")
         assert "could not open configuration file" in run(gate.program, "status", "-f", deep / "typo.conf", code=3)
+        gate.conf.write_text(whole + "port = '")
+        command(gate, "stop")
+        assert harness.wait_for_end(gate.process) == 0
 
 
 def test_the_control_socket_admits_no_other_user(cluster):
@@ -169,6 +173,22 @@ def test_a_switchover_lists_its_blockers_before_it_holds_clients():
         gate.until_down(2)
         assert "requires a running primary" in command(gate, "switchover", "standby1", code=1)
         assert is_standby(servers[1])
+
+
+def test_only_a_transaction_that_begins_during_a_switchover_holds_clients():
+    with scenario(1, recovery_timeout=1) as (servers, gate), gate.session() as slow, ThreadPoolExecutor(1) as threads:
+        slow.run("BEGIN; INSERT INTO t VALUES (1)")
+        assert "a transaction that began" in gate.refusal("j", 1) and not gate.events()
+        servers[1].run("SELECT pg_wal_replay_pause()")
+        slow.run("COMMIT")
+        gate.write()
+        refusal = threads.submit(gate.refusal, "j", 1)
+        gate.until(gate.events, "the switchover waits for the candidate")
+        slow.run("BEGIN; INSERT INTO t VALUES (1)")
+        servers[1].run("SELECT pg_wal_replay_resume()")
+        assert "is still using node 0: a transaction" in refusal.result()
+        slow.run("COMMIT")
+        assert gate.write() == servers[0].port and row_count(servers[0]) == 4
 
 
 def test_a_switchover_sees_the_sessions_of_other_watchdog_nodes():

@@ -31,6 +31,7 @@ TEST_CASE("A control command takes only its own options and operands")
     CHECK(parsed({"attach", "--help"}).wants_help);
     CHECK_THROWS_WITH(parsed({"attach"}), "no server specified");
     CHECK_THROWS_WITH(parsed({"detach", "db2", "--dry-run"}), "unrecognized option \"--dry-run\"");
+    CHECK_THROWS_WITH(parsed({"status", "-xy"}), "unrecognized option \"-x\"");
     CHECK_THROWS_WITH(parsed({"pause", "db2"}), Catch::Contains("too many"));
     CHECK_THROWS_WITH(parsed({"status", "-f", ""}), Catch::Contains("needs a value"));
 }

@@ -56,6 +56,11 @@ TEST_CASE("Only a session that stays bound remains a suspect")
     const bound_session later[] = {{.watchdog_node = 0, .pid = 1}, {.pid = 2, .is_blocking = true}};
     narrow_suspects(suspects, later);
     CHECK(suspects == std::vector{first});
+
+    suspects = {{.pid = 1, .age = 20ms}, {.pid = 2, .age = 20ms}};
+    const bound_session transactions[] = {{.pid = 1, .age = 5ms}, {.pid = 2, .age = 70ms}};
+    narrow_suspects(suspects, transactions);
+    CHECK(suspects == std::vector{transactions[1]});
 }
 
 TEST_CASE("A page of sessions with any names fits into a watchdog message")
