@@ -258,7 +258,7 @@ def test_configuration(cluster):
     init, _, check, faults, ask, _, verdicts, upgrade = blocks_of(ROOT / "docs/configuration.md")
     assert "CREATE ROLE" in machine.run(f"PGPORT=5432 {init}")
     machine.run(check)
-    machine.run(ask)
+    assert verdicts.splitlines()[-1] in machine.run(ask)
     machine.write("OLD", "port = 9999\nwhite_function_list = ''\n")
     machine.run(upgrade)
     assert "read_only_function_list" in (machine.home / "NEW").read_text()
