@@ -97,8 +97,7 @@ private:
     runtime::awaitable<> finish_failover();
     runtime::awaitable<> finish_sessions();
     runtime::awaitable<> shut_down();
-    runtime::awaitable<std::optional<std::string>> install(settings_ptr settings,
-                                                           login_rules_ptr login);
+    runtime::awaitable<ha::outcome> install(settings_ptr settings, login_rules_ptr login);
     void publish_configuration();
     void join_watchdog(const ha::watchdog_config& config);
     runtime::awaitable<> synchronize_workers();

@@ -25,24 +25,13 @@ bool has_other_tls_to_servers(const config::settings& before, const config::sett
     return wishes(before) != wishes(after);
 }
 
-std::string reason_with_hint(const std::string& message, const std::string& hint)
-{
-    return hint.empty() ? message : fmt::format("{}; hint: {}", message, hint);
-}
-
 }  // namespace
 
 /// Certificates and keys are read at every reload, because their files change under the same names.
 /// Open connections keep the ones that they began with.
-awaitable<std::optional<std::string>> gate::install(settings_ptr settings, login_rules_ptr login)
+awaitable<ha::outcome> gate::install(settings_ptr settings, login_rules_ptr login)
 {
-    runtime::tls_contexts tls;
-    try {
-        tls = co_await runtime::load_tls(control_.get_executor(), settings);
-    } catch (const runtime::tls_failure& wrong) {
-        co_return reason_with_hint(
-            fmt::format("SSL configuration was not reloaded: {}", wrong.what()), wrong.hint);
-    }
+    const auto tls = co_await runtime::load_tls(control_.get_executor(), settings);
     const bool needs_new_connections = has_other_tls_to_servers(*settings_, *settings);
     const std::function<void()> commit = [&] {
         settings_ = settings;
@@ -51,7 +40,7 @@ awaitable<std::optional<std::string>> gate::install(settings_ptr settings, login
         publish_configuration();
     };
     if (const auto refused = co_await cluster_->drain_removed_nodes(*settings, commit))
-        co_return reason_with_hint(refused->message, refused->detail);
+        co_return refused;
     co_await synchronize_workers();
     if (needs_new_connections) {
         // No worker opens a connection in the old way any more.

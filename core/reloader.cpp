@@ -5,6 +5,7 @@
 #include "core/base/scope_exit.hpp"
 #include "core/login_files.hpp"
 #include "core/runtime/log.hpp"
+#include "core/runtime/tls_context.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -94,10 +95,10 @@ awaitable<reload_result> reloader::run()
     auto fresh = read();
     auto result = report(fresh);
     if (result.reasons.empty()) {
-        const auto settings = std::make_shared<const config::settings>(fresh.merged.values);
-        if (const auto refused = co_await install_(settings, fresh.login.rules)) {
-            log_reload(message_level::warning, *refused);
-            result.reasons.push_back(*refused);
+        if (const auto refused = co_await install(fresh)) {
+            auto& reason = result.reasons.emplace_back(refused->message);
+            if (!refused->detail.empty()) reason += "; hint: " + refused->detail;
+            log_reload(message_level::warning, reason);
         }
     }
     if (result.reasons.empty()) {
@@ -115,6 +116,18 @@ awaitable<reload_result> reloader::run()
     log_reload(message_level::log, fmt::format("reload result: {}", name_of(result.status)));
     log_reload(message_level::log, "reload is complete.");
     co_return result;
+}
+
+awaitable<ha::outcome> reloader::install(const candidate& fresh)
+{
+    const auto settings = std::make_shared<const config::settings>(fresh.merged.values);
+    try {
+        co_return co_await install_(settings, fresh.login.rules);
+    } catch (const runtime::tls_failure& wrong) {
+        co_return ha::refusal{
+            .message = fmt::format("SSL configuration was not reloaded: {}", wrong.what()),
+            .detail = wrong.hint};
+    }
 }
 
 /// Logs the diagnostics, and returns them as reasons and warnings.

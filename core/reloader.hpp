@@ -6,12 +6,10 @@
 #include "core/login/login_rules.hpp"
 #include "core/reload_result.hpp"
 #include "core/runtime/executor.hpp"
+#include "ha/view/refusal.hpp"
 
 #include <functional>
 #include <memory>
-#include <optional>
-#include <string>
-#include <vector>
 
 namespace pgtorii::core {
 
@@ -26,9 +24,9 @@ struct startup_files {
 class reloader {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
-    /// Puts the configuration into effect, or changes nothing and returns the reason.
-    using installer = std::function<runtime::awaitable<std::optional<std::string>>(
-        settings_ptr, login_rules_ptr)>;
+    /// Loads the certificates and puts the configuration into effect. If it returns a refusal or
+    /// throws tls_failure, it has changed nothing.
+    using installer = std::function<runtime::awaitable<ha::outcome>(settings_ptr, login_rules_ptr)>;
 
     /// `settings` and `login` are the variables that `install` replaces, and must outlive this
     /// object. If `login` is null, the authentication files are not read.
@@ -51,6 +49,7 @@ private:
 
     candidate read() const;
     reload_result report(const candidate& fresh) const;
+    runtime::awaitable<ha::outcome> install(const candidate& fresh);
     void log_rejection(const candidate& fresh) const;
     void log_changes(const candidate& fresh) const;
 

@@ -1,6 +1,7 @@
 #include "core/witness.hpp"
 
 #include "core/runtime/log.hpp"
+#include "core/runtime/tls_loading.hpp"
 #include "core/service_manager.hpp"
 
 #include <fmt/format.h>
@@ -35,6 +36,16 @@ operations::settings_ptr without_address(const config::settings& of)
     return made;
 }
 
+/// The host of a witness needs no certificate but that of wd_ssl.
+operations::settings_ptr with_watchdog_tls_only(const config::settings& of)
+{
+    auto made = std::make_shared<config::settings>(of);
+    made->ssl = false;
+    made->backend_ssl_mode = config::server_tls::disable;
+    made->patroni_urls = {};
+    return made;
+}
+
 }  // namespace
 
 witness::witness(settings_ptr settings, const ha::watchdog_config& config,
@@ -49,8 +60,10 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
       tasks_(control_.get_executor()),
       admin_tasks_(control_.get_executor()),
       watchdog_(control_, without_address(*settings_), as_witness(config), board, [] {}),
-      watchdog_acceptor_(control_.get_executor(), config, watchdog_)
+      watchdog_acceptor_(control_.get_executor(), config, watchdog_),
+      tls_(runtime::load_tls_now(with_watchdog_tls_only(*settings_)))
 {
+    watchdog_.use_tls(tls_);
     watchdog_.serve(
         {.look = [] { return ha::cluster_evidence{}; },
          .on_permission = [] {},
@@ -94,8 +107,10 @@ void witness::on_signal(signal_request request, int signal_number)
     stop(request == signal_request::stop_immediate ? stop_mode::immediate : stop_mode::fast);
 }
 
-awaitable<std::optional<std::string>> witness::install(settings_ptr settings)
+awaitable<ha::outcome> witness::install(settings_ptr settings)
 {
+    tls_ = co_await runtime::load_tls(control_.get_executor(), with_watchdog_tls_only(*settings));
+    watchdog_.use_tls(tls_);
     settings_ = std::move(settings);
     runtime::log::configure(*settings_);
     watchdog_.reconfigure(settings_);

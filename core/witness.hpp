@@ -43,7 +43,7 @@ public:
 
 private:
     void on_signal(signal_request request, int signal_number);
-    runtime::awaitable<std::optional<std::string>> install(settings_ptr settings);
+    runtime::awaitable<ha::outcome> install(settings_ptr settings);
     runtime::awaitable<> tell_repeats();
     runtime::awaitable<> shut_down();
 
@@ -58,7 +58,7 @@ private:
     ha::watchdog watchdog_;
     watchdog_acceptor watchdog_acceptor_;
     std::optional<stop_mode> stopping_;
-    runtime::tls_contexts tls_;  // empty: a witness loads no certificates
+    runtime::tls_contexts tls_;  // only that of wd_ssl
 };
 
 }  // namespace pgtorii::core

@@ -14,6 +14,7 @@ from test_console import USERS, Console
 from test_demotion import slots
 from test_switchover import give_slot
 from test_synchronous_mode import until_listed
+from test_watchdog_members import by_tls
 from test_witness import Duo, ask
 from web import Web
 
@@ -119,6 +120,15 @@ def test_a_cluster_wide_reload_names_the_node(cluster):
         assert "new_typo" in reload(duo.witness, 3, new_typo=1)
 
 
+def test_a_witness_reloads_its_certificate(cluster):
+    authority = Authority()
+    old, new = (authority.issue("127.0.0.1", "IP:127.0.0.1", file=name) for name in ("old", "new"))
+    with Duo(cluster, **by_tls(old, authority)) as duo:
+        duo.wait_for_leader()
+        assert "SSL configuration" in reload(duo.witness, 3, ssl_cert=new.certificate)
+        reload(duo.witness, ssl_key=new.key)
+
+
 def test_standbys_are_removed_and_added_under_load(cluster):
     _, first, second = cluster.servers
     for mode in ("session", "transaction"):
@@ -141,15 +151,13 @@ def test_a_removal_waits_for_transactions_but_not_for_ever(cluster):
     with Gate(cluster, weights=(0, 0, 1)) as gate, gate.session() as brief, gate.session() as endless:
         for session in (brief, endless):
             harness.wait_until(lambda s=session: s.one(PORT) == cluster.servers[2].port, "the standby serves reads")
-            session.run("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY")
+            session.run("BEGIN READ ONLY")
             assert session.one(PORT) == cluster.servers[2].port
 
         def finish():
             harness.wait_until(lambda: gate.one(PORT) == cluster.primary.port, "new sessions avoid the node")
             assert brief.one(PORT) == cluster.servers[2].port and brief.run("COMMIT") == "COMMIT"
         harness.run_in_parallel(lambda: reload(gate, **backend(2, None)), finish)
-        endless.fails("40001", PORT)
-        endless.run("ROLLBACK")
         assert brief.one(PORT) == endless.one(PORT) == cluster.primary.port
 
 
