@@ -9,6 +9,23 @@ groups:
         annotations:
           summary: "pgtorii at {{ $labels.instance }} cannot be scraped."
 
+      # These two fire at the first scrape. Lag has a rule of its own, which ignores short peaks.
+      - alert: PgtoriiError
+        expr: pgtorii_problem{severity="error"}
+        labels: {severity: critical}
+        annotations:
+          summary: >-
+            pgtorii at {{ $labels.instance }} reports {{ $labels.code }}{{ with $labels.node }} on node {{ . }}{{ end }}.
+            Run pgtorii status.
+
+      - alert: PgtoriiWarning
+        expr: pgtorii_problem{severity="warning", code!="replication_lag"}
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            pgtorii at {{ $labels.instance }} reports {{ $labels.code }}{{ with $labels.node }} on node {{ . }}{{ end }}.
+            Run pgtorii status.
+
       - alert: PgtoriiNoPrimary
         expr: sum without (server) (pgtorii_server_primary * pgtorii_server_up) == 0
         for: 30s

@@ -109,8 +109,10 @@ std::string advice_on_refusal(const configuration& of, const login& by,
 {
     const auto& as = by.as;
     const auto names = parameters_of(of, by.what);
-    if (seen.failure == ha::errc::password_missing || seen.sqlstate == "28P01")
-        return advice_on_password(of, by);
+    if (seen.failure == ha::errc::password_missing) return advice_on_password(of, by);
+    // The server reports an expired password as a wrong one.
+    if (seen.sqlstate == "28P01")
+        return advice_on_password(of, by) + ". Also check the role's VALID UNTIL.";
     if (seen.failure == ha::errc::authentication_unsupported) {
         return as.password.starts_with("md5")
                    ? fmt::format(

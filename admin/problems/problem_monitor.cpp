@@ -27,6 +27,22 @@ std::optional<clock::duration> lookup_period_of(const ha::node_config& node)
                                           : node.look_period;
 }
 
+std::optional<problem> find_reload_problem(const core::reload_result& last)
+{
+    if (last.status == core::reload_status::applied) return std::nullopt;
+    if (last.status == core::reload_status::rejected)
+        return problem{.code = "reload_rejected",
+                       .level = severity::error,
+                       .message =
+                           "the last reload was rejected, and the previous settings stay in effect",
+                       .detail = last.detail(),
+                       .hint = "Correct the files, and run pgtorii reload."};
+    return problem{.code = "restart_required",
+                   .message = "a changed parameter is not in effect",
+                   .detail = last.detail(),
+                   .hint = "Restart pgtorii, or undo the change and run pgtorii reload."};
+}
+
 std::string log_name_of(const problem& what)
 {
     return what.node < 0 ? fmt::format("problem {}", what.code)
@@ -90,6 +106,7 @@ const std::vector<problem>& problem_monitor::refresh()
             append(found, find_lookup_problem(configuration_, lookup_));
     }
     append(found, find_expiring_certificates(certificates_of(process_.tls()), when.wall));
+    append(found, find_reload_problem(process_.last_reload()));
     log_changes(list_.update(std::move(found), when));
     return list_.current();
 }

@@ -126,3 +126,23 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, instance: b}
             exp_annotations: {summary: PAUSE or KILL holds back the clients of b until RESUME.}
+
+  - name: problems that appear and are resolved
+    interval: 15s
+    input_series:
+      - {series: 'pgtorii_problem{instance="a", code="split_brain", severity="error", node="1"}', values: _ 1 stale}
+      - {series: 'pgtorii_problem{instance="a", code="failover_paused", severity="warning"}', values: _ 1 stale}
+      - {series: 'pgtorii_problem{instance="a", code="replication_lag", severity="warning"}', values: _ 1 stale}
+    alert_rule_test:
+      - eval_time: 15s
+        alertname: PgtoriiError
+        exp_alerts:
+          - exp_labels: {severity: critical, instance: a, code: split_brain, node: "1"}
+            exp_annotations: {summary: pgtorii at a reports split_brain on node 1. Run pgtorii status.}
+      - eval_time: 15s
+        alertname: PgtoriiWarning
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, code: failover_paused}
+            exp_annotations: {summary: pgtorii at a reports failover_paused. Run pgtorii status.}
+      - {eval_time: 30s, alertname: PgtoriiError}
+      - {eval_time: 30s, alertname: PgtoriiWarning}

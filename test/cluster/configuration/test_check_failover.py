@@ -123,11 +123,13 @@ def test_slots_that_are_left_behind_invalid_or_awaited():
         primary, standby = servers = cluster.servers
         for server in servers:
             server.run("SELECT pg_create_physical_replication_slot('old', true)")
-        expect(servers, '^node 1 .*inactive replication slot "old" retains WAL')
-        standby.run("SELECT pg_drop_replication_slot('old')")
+        expect(servers, *(f'^node {node} .*inactive replication slot "old" retains WAL' for node in (0, 1)))
+        for server in servers:
+            server.run("SELECT pg_drop_replication_slot('old')")
         if cluster.major >= 17:
-            with setting(servers, "synchronized_standby_slots", "old"):
-                expect(servers, '^node 0 .*slots stall.*"old"', '^node 1 .*slots will stall.*"old"')
+            primary.run("SELECT pg_create_physical_replication_slot('idle')")
+            with setting(servers, "synchronized_standby_slots", "idle"):
+                expect(servers, '^node 0 .*slots stall.*"idle"', '^node 1 .*slots will stall.*"idle"')
             with setting([standby], "synchronized_standby_slots", "own"):
                 primary.run("SELECT pg_create_physical_replication_slot('own')")
                 with setting([standby], "primary_slot_name", "own"):
@@ -137,6 +139,7 @@ def test_slots_that_are_left_behind_invalid_or_awaited():
                     expect(servers, '^node 1 .*slots will stall.*"own"', follow_primary_command="/bin/true")
             drop = "SELECT count(pg_drop_replication_slot(slot_name)) FROM pg_replication_slots WHERE NOT active"
             harness.wait_until(lambda: primary.one(f"{drop} AND slot_name = 'own'"), "the slot is dropped")
+        primary.run("SELECT pg_create_physical_replication_slot('old', true)")
         primary.set("wal_keep_size", "0")
         primary.set("max_slot_wal_keep_size", "0")
 

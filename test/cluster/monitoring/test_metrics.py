@@ -137,5 +137,6 @@ def test_the_alert_rules_use_metrics_that_exist():
     with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, gate.session():
         text = Web(gate).get("/metrics").text
         gate.reload(delay_threshold_by_time="1s")
+        Web(gate).post("/api/failover/pause")  # a problem
         text += Web(gate).get("/metrics").text
     assert wanted <= set(re.findall(r"^pgtorii_\w+", text, re.MULTILINE))

@@ -7,6 +7,7 @@ import struct
 
 import harness
 import pcp
+from breakages import without_problems
 from gate import Gate
 from scenario import Operated
 
@@ -154,7 +155,8 @@ def test_what_the_status_file_calls_down(cluster):
             shown = gate.nodes(own)[1]
             assert (shown["status"], shown["pg_status"], shown["pg_role"]) == ("down", "up", "standby"), shown
             assert own.one(PORT) == cluster.primary.port
-        assert "node 1" not in gate.log.since(mark)
+        gate.log.wait_for("problem node_detached on node 1")
+        assert "node 1" not in without_problems(gate.log.since(mark))
         assert (gate.directory / "pgpool_status").read_text() == "up\ndown a\n"
         restart(gate, None)
         gate.wait_for_status(1, "down")

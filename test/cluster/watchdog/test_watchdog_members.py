@@ -11,6 +11,7 @@ from pathlib import Path
 import harness
 import pcp
 from certificates import Authority
+from breakages import without_problems
 from gate import Gate
 from relay import Relay
 from run import Skip
@@ -43,7 +44,7 @@ def change(gate: Gate, **settings) -> int:
 
 def is_told_once(gate: Gate, cause: str, mark: int) -> None:
     gate.log.wait_for(re.escape(cause), mark, alive=gate.process)
-    assert gate.log.since(mark).count(cause) == 1, "one line is enough"
+    assert without_problems(gate.log.since(mark)).count(cause) == 1, "one line is enough"
 
 
 def test_members_show_each_other_certificates(cluster):

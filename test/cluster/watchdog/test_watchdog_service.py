@@ -138,6 +138,9 @@ def test_leaders_that_cannot_set_the_virtual_ip_step_down_except_the_last(cluste
             assert elections() == [1, 1, 1] and "de-escalation started" not in last.log.since()
             assert busy.run("COMMIT") == "COMMIT"
         assert "it could not set the virtual IP" in first.log.since()
+        for gate in trio.gates:
+            harness.wait_until(lambda: gate.log.since().count("problem virtual_ip_missing") % 2,
+                               "the problem has appeared, and is not resolved")
         assert "exit code" in str(table(last)[0])
         first.stop()
         first.unit = UNIT

@@ -135,7 +135,8 @@ TEST_CASE("A login that fails names user, server, PostgreSQL's words and what to
           "node 1 (db1:5433): error: sr_check_user \"checker\" could not log in to database "
           "\"postgres\": "
           "password authentication failed for user \"checker\"; hint: Run pgtorii passwd -m -u "
-          "checker -f pgpool.conf, or set sr_check_password = '...'\n");
+          "checker -f pgpool.conf, or set sr_check_password = '...'. Also check the role's VALID "
+          "UNTIL.\n");
     CHECK_THAT(finding_on("sr_check_password = 'x'\n", wrong),
                Catch::Contains("Set the correct password: sr_check_password = '...'"));
     CHECK_THAT(finding_on("", failure(ha::verdict::refused, ha::errc::password_missing)),

@@ -1,0 +1,254 @@
+"""The list of current problems: a fault appears with its cause and remedy, and goes when it is repaired."""
+
+import contextlib
+import json
+import subprocess
+
+import psycopg2
+
+import breakages
+import certificates
+import harness
+import pcp
+import web
+from gate import Gate
+from test_promotion import FAST
+from test_status_page import browser, log_in
+from test_watchdog import Trio
+from web import Web
+
+STANDBYS = 1
+OWN_ROLE = {"auth_query": "SELECT * FROM secret_of($1)", "auth_delay": 0,
+            **{f"{use}_{part}": value for use in ("sr_check", "health_check", "auth")
+               for part, value in (("user", "pgtorii"), ("password", "own"))}}
+LOGINS = {(f"{use}_login_failed", node) for use in ("sr_check", "health_check") for node in (0, 1)} | {
+    ("auth_user_login_failed", 0)}
+
+
+def prepare(cluster):
+    cluster.run("""
+        CREATE ROLE pgtorii LOGIN PASSWORD 'own' IN ROLE pg_monitor;
+        CREATE ROLE repl LOGIN REPLICATION PASSWORD 'stream';
+        CREATE ROLE app LOGIN PASSWORD 'app';
+        CREATE FUNCTION secret_of(wanted text, OUT name text, OUT secret text) LANGUAGE sql SECURITY DEFINER
+            AS 'SELECT rolname, rolpassword FROM pg_authid WHERE rolname = wanted'""")
+    for server in cluster.servers:
+        server.write_hba("host all pgtorii,app 127.0.0.1/32 scram-sha-256",
+                         "host replication repl 127.0.0.1/32 scram-sha-256")
+    reconnect(cluster, cluster.standbys[0], "user=repl password=stream application_name=standby1")
+
+
+def reconnect(cluster, standby: harness.Server, options: str = "user=postgres") -> None:
+    old = standby.one("SELECT coalesce(max(pid), 0) FROM pg_stat_wal_receiver")
+    standby.set("primary_conninfo", f"host=127.0.0.1 port={cluster.primary.port} {options}")
+    streams = f"SELECT count(*) FROM pg_stat_wal_receiver WHERE status = 'streaming' AND pid <> {old}"
+    harness.wait_until(lambda: standby.one(streams), "the standby streams again")
+
+
+def listed(rest: Web) -> dict[tuple, dict]:
+    return {(each["code"], each["node"]): each for each in rest.get("/api/problems").json["problems"]}
+
+
+def expect(rest: Web, *wanted: tuple) -> dict[tuple, dict]:
+    """Waits until exactly these codes and nodes are listed."""
+    seen = [{}]
+
+    def is_so() -> bool:
+        seen[0] = listed(rest)
+        return set(seen[0]) == set(wanted)
+    try:
+        harness.wait_until(is_so, f"the problems are {wanted}")
+    except AssertionError as failure:
+        raise AssertionError(f"{failure}, but {seen[0]}") from None
+    assert all(each["detail"] and each["hint"] for each in seen[0].values()), seen
+    return seen[0]
+
+
+@contextlib.contextmanager
+def changed(cluster, do: str, undo: str):
+    cluster.run(do)
+    try:
+        yield
+    finally:
+        cluster.run(undo)
+
+
+def with_scram(cluster, passwords: str = "") -> Gate:
+    files = {"pcp.conf": pcp.CONF, "pool_hba.conf": "host all all all scram-sha-256\n", "pool_passwd": passwords}
+    return Gate(cluster, files=files, enable_pool_hba="on", **OWN_ROLE)
+
+
+def can_log_in(gate: Gate) -> bool:
+    try:
+        return gate.one("SELECT true", user="app", password="app")
+    except psycopg2.OperationalError:
+        return False
+
+
+def check(gate: Gate) -> str:
+    return subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], capture_output=True, text=True,
+                          timeout=harness.WAIT_LIMIT, check=False).stdout
+
+
+def test_each_breakage_is_on_the_page_in_status_and_in_an_alert(cluster):
+    primary, standby = cluster.servers
+    with Trio(cluster, auto_promote="off", **OWN_ROLE) as trio, browser() as page:
+        gate = trio.wait_for_leader()
+        rest = Web(gate)
+        page.get(f"http://127.0.0.1:{gate.rest_port}/")
+        log_in(page, pcp.PASSWORD)
+        expect(rest)
+        for breakage in (breakages.rejected_own_role(primary), breakages.rejected_standby(primary, standby),
+                         breakages.lost_watchdog_node(trio.others(gate)[0]), breakages.inactive_slot(primary)):
+            with breakage as (code, node):
+                harness.wait_until(lambda: code in breakages.codes_on_page(page), f"the page shows {code}")
+                problem = listed(rest)[code, node]
+                shown = breakages.status(gate).stdout
+                assert problem["message"] in shown and problem["hint"] in shown, shown
+                breakages.assert_alert(rest.get("/metrics").text, code)
+                assert rest.get("/api/overview").json["degraded"]
+                # check tries equal logins once, as sr_check_user.
+                assert problem["hint"].replace("auth_password", "sr_check_password") in check(gate)
+            expect(rest)
+            harness.wait_until(lambda: not breakages.codes_on_page(page), "the page shows no problem")
+            assert json.loads(breakages.status(gate, "--json").stdout)["problems"] == []
+            breakages.assert_alert(rest.get("/metrics").text, None)
+            assert not rest.get("/api/overview").json["degraded"]
+        for other in trio.others(gate):
+            harness.kill_tree(other.process)
+        expect(rest, ("watchdog_node_lost", None), ("no_quorum", None), ("no_primary", None))
+
+
+def test_a_problem_is_listed_after_one_check_and_logged_once(cluster):
+    standby = cluster.standbys[0]
+
+    def wait_for_a_whole_check():
+        mark = standby.log.mark()
+        harness.wait_until(lambda: len(standby.statements(mark, "pg_get_replication_slots")) >= 2, "two checks begin")
+
+    with Gate(cluster, **web.ACCESS) as gate:
+        rest = Web(gate)
+        with breakages.inactive_slot(standby, "one") as key, breakages.inactive_slot(standby, "two"):
+            wait_for_a_whole_check()
+            assert set(listed(rest)) == {key}
+            assert rest.get("/metrics").text.count("\npgtorii_problem{") == 1
+        gate.log.wait_for(r"LOG:  problem inactive_slot on node 1 \(one\) is resolved")
+        expect(rest)
+        log = gate.log.since()
+        assert log.count("WARNING:  problem") == log.count("is resolved") == 2, log
+
+
+def test_it_is_not_ready_only_while_no_client_can_log_in(cluster):
+    with with_scram(cluster) as gate, with_scram(cluster, "app:TEXTapp\n") as stored, with_scram(cluster) as busy:
+        rest = Web(gate)
+        assert can_log_in(busy)  # its lookup connection stays open
+        with breakages.rejected_own_role(cluster.primary):
+            harness.wait_until(lambda: rest.get("/readyz").text == "clients cannot log in\n", "it is not ready")
+            for each, is_ready in ((busy, True), (stored, True), (gate, False)):
+                problem = expect(Web(each), *LOGINS)["auth_user_login_failed", 0]
+                assert "password authentication failed" in problem["detail"] and "auth_password" in problem["hint"]
+                assert (Web(each).get("/readyz").status == 200) == can_log_in(each) == is_ready
+            assert rest.get("/api/servers").json["servers"][1]["delay_bytes"] is None
+            gate.reload(sr_check_password="changed", health_check_password="changed", auth_password="changed")
+            expect(rest)
+            assert rest.get("/readyz").status == 200 and can_log_in(gate)
+    cluster.wait_for_replay()
+
+
+def test_other_faults_of_the_own_role(cluster):
+    query = {("auth_query_failed", 0)}
+    with with_scram(cluster) as gate:
+        rest = Web(gate)
+        for do, undo, wanted, words, status in (
+                ("ALTER ROLE pgtorii NOLOGIN", "ALTER ROLE pgtorii LOGIN", LOGINS, "not permitted to log in", 503),
+                ("REVOKE ALL ON FUNCTION secret_of FROM PUBLIC", "GRANT ALL ON FUNCTION secret_of TO PUBLIC", query,
+                 "permission denied", 503),
+                ("ALTER ROLE pgtorii VALID UNTIL '2001-01-01'", "ALTER ROLE pgtorii VALID UNTIL 'infinity'", LOGINS,
+                 "VALID UNTIL", 503),
+                ("ALTER FUNCTION secret_of RENAME TO gone", "ALTER FUNCTION gone RENAME TO secret_of", query,
+                 "does not exist", 503),
+                ("REVOKE pg_monitor FROM pgtorii", "GRANT pg_monitor TO pgtorii", {("missing_privilege", 0)},
+                 "GRANT pg_monitor", 200)):
+            with changed(cluster, do, undo):
+                assert all(words in each["detail"] + each["hint"] for each in expect(rest, *wanted).values())
+                harness.wait_until(lambda: rest.get("/readyz").status == status, f"/readyz returns {status}")
+        expect(rest)
+
+
+def test_faults_of_replication_and_failover():
+    with harness.Cluster(1) as cluster, \
+            Gate(cluster, **web.ACCESS, **FAST, delay_threshold=100_000, fence_command="false") as gate:
+        primary, standby = cluster.servers
+        rest = Web(gate)
+        standby.pause_replay()
+        primary.run("CREATE TABLE filler AS SELECT generate_series(1, 10000)")
+        primary.set("synchronous_standby_names", "absent")
+        rest.post("/api/failover/pause")
+        expect(rest, ("replay_paused", 1), ("replication_lag", 1), ("failover_paused", None),
+               ("synchronous_standby_missing", None))
+        standby.run("SELECT pg_wal_replay_resume()")
+        primary.set("synchronous_standby_names", "")
+        rest.post("/api/failover/resume")
+        rest.post("/api/servers/1/detach")
+        expect(rest, ("node_detached", 1), ("no_failover_candidate", None))
+        rest.post("/api/servers/1/attach")
+        expect(rest)
+        primary.stop()
+        expect(rest, ("node_down", 0), ("no_primary", None), ("failover_blocked", None))
+
+
+def test_faults_of_the_configuration(cluster):
+    authority = certificates.Authority()
+    old, new = authority.issue("old", expired=True), authority.issue("new")
+    with Gate(cluster, **web.ACCESS, ssl="on", ssl_cert=old.certificate, ssl_key=old.key) as gate:
+        rest = Web(gate)
+        assert expect(rest, ("certificate_expired", None))["certificate_expired", None]["detail"] in check(gate)
+        gate.reload(ssl_cert=new.certificate, ssl_key=new.key)
+        expect(rest)
+        for name, value, code in (("pool_mode", "transation", "reload_rejected"),
+                                  ("worker_threads", 7, "restart_required")):
+            gate.write_conf(**{name: value})
+            rest.post("/api/reload")
+            assert name in expect(rest, (code, None))[code, None]["detail"]
+            gate.reload(**{name: None})
+            expect(rest)
+
+
+def test_standbys_with_default_names():
+    unnamed = {f"backend_application_name{node}": None for node in range(3)}
+    with harness.Cluster(2) as cluster:
+        for standby in cluster.standbys:
+            reconnect(cluster, standby)
+        with Gate(cluster, **web.ACCESS, **unnamed) as gate:
+            cluster.standbys[1].set("primary_conninfo", "")
+            harness.wait_until(lambda: [each["replication_state"] for each in gate.nodes()] == ["", "streaming", ""],
+                               "one standby streams")
+            rest = Web(gate)
+            servers = rest.get("/api/servers").json["servers"]
+            assert [(each["upstream"], each["streaming"], each["synchronous"]) for each in servers] == [
+                (None, None, False), (0, True, False), (None, False, False)]
+            assert [each["name"] for each in servers] == [f"127.0.0.1:{each.port}" for each in cluster.servers]
+            cluster.primary.set("synchronous_standby_names", "*")
+            harness.wait_until(lambda: [each["synchronous"] for each in rest.get("/api/servers").json["servers"]]
+                               == [False, True, False], "it is synchronous")
+
+
+def test_the_former_primary_after_a_switchover():
+    with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS, **FAST) as gate:
+        old, new = cluster.servers
+        rest = Web(gate)
+        with breakages.inactive_slot(old) as slot:
+            assert rest.post("/api/servers/1/promote").status == 200
+            report = check(gate)
+            assert "Stop PostgreSQL on node 0, and run pgtorii rejoin" in report and "split brain" not in report, report
+            assert 'slot "forgotten" retains WAL' in report, report
+            expect(rest, slot, ("former_primary", 0), ("no_failover_candidate", None))
+        old.stop()
+        found = expect(rest, ("node_down", 0), ("no_failover_candidate", None))
+        assert "pgtorii rejoin" in found["node_down", 0]["hint"]
+
+        def shown() -> list:
+            return [rest.get("/api/servers").json["servers"][0][key] for key in ("reason", "role", "delay_bytes")]
+        harness.wait_until(lambda: shown() == ["unreachable", "unknown", None], "it is shown as unreachable")
+        old.rejoin(new)
+        expect(rest)

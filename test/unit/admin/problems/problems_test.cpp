@@ -1,0 +1,134 @@
+#include "admin/problems/certificate_problems.hpp"
+#include "admin/problems/login_problems.hpp"
+#include "admin/problems/problem_list.hpp"
+#include "admin/problems/server_problems.hpp"
+#include "admin/problems/watchdog_problems.hpp"
+
+#include <catch2/catch.hpp>
+
+namespace pgtorii::admin::problems {
+namespace {
+
+using namespace std::chrono_literals;
+
+ha::moment at(std::chrono::seconds time)
+{
+    return {clock::time_point{time}, std::chrono::system_clock::time_point{time}};
+}
+
+std::string codes_of(const std::vector<problem>& all)
+{
+    std::string text;
+    for (const auto& each : all) text += (text.empty() ? "" : " ") + std::string{each.code};
+    return text;
+}
+
+}  // namespace
+
+TEST_CASE("A problem appears once, keeps its time while its text changes, and is resolved once")
+{
+    problem_list list;
+    CHECK(codes_of(list.update({{.code = "a", .detail = "1 MB"}}, at(1s)).appeared) == "a");
+    const auto second = list.update(
+        {{.code = "a", .detail = "2 MB"}, {.code = "b", .level = severity::error}}, at(2s));
+    CHECK(codes_of(second.appeared) == "b");
+    REQUIRE(codes_of(list.current()) == "b a");
+    CHECK(list.current()[1].since == at(1s).wall);
+    CHECK(list.current()[1].detail == "2 MB");
+    CHECK(codes_of(list.update({}, at(3s)).resolved) == "b a");
+    CHECK(list.update({}, at(4s)).resolved.empty());
+}
+
+TEST_CASE("A condition is listed only after it has outlasted its grace period without a break")
+{
+    problem_list list;
+    const problem election{.code = "a", .grace = 5s};
+    CHECK(list.update({election}, at(1s)).appeared.empty());
+    CHECK(list.update({}, at(2s)).resolved.empty());
+    CHECK(list.update({election}, at(7s)).appeared.empty());
+    CHECK(codes_of(list.update({election}, at(12s)).appeared) == "a");
+    list.update({{.code = "a", .grace = 60s}}, at(13s));
+    CHECK(codes_of(list.current()) == "a");
+}
+
+TEST_CASE("A certificate is reported shortly before it expires")
+{
+    const auto found = [](int life_days, int age_days) {
+        const certificate one{"ssl_cert", {}, std::chrono::sys_days{std::chrono::days{life_days}}};
+        return codes_of(find_expiring_certificates({one}, at(std::chrono::days{age_days}).wall));
+    };
+    CHECK(found(365, 350).empty());
+    CHECK(found(365, 352) == "certificate_expiring");
+    CHECK(found(365, 366) == "certificate_expired");
+    CHECK(found(6, 4).empty());
+    CHECK(found(6, 5) == "certificate_expiring");
+    CHECK(found(2'900'000, 1).empty());
+}
+
+TEST_CASE("Of two primaries, one is named for rejoin only if it is known to be the wrong one")
+{
+    ha::cluster_evidence seen;
+    for (const int id : {0, 1}) {
+        auto& server = seen.servers.emplace_back();
+        server.config.id = id;
+        server.answers = true;
+        server.facts.timeline = id == 0 ? 1 : 2;
+    }
+    ha::cluster_record record{.primary = 0, .has_history = true, .timeline = 1};
+    const auto named = [&] { return find_extra_primaries(seen, record).at(0).node; };
+    CHECK(named() == -1);
+    SECTION("a switchover has fenced it")
+    {
+        seen.servers[0].facts.fenced_timeline = 1;
+        CHECK(named() == 0);
+        CHECK(codes_of(find_extra_primaries(seen, record)) == "former_primary");
+    }
+    SECTION("a failover has replaced it")
+    {
+        record.primary = 1;
+        record.timeline = 2;
+        CHECK(named() == 0);
+    }
+    SECTION("it was promoted beside the primary")
+    {
+        record.edit(1).history = ha::node_history::diverged;
+        CHECK(named() == 1);
+    }
+}
+
+TEST_CASE("Every watchdog node reports a missing virtual IP")
+{
+    ha::watchdog_report report{.is_on = true,
+                               .self = 0,
+                               .leader = 0,
+                               .delegate_ip = "10.0.0.9",
+                               .address_step = "holding"};
+    for (const int id : {0, 1}) report.members.emplace_back().id = id;
+    const auto found = [&] { return codes_of(find_watchdog_problems(report)); };
+    CHECK(found().empty());
+    report.address_step = "raising";
+    report.address_failure = "No such device";
+    CHECK(find_watchdog_problems(report).at(0).detail == "No such device");
+    report.leader = 1;
+    CHECK(found().empty());
+    report.members[1].has_address_failed = true;
+    CHECK(found() == "virtual_ip_missing");
+    report.leader = -1;
+    report.members[1].connection_failure = "Connection refused";
+    CHECK(found() == "no_quorum virtual_ip_missing watchdog_node_lost");
+}
+
+TEST_CASE("A failed lookup test blocks logins only if it would fail for every client")
+{
+    config::settings values;
+    values.enable_pool_hba = true;
+    const core::login_rules rules;
+    CHECK(blocks_logins({.query_sqlstate = "42883"}, values, rules, true));
+    CHECK_FALSE(blocks_logins({.query_sqlstate = "P0002"}, values, rules, true));
+    CHECK_FALSE(blocks_logins({.query_sqlstate = "57014"}, values, rules, true));
+    CHECK_FALSE(blocks_logins({.rejection = ha::login_rejection{}}, values, rules, false));
+    values.enable_pool_hba = false;  // the server then authenticates the client
+    CHECK_FALSE(blocks_logins({.query_sqlstate = "42883"}, values, rules, true));
+}
+
+}  // namespace pgtorii::admin::problems
