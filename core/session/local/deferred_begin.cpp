@@ -170,6 +170,8 @@ bool defer_begin(reply_parts session, server_link& link, const unit& what)
     if (has_several_requests(client.unread().subspan(what.bytes)) &&
         !session.transaction().expects_standby_only())
         return false;
+    // A command in the same request has opened it, and it lives on in the transaction block.
+    if (session.work().portals.has_named()) return false;
     const auto& begin = facts->first();
     const bool is_unbound =
         !session.pinning().is_pinned() && !session.pinning().has_state() &&

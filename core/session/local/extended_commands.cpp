@@ -149,7 +149,11 @@ task<command_error> answer_command_item(local_parts session, const unit_item& it
         close_locally(session, item);
         co_return std::nullopt;
     }
-    // PostgreSQL does both before it looks at the state of the transaction.
+    // PostgreSQL does these before it looks at the state of the transaction.
+    if (!item.statement) {
+        co_return message_error("26000", fmt::format("prepared statement \"{}\" does not exist",
+                                                     item.more().unknown_name));
+    }
     if (item.type == 'P' && item.name_bytes == 0) session.record().prepared.remove(std::string{});
     if (item.type == 'P' && has_second_statement(item.statement->text))
         co_return message_error("42601",
@@ -157,7 +161,7 @@ task<command_error> answer_command_item(local_parts session, const unit_item& it
     const auto& transaction = session.transaction();
     if (transaction.status() == 'E' && !(transaction.is_in_unit() && work.now.may_end_refusal))
         co_return failed_transaction_error();
-    if (item.statement) work.facts = item.statement->facts;
+    work.facts = item.statement->facts;
     switch (item.type) {
     case 'P': co_return parse_command(session, item);
     case 'B': co_return bind_command(session, item);

@@ -67,7 +67,7 @@ def test_a_prepared_command_runs_at_each_execute_and_only_then(cluster):
         assert client.ask(parse("PGPOOL SET client_idle_limit = 77", "set"), describe_statement("set"),
                           bind(statement="set"), describe_portal(), SYNC).kinds == "1tn2nZ"
         assert client.ask(show).one == "0"
-        assert client.ask(bind(statement="set"), execute(), show).one == "77"
+        assert client.ask(bind(statement="set"), execute(), show).one == "77s"
         assert client.ask(run("PGPOOL RESET ALL"), show).one == "0"
 
 

@@ -20,7 +20,7 @@ public class JdbcCommands {
         plain.setMaxRows(3);
         expect(column(plain.executeQuery("SHOW POOL_STATUS"), "item").size(), 3);
         plain.execute("SELECT 1; PGPOOL SET client_idle_limit = 77; SHOW POOL_PROCESSES");
-        expect(column(plain.executeQuery("PGPOOL SHOW client_idle_limit"), "client_idle_limit"), List.of("77"));
+        expect(column(plain.executeQuery("PGPOOL SHOW client_idle_limit"), "client_idle_limit"), List.of("77s"));
 
         // From the fifth run on the statement has a name, and its numbers are binary.
         PreparedStatement prepared = connection.prepareStatement("SHOW POOL_QUERIES");

@@ -79,7 +79,7 @@ public:
 private:
     static std::string sqlstate_of(const std::string& error)
     {
-        const auto at = error.find(std::string{'\0'} + 'C');
+        const auto at = error.find(std::string{'\0'} + 'C', 5);  // after the type and length
         return at == std::string::npos ? "" : error.substr(at + 2, 5);
     }
     static std::string detail_of(const std::string& message)
