@@ -26,10 +26,10 @@ function clientBox({clients}, {address, has_address, address_trouble, leader, me
   return {...box, tone, title: address, lines: ["virtual IP", place], detail: address_trouble};
 }
 
-function proxyBoxes({ready, version}, {is_on, address, leader, members}) {
+function proxyBoxes({ready}, {is_on, address, leader, members}) {
   const fromClients = {from: "clients", kind: "traffic"};
   if (!is_on) {
-    return [{key: "proxy", depth: 1, tone: ready ? "good" : "wrong", title: "pgtorii", lines: [version, "no watchdog"],
+    return [{key: "proxy", depth: 1, tone: ready ? "good" : "wrong", title: "pgtorii", lines: [ready ? "this node" : "not ready", "no watchdog"],
       serves: true, inputs: [fromClients]}];
   }
   return [...members].sort((a, b) => a.id - b.id).map((member) => {
@@ -77,9 +77,17 @@ const rowHeight = 72;
 function layOutColumns(boxes, width, count) {
   const columns = Array.from({length: count}, (_, depth) => boxes.filter((each) => each.depth === depth));
   const rows = Math.max(...columns.map((each) => each.length));
-  const boxWidth = Math.min(220, (width - 36 * (count - 1)) / count);
-  columns.forEach((column, depth) => column.forEach((box, row) => Object.assign(box,
-    {x: depth * (width - boxWidth) / (count - 1), y: (row + (rows - column.length) / 2) * rowHeight, width: boxWidth})));
+  const boxWidth = Math.min(220, (width - 48 * (count - 1)) / count);
+  columns.forEach((column, depth) => {
+    let free = 0;
+    column.forEach((box, i) => {
+      // A cascading standby is level with its source if there is room. The other columns are centered.
+      const wanted = depth > 3 ? boxes.find((each) => each.key === box.inputs[0].from).row : (rows - column.length) / 2;
+      const row = Math.min(Math.max(wanted, free), rows - column.length + i);
+      Object.assign(box, {row, x: depth * (width - boxWidth) / (count - 1), y: row * rowHeight, width: boxWidth});
+      free = row + 1;
+    });
+  });
   return {rows, path: (from, to) => {
     const [start, end] = [from.x + from.width, to.x - 8];
     const [middle, y1, y2] = [(start + end) / 2, from.y + boxHeight / 2, to.y + boxHeight / 2];
@@ -113,7 +121,7 @@ function showDiagram(overview, servers, watchdog) {
   const boxes = [clientBox(overview, watchdog), ...proxies, ...serverBoxes(servers, overview.problems, proxies)];
   const width = $("diagram").clientWidth;
   const count = Math.max(...boxes.map((each) => each.depth)) + 1;
-  const {rows, path} = (width >= count * 205 ? layOutColumns : layOutList)(boxes, width, count);
+  const {rows, path} = (width >= count * 215 ? layOutColumns : layOutList)(boxes, width, count);
   const arrows = boxes.flatMap((to) => to.inputs.map(({from, kind}) =>
     shape("g", {class: `arrow ${kind}`, "data-from": from, "data-to": to.key},
       shape("path", {d: path(boxes.find((each) => each.key === from), to)}),
@@ -121,7 +129,7 @@ function showDiagram(overview, servers, watchdog) {
   $("diagram").replaceChildren(shape("svg", {viewBox: `0 0 ${width} ${(rows - 1) * rowHeight + boxHeight}`, role: "group",
     "aria-label": "The cluster"}, ...arrows, ...boxes.map(drawBox)));
   $("diagram").querySelectorAll("text").forEach(shorten);
-  const names = {traffic: "client traffic", sync: "synchronous", async: "asynchronous", broken: "not streaming",
+  const names = {traffic: "writes", sync: "synchronous", async: "asynchronous", broken: "not streaming",
     unknown: "state unknown"};
   $("arrows").replaceChildren(...Object.entries(names)
     .filter(([kind]) => arrows.some((each) => each.classList.contains(kind)))

@@ -18,7 +18,8 @@ function showHead({version, ready, degraded, paused, problems}) {
   });
   const state = !ready ? "not ready" : degraded || errors ? "degraded" : "ready";
   const className = !ready || errors ? "wrong" : degraded || warnings || paused ? "mild" : "good";
-  $("ready").replaceChildren(`${version} · `, make("b", {className}, state), errors, warnings, paused ? " · paused" : "");
+  $("ready").replaceChildren(make("span", {title: version}, version.split("+")[0]), " · ", make("b", {className}, state),
+    errors, warnings, paused ? " · paused" : "");
   document.title = `pgtorii: ${state}`;
   $("inside").classList.remove("stale");
   // An unchanged list is kept, so that the user can select a command in it.

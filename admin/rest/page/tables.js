@@ -5,6 +5,7 @@ function card(server, samples, problems) {
   const status = server.status === "waiting" ? "up (not used yet)" : server.status;
   const name = `${server.host}:${server.port}`;
   const facts = [
+    ["Name", server.name],
     ["Address", name],
     ["Status", server.reason ? `${status} (${server.reason})` : status],
     ["Replication lag", server.role === "primary" || !isUp(server) ? "–" : lagOf(server)],
