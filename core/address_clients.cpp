@@ -120,8 +120,8 @@ std::optional<config::ip_address> local_address_of(int socket)
         reinterpret_cast<const sockaddr_in&>(own).sin_addr)};
 }
 
-std::span<const std::uint8_t> complete_request(std::span<std::uint8_t> packet,
-                                               const config::ip_address& address)
+std::span<const std::uint8_t> prepare_captured_syn(std::span<std::uint8_t> packet,
+                                                   const config::ip_address& address)
 {
     const auto at = ip_layout_of(address);
     const auto size_min = at.payload + sizeof(tcphdr);
@@ -171,7 +171,7 @@ void connection_hold::forward() const
         const auto size = ::recv(requests_.get(), buffer.data(), buffer.size(), 0);
         if (size < 0) break;
         const auto packet =
-            complete_request(std::span{buffer}.first(static_cast<std::size_t>(size)), address_);
+            prepare_captured_syn(std::span{buffer}.first(static_cast<std::size_t>(size)), address_);
         if (!packet.empty()) send_packet(out.get(), packet, address_);
     }
 }

@@ -17,8 +17,8 @@ std::optional<config::ip_address> local_address_of(int socket);
 
 /// Prepares a captured SYN to `address` for sending: removes the link's padding, and sets the TCP
 /// checksum, which virtual interfaces leave out. Returns an empty span if its length is invalid.
-std::span<const std::uint8_t> complete_request(std::span<std::uint8_t> packet,
-                                               const config::ip_address& address);
+std::span<const std::uint8_t> prepare_captured_syn(std::span<std::uint8_t> packet,
+                                                   const config::ip_address& address);
 
 /// Keeps new connections to an address waiting while it moves to another host. Established
 /// connections and other addresses are not affected.

@@ -23,7 +23,7 @@ if(PGTORII_SANITIZE)
     test_transparency.py test_route.py test_route_agrees.py test_passwd.py test_auth_rules.py test_postgres18.py
     test_quickstart.py test_patroni.py test_failover_commands.py test_status_page.py test_metrics.py test_doctor.py
     test_container.py test_package.py test_documentation.py test_import_pgbouncer.py test_watchdog_hosts.py
-    test_script_calls.py test_watchdog_service.py test_problems.py test_rejoin.py test_three_hosts.py)
+    test_script_calls.py test_watchdog_service.py test_service_files.py test_problems.py test_rejoin.py test_three_hosts.py)
   if(PGTORII_SANITIZE STREQUAL thread)
     list(REMOVE_ITEM modules test_atomicity.py test_routing_cases.py)
   endif()

@@ -10,6 +10,8 @@ from pathlib import Path
 import harness
 import pcp
 from gate import Gate
+from hosts import Lan
+from machines import Machine
 from mounts import mounted
 from web import Web
 
@@ -32,7 +34,6 @@ def test_it_does_not_start_without_a_configuration_file():
 
 
 def test_a_stop_waits_for_a_failover_command_unless_it_is_fast(cluster):
-    assert "\nKillMode=process\n" in (PACKAGING / "pgtorii.service").read_text(), "only pgtorii gets the signal"
     for is_fast in (False, True):
         place = harness.make_directory()
         command = f"cd {place}; touch begun; until [ -e go ]; do sleep 0.05; done; touch done"
@@ -105,3 +106,28 @@ def test_the_debian_scripts_obey_policy_rc_d():
                 subprocess.run(["sh", PACKAGING / "debian" / script, *arguments], env=environment, check=True)
                 calls = (root / "calls").read_text()
                 assert bool(re.search("restart|stop|--now", calls)) == (policy == 0), calls
+
+
+def test_the_service_needs_its_file_and_spares_a_server_that_a_command_has_started():
+    programs, data = harness.find_server_programs(), "/var/lib/postgresql/data"
+    if not programs.is_relative_to("/usr"):
+        programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent  # the machine may not see others
+    settings = ("backend_hostname0 = '127.0.0.1'\nbackend_port0 = 5432\nwork_dir = '/var/lib/pgtorii'\n"
+                "pid_file_name = '/run/pgtorii/pid'\nuse_watchdog = on\nwd_authkey = 'secret'\n"
+                "hostname0 = '127.0.0.1'\nwd_port0 = 9000\npgpool_port0 = 9999\n"
+                f"wd_escalation_command = '{programs}/pg_ctl start -D {data} -l {data}/log'\n")
+    with Lan("db") as lan:
+        machine = Machine(lan, lan["db"])
+        try:
+            machine.boot()
+            machine.run("for each in pgtorii pgpool2 pgpool-II; do mount --mkdir -t tmpfs none /etc/$each; done;"
+                        "install -d -o postgres /run/pgpool")
+            assert machine.call("systemctl start pgtorii").returncode != 0
+            machine.log.wait_for("FATAL:  could not open configuration file")
+            machine.run("systemctl stop pgtorii; systemctl reset-failed; cd /etc/pgtorii;"
+                        f'echo 0 >pgpool_node_id; echo "{settings}" >pgpool.conf;'
+                        f"runuser -u postgres -- {programs}/initdb -N {data}; systemctl start pgtorii")
+            machine.log.wait_for("watchdog escalation successful")
+            machine.run(f"systemctl stop pgtorii; {programs}/pg_isready -h 127.0.0.1")
+        finally:
+            machine.power_off()

@@ -142,6 +142,23 @@ def test_drain_and_handover_with_commands_for_the_address(cluster):
         assert harness.wait_for_end(first.process) == harness.wait_for_end(second.process) == 0
 
 
+def test_a_starting_node_does_not_take_the_address(cluster):
+    host = cluster.lan["gate0"]
+    with contextlib.ExitStack() as unanswered:
+        unanswered.enter_context(harness.stalled(cluster.primary.process.pid))
+        with HostedGate(host, cluster, waits=False, files={"pgpool_node_id": "0"}, use_watchdog="on", port=PORT,
+                        wd_authkey="secret", hostname0=host.address, wd_port0=9000, pgpool_port0=PORT,
+                        delegate_ip=ADDRESS) as gate, host.entered():
+            gate.log.wait_for(r"to \[LEADER\]")
+            seen = host.has(ADDRESS), Web(gate, login=None).get("/readyz/instance").text
+            if seen[1] == "ok\n":
+                harness.leave_out("pgtorii had stopped waiting for the server")
+            else:
+                assert seen == (False, "starting\n")
+            unanswered.close()
+            harness.wait_until(lambda: host.has(ADDRESS), "it takes the virtual IP")
+
+
 class Load:
     """Two clients keep their connections, and two connect for each transaction. None has a timeout."""
 

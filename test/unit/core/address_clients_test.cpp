@@ -11,7 +11,7 @@ TEST_CASE("A captured connection request is forwarded only if its length is vali
         std::vector<std::uint8_t> packet(captured);
         if (captured > 5)
             packet[is_ipv4 ? 3 : 5] = static_cast<std::uint8_t>(segment + (is_ipv4 ? header : 0));
-        return pgtorii::core::complete_request(packet, address).size();
+        return pgtorii::core::prepare_captured_syn(packet, address).size();
     };
     for (std::size_t size = 0; size < header + 24; ++size) CHECK(forwarded(size, 24) == 0);
     CHECK(forwarded(header + 24, 24) == header + 24);
