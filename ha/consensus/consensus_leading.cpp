@@ -143,7 +143,11 @@ void consensus::send_heartbeat(peer& to)
     beat.missed = missed_;
     if (to.on_disk != memory_.state.id) beat.state = memory_.state;
     const auto left = lease_until_ == never ? clock::duration{} : lease_until_ - now_;
-    if (gives_grants() && to.grant_asked_at != clock::time_point{} && left > clock::duration{}) {
+    // A grant counts from the peer's request, so repeating it for a silent peer would only make a
+    // failover wait longer for its end.
+    const bool has_asked = to.grant_asked_at != clock::time_point{} &&
+                           now_ < to.sight.heard_at + 2 * config_.times.heartbeat;
+    if (gives_grants() && has_asked && left > clock::duration{}) {
         beat.grant_length =
             rules_.grants_inside_lease ? config_.times.on_other_clock(left) : config_.times.lease();
         beat.grant_asked_at = to.grant_asked_at;
@@ -169,7 +173,8 @@ void consensus::on(const member_message& from, const member_message::heartbeat_a
     }
     // An older heartbeat that comes later gives no grant any more.
     if (!what.has_grant && what.sent_at >= peer.grant_sent_at) peer.grant_until = never;
-    peer.grant_asked_at = std::max(peer.grant_asked_at, what.grant_asked_at);
+    // The latest answer counts, not the latest time: the peer's clock restarts with its host.
+    if (what.sent_at == peer.replied) peer.grant_asked_at = what.grant_asked_at;
     if (what.sent_at >= peer.sight.reported_at) {
         peer.sight.reports = what.reports;
         peer.sight.reported_at = what.sent_at;

@@ -7,6 +7,7 @@ import contextlib
 import os
 import shutil
 import subprocess
+import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -87,11 +88,14 @@ class Machine:
     def boot(self) -> None:
         self._group.mkdir()
         log = self.directory / "boot.log"
+        # The uptime after a reboot is lower than it was before.
+        uptime = int(time.clock_gettime(time.CLOCK_BOOTTIME))
+        clock = ["--time", f"--boottime={20 - uptime}"] if self._process and Path("/proc/self/ns/time").exists() else []
         with self.host.entered():
             self._process = harness.start_process(
                 ["sh", "-ec", 'echo 0 >"$0/cgroup.procs"; exec "$@"', self._group, "unshare", "--cgroup", "--pid",
-                 "--uts", "--ipc", "--mount-proc", "--kill-child", "sh", "-c", BOOT, "sh", self.directory, self.name],
-                log, as_owner=False)
+                 "--uts", "--ipc", "--mount-proc", "--kill-child", *clock, "sh", "-c", BOOT, "sh", self.directory,
+                 self.name], log, as_owner=False)
 
         def has_booted() -> bool:
             if self._process.poll() is not None:

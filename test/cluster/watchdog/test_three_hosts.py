@@ -56,7 +56,7 @@ def test_the_credentials_of_rejoin_can_do_nothing_else(cluster):
     try:
         cluster.session(user="pgtorii_failover").close()
     except psycopg2.OperationalError as error:
-        assert "reject" in str(error), error
+        assert "pool_hba.conf" in str(error), error
     else:
         raise AssertionError("the superuser was admitted")
 
@@ -68,15 +68,17 @@ def test_a_lost_host_is_replaced_and_comes_back_as_a_standby(cluster):
         with cluster.under_load() as writers:
             began = time.monotonic()
             cluster.cut_off(lost)
-            if is_leader:
+            if not is_leader:  # the leader remembers this host from before its reboot
                 lost.power_off()
             writers.wait_for_writes()
             assert writers.longest_pause(began) < OUTAGE_MAX, writers.longest_pause(began)
             cluster.lan.heal()
-            if is_leader:
+            if not is_leader:
                 lost.boot()
             harness.wait_until(lambda at=lost: "online,recovery" in at.run("pg_lsclusters"), "it is a standby")
             cluster.wait_until_healthy()
+            with cluster.session(host=lost.name, hostaddr=lost.host.address) as own:
+                own.run("DELETE FROM written WHERE false")
 
 
 def test_a_former_primary_is_rewound_without_a_superuser(cluster):

@@ -325,6 +325,26 @@ TEST_CASE("A successor that closes writes waits only for inherited grants that m
     CHECK((five.machine(next).grants_end() > five.local(five.at(next))) == is_cut);
 }
 
+TEST_CASE("A failover does not wait for grants to a node that has long been silent")
+{
+    cluster three{3};
+    const int leader = three.leader();
+    three.at((leader + 1) % 3).is_cut = true;
+    three.run_for(election + second);
+    CHECK(three.machine(leader).grants_end() <= three.local(three.at(leader)));
+}
+
+TEST_CASE("A node may write after a reboot has reset its clock")
+{
+    cluster three{3};
+    const int rebooted = (three.leader() + 1) % 3;
+    three.crash(rebooted);
+    three.at(rebooted).offset = second;
+    three.start(rebooted);
+    three.run_for(2 * election);
+    CHECK(three.may_write(rebooted));
+}
+
 TEST_CASE("If no node can set the virtual IP, each tries once and the last one goes on leading")
 {
     auto configs = configs_of(3);
