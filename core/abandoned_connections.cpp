@@ -16,12 +16,12 @@ namespace {
 /// Spares sessions that have shown a sign of life since the host went silent, and an address that
 /// this node or the server has itself.
 constexpr std::string_view terminate_by_address_sql =
-    "SELECT pg_catalog.count(pg_catalog.pg_terminate_backend(pid))"
-    " FROM pg_catalog.pg_stat_activity WHERE backend_type = 'client backend'"
-    " AND client_addr = ANY ('{{{}}}'::pg_catalog.inet[])"
-    " AND client_addr IS DISTINCT FROM pg_catalog.inet_client_addr()"
-    " AND client_addr IS DISTINCT FROM pg_catalog.inet_server_addr()"
-    " AND COALESCE(query_start, backend_start) < pg_catalog.now() - interval '1 s'";
+    "SET search_path = pg_catalog; SELECT count(pg_terminate_backend(pid))"
+    " FROM pg_stat_activity WHERE backend_type = 'client backend'"
+    " AND client_addr = ANY ('{{{}}}'::inet[])"
+    " AND client_addr IS DISTINCT FROM inet_client_addr()"
+    " AND client_addr IS DISTINCT FROM inet_server_addr()"
+    " AND COALESCE(query_start, backend_start) < now() - interval '1 s'";
 
 class lost_host_sweeper {
 public:
@@ -36,7 +36,11 @@ public:
         const bool is_responsible =
             report.leader == report.self && process_.settings()->wd_terminate_lost_connections;
         for (const auto& each : report.members) {
-            if (!is_responsible || each.state != ha::watchdog_state::lost || each.is_witness)
+            // The state changes to `lost` only after twice the leader's timeout.
+            const bool is_suspect =
+                each.state == ha::watchdog_state::lost ||
+                (each.state == ha::watchdog_state::standby && !each.connection_failure.empty());
+            if (!is_responsible || !is_suspect || each.is_witness)
                 losses_.erase(each.id);
             else if (clock::now() >= losses_[each.id].next_attempt)
                 co_await sweep_host(each, losses_[each.id]);
