@@ -25,6 +25,7 @@ constexpr std::chrono::seconds successor_wait_limit{2};
 constexpr std::chrono::milliseconds short_transaction_age{100};
 /// How long terminated sessions get to send their error.
 constexpr std::chrono::milliseconds termination_wait_limit{200};
+constexpr std::chrono::milliseconds steady_load_grace{750};
 constexpr int forwarding_rounds = 5;
 
 void log_handover(std::string_view message, std::string_view detail = {})
@@ -184,7 +185,14 @@ awaitable<> leader_handover::wait_for_transactions(std::optional<config::ip_addr
 
 awaitable<> leader_handover::disconnect_clients()
 {
-    auto limit = clock::now() + grace_period;
+    // A transaction that is old already is unlikely to end soon. Under a steady load of younger
+    // ones, the wait goes as far as new connections can be held within a second.
+    const session_test is_old =
+        [address = address_, since = clock::now() - steady_load_grace](hosted_session& session) {
+            return session.is_busy_since(since) && local_address_of(session.socket()) == address;
+        };
+    const auto old_count = co_await process_.count_sessions(is_old);
+    auto limit = clock::now() + (old_count > 0 ? grace_period : steady_load_grace);
     do {
         co_await pause();  // a client may be on its way from the listen backlog to a worker
     } while (!is_hurried() && clock::now() < limit && co_await signal_clients(event_finish) > 0);
