@@ -113,6 +113,11 @@ struct reload_checker {
     /// Whether `file` has lost more than an administrator usually deletes from its end.
     bool has_lost_much(const std::string& file) const
     {
+        const auto backend_count = [](const settings& of) {
+            return std::ranges::count(of.backends, true, &backend::configured);
+        };
+        const auto removed = backend_count(running) - backend_count(fresh.loaded.values);
+        if (removed > (fresh.texts.at(file).empty() ? 0 : 1)) return true;
         std::size_t count = 0;
         for (const auto& [name, place] : applied.loaded.places) {
             if (place.file != file && fresh.texts.contains(place.file)) continue;

@@ -71,7 +71,8 @@ TEST_CASE("A reload removes a backend only as a whole, and renumbers none")
     const std::string one = "backend_hostname1 = 'b'\nbackend_port1 = 5432\n";
     const std::string two = "backend_hostname2 = 'c'\nbackend_port2 = 5432\n";
     CHECK(reload_errors(one + two, two).empty());
-    CHECK(reload_errors(one + two, "").empty());
+    CHECK(reload_errors(one + two, one).empty());
+    CHECK_THAT(reload_errors(one + two, ""), Contains("truncated"));
     CHECK_THAT(reload_errors(one, "backend_hostname1 = 'b'\n"), Contains("backend_port1"));
     CHECK_THAT(reload_errors(one + two, "backend_hostname1 = 'c'\nbackend_port1 = 5432\n"),
                Contains("node 2 cannot become node 1"));
