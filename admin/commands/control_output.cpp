@@ -192,9 +192,13 @@ std::string old_primary_text(const json::value& result, const json::value& serve
                              : fmt::format("{} would be left to {}.\n", subject, agent);
     }
     if (is_serving(server)) return subject + " is now a standby.\n";
-    const auto remedy = fmt::format(
-        "stop PostgreSQL on {}, run \"pgtorii rejoin -D DATADIR\" there, and start it again",
-        text(server, "host"));
+    const auto remedy =
+        agent.ends_with(".service")
+            ? fmt::format("see the logs of that service and of PostgreSQL's unit on {}",
+                          text(server, "host"))
+            : fmt::format("stop PostgreSQL on {}, run \"pgtorii rejoin -D DATADIR\" there, and "
+                          "start it again",
+                          text(server, "host"));
     if (agent.empty())
         return fmt::format(
             "{} is out of service and does not replicate.\nTo make it a standby, {}.\n", subject,

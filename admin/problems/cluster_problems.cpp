@@ -111,6 +111,12 @@ public:
             if (server && (server->was_probed() || !node.is_valid())) inspect_server(node, *server);
         }
         inspect_replication();
+        for (auto& each : found_) {
+            if (!of_.values.pcp_rejoin_user.empty() &&
+                each.hint.find("pgtorii rejoin") != std::string::npos)
+                each.hint += " On a host that pgtorii init has set up, each start of PostgreSQL "
+                             "runs rejoin, and pgtorii-rejoin.service restarts a former primary.";
+        }
         // A switchover passes through states that would be problems if they lasted.
         if (record_.plan.is_active() && record_.plan.is_switchover) {
             for (auto& each : found_) {

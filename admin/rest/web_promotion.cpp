@@ -90,6 +90,7 @@ awaitable<web_answer> switch_over(web_call& call)
     } else {
         const auto& settings = *call.house.gate.settings();
         body["rejoined_by"] = nullptr;
+        if (!settings.pcp_rejoin_user.empty()) body["rejoined_by"] = "pgtorii-rejoin.service";
         if (!settings.follow_primary_command.empty())
             body["rejoined_by"] = "follow_primary_command";
         if (!settings.restart_command.empty()) body["rejoined_by"] = "restart_command";
