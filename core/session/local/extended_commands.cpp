@@ -175,16 +175,15 @@ task<command_error> answer_command_item(local_parts session, const unit_item& it
 task<bool> answer_command_messages(local_parts session, const unit& what)
 {
     auto& client = session.client();
-    bool has_executed = false;
+    bool must_pause = false;
     for (auto left = what.bytes; left > 0;) {
         unit_item item;
         read_item(session, *protocol::peek_header(client.input.bytes()), 0, item);
         const bool needs_no_server =
             item.type == 'H' || is_for_command(session.work(), item) ||
             (item.type == 'C' && !item.is_broken && !session.transaction().is_open());
-        // The callers wait until the client has taken a result, which bounds the output.
-        if (!needs_no_server || (has_executed && item.type != 'H' && item.type != 'C')) break;
-        has_executed |= item.type == 'E';
+        // The callers wait until the client has taken its replies, which bounds the output.
+        if (!needs_no_server || (must_pause && item.type != 'H' && item.type != 'C')) break;
         client.log_received(client.input.bytes().first(item.total));
         const auto error = co_await answer_command_item(session, item);
         client.send_replies();
@@ -193,6 +192,8 @@ task<bool> answer_command_messages(local_parts session, const unit& what)
         if (error) client.send_refusal(*error);
         if (item.type == 'P' && refuses_statements(client, session.record()))
             client.is_ending = true;
+        must_pause |= item.type == 'E' || !client.output.is_empty();
+        co_await yield_to_other_sessions(client);
         if (error || client.is_over()) co_return false;
     }
     co_return true;

@@ -16,6 +16,8 @@ task<request_outcome> answer_command(connection_parts session, const unit& what)
 {
     census everybody;
     if (what.type == unit::kind::query && session.transaction().status() != 'E') {
+        if (session.work().facts->first().destination == routing::destination::local)
+            co_await yield_to_other_sessions(session.client());
         if (const auto error = co_await collect_for_command(session, everybody)) {
             session.client().send_refusal(*error);
             co_return co_await fail_request(session, what);

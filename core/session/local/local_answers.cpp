@@ -71,6 +71,15 @@ task<> wait_for_node_status(client& client, lease& lease)
 
 }  // namespace
 
+task<> yield_to_other_sessions(client& client)
+{
+    constexpr std::uint32_t interrupts = event_end | event_stop | event_finish | event_cancel;
+    client.events.yield(0);
+    const auto events = co_await client.wait();
+    client.note(events & interrupts);
+    client.events.raise(events & ~interrupts);  // for the session's next wait
+}
+
 task<command_error> collect_for_command(local_parts session, census& everybody)
 {
     auto& client = session.client();

@@ -12,6 +12,8 @@ namespace pgtorii::core {
 
 using command_error = std::optional<protocol::pg_error>;
 
+/// Lets the worker's other sessions run: a pipeline of commands never waits for a server.
+runtime::task<> yield_to_other_sessions(client& client);
 /// Waits for what the command reports: the status of the nodes, and the sessions of all workers.
 /// Returns an error if the wait was canceled or has timed out.
 runtime::task<command_error> collect_for_command(local_parts session, census& everybody);

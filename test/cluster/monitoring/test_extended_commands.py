@@ -3,7 +3,10 @@
 The reference for the protocol is PostgreSQL's own SHOW, and for the rows the same command as a simple query.
 """
 
+import os
 import random
+import re
+import signal
 import struct
 
 import harness
@@ -141,6 +144,34 @@ def test_a_long_pipeline_keeps_its_order(cluster):
     with Gate(cluster) as gate, gate.wire() as client:
         client.exchange(b"".join(run(f"SELECT {i}{' ' * 900}") + run("PGPOOL SHOW port") for i in range(300)) + SYNC)
         assert client.answer().rows == [(str(each),) for i in range(300) for each in (i, gate.port)]
+
+
+def test_pipelines_of_commands_take_turns(cluster):
+    for request in (wire.ask, lambda sql: wire.message(b"Q", sql.encode() + b"\0")):
+        with Gate(cluster, worker_threads=1, log_statement="on") as gate, gate.wire() as one, gate.wire() as other:
+            gate.process.send_signal(signal.SIGSTOP)
+            try:
+                os.waitpid(gate.process.pid, os.WUNTRACED)
+                one.send(20 * request("SHOW POOL_VERSION"))
+                other.send(20 * request("SHOW POOL_NODES"))
+            finally:
+                gate.process.send_signal(signal.SIGCONT)
+            assert all(each.answer().rows for each in 20 * (one, other))
+            one.query("SELECT 'done'")
+            gate.log.wait_for("SELECT 'done'", 0)
+            assert set(re.findall(r"statement: SHOW POOL_(\w+)", gate.log.since())[-40:-20]) == {"VERSION", "NODES"}
+
+
+def test_unread_descriptions_do_not_pile_up(cluster):
+    environment = {"ASAN_OPTIONS": "quarantine_size_mb=1"}  # it would retain 256 MB of freed memory
+    with Gate(cluster, environment=environment, worker_threads=1) as gate, gate.wire() as client, gate.wire() as other:
+        types = struct.pack("!H", 30000) + 30000 * struct.pack("!I", 25)
+        assert not client.ask(wire.message(b"P", b"\0SHOW POOL_VERSION\0" + types), SYNC).error
+        before = gate.rss(peak=True)
+        client.send(1000 * describe_statement(), SYNC).answer(until="T")  # the replies have 120 MB
+        for _ in range(1000):
+            other.query("SHOW POOL_VERSION")
+        assert gate.rss(peak=True) - before < 60_000_000
 
 
 def test_bad_requests_get_an_error(cluster):
