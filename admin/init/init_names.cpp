@@ -3,6 +3,7 @@
 #include "core/base/ascii.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/record/standby_names.hpp"
+#include "ha/vip/interface_address_io.hpp"
 
 #include <fmt/format.h>
 
@@ -24,6 +25,13 @@ bool is_name_of(const std::string& name, const std::string& numeric)
     const auto wanted = ha::literal_address(numeric, any_port);
     if (!wanted || name == numeric) return false;
     const auto addresses = ha::ask_resolver(name, any_port);
+    // Debian resolves a host's own name to 127.0.1.1.
+    if (addresses && !addresses->empty() && ha::numeric_host(addresses->front()) == "127.0.1.1") {
+        const auto own = ha::list_addresses();
+        return own && std::ranges::any_of(*own, [&](const auto& each) {
+                   return each.address.to_text() == numeric;
+               });
+    }
     // A name with several addresses of one family may stand for several servers.
     return addresses && std::ranges::count(*addresses, *wanted) > 0 &&
            std::ranges::none_of(*addresses, [&](const ha::socket_address& each) {
