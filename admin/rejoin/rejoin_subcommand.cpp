@@ -147,7 +147,8 @@ private:
                 auto report = ask_proxies(asked_);
                 const auto* const primary = report.primary();
                 if (!primary) {
-                    may_change = !is_needed && (report.is_changing || is_first);
+                    may_change =
+                        !is_needed && !report.is_paused && (report.is_changing || is_first);
                     throw no_primary{"pgtorii has no primary",
                                      "If this server was the primary and has not been replaced, "
                                      "start it. See pcp_failover_history."};
