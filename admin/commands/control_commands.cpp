@@ -56,8 +56,18 @@ report show_status(control_client& process, const options&)
     if (!is_witness) status = accepted(process.get("/api/servers"));
     status.as_object()["watchdog"] = watchdog;
     status.as_object()["problems"] = items(accepted(process.get("/api/problems")), "problems");
+    // A start or an election is listed as a problem only if it lasts.
+    const bool has_joined =
+        field(watchdog, "is_on") != true ||
+        (text(watchdog, "why_no_leader").empty() &&
+         std::ranges::all_of(items(watchdog, "members"), [](const auto& each) {
+             return field(each, "is_local") != true || text(each, "trouble").empty();
+         }));
+    const bool is_ready = has_joined && (is_witness || field(accepted(process.get("/api/overview")),
+                                                             "ready") == true);
+    status.as_object()["ready"] = is_ready;
     return {status, status_text(status),
-            items(status, "problems").empty() ? exit_success : exit_failure};
+            is_ready && items(status, "problems").empty() ? exit_success : exit_failure};
 }
 
 report show_history(control_client& process, const options&)

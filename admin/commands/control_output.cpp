@@ -280,6 +280,9 @@ std::string status_text(const json::value& status)
     if (!items(status, "servers").empty()) lines += servers_text(status) + "\n";
     if (const auto& watchdog = field(status, "watchdog"); field(watchdog, "is_on") == true)
         lines += watchdog_text(watchdog) + "\n";
+    if (field(status, "ready") == false && items(status, "problems").empty())
+        return lines + "Not ready: this node is starting, draining or stopping, or waits for a "
+                       "leader or a primary.\n";
     return lines + problems_text(items(status, "problems"));
 }
 
