@@ -289,6 +289,11 @@ void gate::set_draining(bool is_draining)
     if (handover_) handover_->update();
 }
 
+void gate::set_impaired(bool is_impaired)
+{
+    if (handover_) handover_->set_impaired(is_impaired);
+}
+
 awaitable<ha::outcome> gate::hand_over(bool waits)
 {
     if (!handover_) co_return ha::refusal{.message = "watchdog is not enabled"};

@@ -72,6 +72,7 @@ public:
     runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override;
     ha::availability availability() const override;
     void set_draining(bool is_draining) override;
+    void set_impaired(bool is_impaired) override;
     runtime::awaitable<ha::outcome> hand_over(bool waits) override;
     runtime::task_group& admin_tasks() override { return admin_tasks_; }
 

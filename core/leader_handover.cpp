@@ -68,8 +68,20 @@ awaitable<> leader_handover::stop()
 
 void leader_handover::update()
 {
-    process_.watchdog.set_availability(process_.gate.availability());
+    process_.watchdog.set_availability(advertised());
     wake_.cancel();
+}
+
+void leader_handover::set_impaired(bool is_impaired)
+{
+    if (std::exchange(is_impaired_, is_impaired) != is_impaired) update();
+}
+
+/// The other nodes treat an impaired node as a draining one: it leads only if no other can.
+ha::availability leader_handover::advertised() const
+{
+    const auto state = process_.gate.availability();
+    return is_impaired_ && state == ha::availability::serving ? ha::availability::draining : state;
 }
 
 awaitable<ha::outcome> leader_handover::request(bool waits)
@@ -104,7 +116,7 @@ awaitable<> leader_handover::run()
 {
     for (;;) {
         co_await end_stranded_sessions();
-        if (process_.gate.availability() != ha::availability::serving) co_await request(false);
+        if (advertised() != ha::availability::serving) co_await request(false);
         if (is_running_) last_outcome_ = co_await hand_over();
         is_running_ = false;
         wake_.expires_after(handover_check_period);
@@ -136,7 +148,8 @@ ha::outcome leader_handover::obstacle() const
 
 awaitable<ha::outcome> leader_handover::hand_over()
 {
-    const auto why = handover_reason(process_.gate.availability());
+    const auto why =
+        is_impaired_ ? "its logins fail" : handover_reason(process_.gate.availability());
     log_handover(fmt::format("this watchdog node hands over the leadership: {}", why));
     co_await pause();  // the response to the command may need the virtual IP
     const bool is_local = has_address();

@@ -45,6 +45,8 @@ public:
     runtime::awaitable<> stop();
     /// Call it when operations::availability() has changed.
     void update();
+    /// See operations::set_impaired().
+    void set_impaired(bool is_impaired);
 
     /// See operations::hand_over().
     runtime::awaitable<ha::outcome> request(bool waits);
@@ -53,6 +55,7 @@ public:
 
 private:
     runtime::awaitable<> run();
+    ha::availability advertised() const;
     ha::outcome obstacle() const;
     runtime::awaitable<ha::outcome> hand_over();
     runtime::awaitable<> wait_for_transactions(std::optional<config::ip_address> address);
@@ -66,6 +69,7 @@ private:
     process_parts process_;
     const std::optional<config::ip_address> address_;  // delegate_ip
     bool is_running_ = false;                          // a handover is in progress or requested
+    bool is_impaired_ = false;
     bool interrupts_failover_ = false;
     bool had_address_ = false;  // since another node was last the leader
     ha::outcome last_outcome_;

@@ -53,6 +53,9 @@ public:
     virtual ha::availability availability() const { return ha::availability::serving; }
     /// A draining process serves, but fails its readiness probes and avoids the leadership.
     virtual void set_draining(bool /*is_draining*/) {}
+    /// An impaired process cannot log in, for its clients or for a failover. It avoids the
+    /// leadership.
+    virtual void set_impaired(bool /*is_impaired*/) {}
     /// Gives the watchdog's leadership and the virtual IP to another node. Returns when that node
     /// leads if `waits`, and otherwise when the handover has begun.
     virtual runtime::awaitable<ha::outcome> hand_over(bool waits);

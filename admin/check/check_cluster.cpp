@@ -65,6 +65,7 @@ public:
         check_roles();
         const auto& asked = *seen_.find((primary_ ? primary_ : servers_.front())->node);
         if (const auto missing = problems::find_missing_privilege(of_, asked)) say(*missing);
+        if (const auto read_only = problems::find_read_only_primary(asked)) say(*read_only);
         for (const auto* each : servers_) check_standby(*each);
         for (const auto* each : servers_) check_feedback(each);
         return std::move(found_);

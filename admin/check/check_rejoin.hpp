@@ -2,6 +2,7 @@
 
 #include "admin/check/check_facts.hpp"
 #include "config/load/load.hpp"
+#include "core/runtime/tls_context.hpp"
 
 #include <vector>
 
@@ -9,5 +10,15 @@ namespace pgtorii::admin::check {
 
 /// Reports the settings that would keep pg_rewind from repairing a former primary.
 std::vector<config::diagnostic> check_rejoin(const configuration& of, const cluster_facts& facts);
+
+/// The password files of `pgtorii rejoin` that `pgtorii init` puts beside pgpool.conf.
+inline constexpr const char* rejoin_pgpass_name = "rejoin.pgpass";
+inline constexpr const char* rejoin_pcppass_name = "rejoin.pcppass";
+
+/// Tries those passwords against pcp.conf and each server. Nothing else does before a failover.
+std::vector<config::diagnostic> check_rejoin_credentials(const configuration& of,
+                                                         const cluster_facts& facts,
+                                                         const std::string& pcp_file,
+                                                         const runtime::tls_context_ptr& tls);
 
 }  // namespace pgtorii::admin::check

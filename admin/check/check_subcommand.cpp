@@ -91,6 +91,9 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         add_risks(check::check_synchronous(of, facts, stored.record));
         add_risks(check::check_slots(of, facts, stored.record));
         add(check::check_rejoin(of, facts));
+        add(check::check_rejoin_credentials(of, facts, call.pcp_file, read.tls.servers));
+        if (const auto closed = problems::find_closed_hba(of.values, *read.login))
+            add({check::as_finding(of, *closed, call.hba_file)});
         add(check::check_logins(of, facts));
         add(check::check_recovery(of, facts));
         add(check::check_lookup_rules(of, *read.login));

@@ -1,5 +1,6 @@
 #include "admin/check/check_synchronous.hpp"
 
+#include "admin/problems/server_problems.hpp"
 #include "ha/record/replication.hpp"
 #include "ha/record/standby_names.hpp"
 #include "ha/record/synchronous.hpp"
@@ -140,13 +141,8 @@ private:
             return ha::normalized_name(other) == ha::normalized_name(name);
         };
         if (name.empty()) return;
-        if (const auto& used = node.facts.standby_name; !used.empty() && !is_same(used))
-            report(severity::error, node,
-                   fmt::format("synchronous_mode cannot use this standby: it streams as \"{}\", "
-                               "but backend_application_name{} is \"{}\"",
-                               used, node.id(), name),
-                   fmt::format("Set application_name={} in its primary_conninfo, and reload it.",
-                               name));
+        if (const auto wrong = problems::find_wrong_standby_name(of_, node))
+            report(wrong->level, node, wrong->message + ": " + wrong->detail, wrong->hint);
         std::ptrdiff_t use_count = 0;
         for (const auto& each : seen_.servers)
             use_count += std::ranges::count_if(each.facts.receivers, is_same,

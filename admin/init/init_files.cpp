@@ -1,5 +1,6 @@
 #include "admin/init/init_files.hpp"
 
+#include "admin/check/check_rejoin.hpp"
 #include "admin/init/init_conf.hpp"
 #include "admin/init/init_scripts.hpp"
 #include "admin/init/init_sql.hpp"
@@ -109,10 +110,10 @@ private:
         add_copy(copied_crl_name, setup_.where.tls.backend_ssl_crl_file);
         if (setup_.rejoins(host)) {
             add("rejoin", rejoin_script(setup_, host.servers.front()), script);
-            add("rejoin.pcppass", fmt::format("*:*:{}:{}\n", rejoin_pcp_user, pcp_rejoin_.view()),
-                owner);
-            add("rejoin.pgpass", fmt::format("*:*:*:{}:{}\n", setup_.rejoin_role(), rejoin_.view()),
-                owner);
+            add(check::rejoin_pcppass_name,
+                fmt::format("*:*:{}:{}\n", rejoin_pcp_user, pcp_rejoin_.view()), owner);
+            add(check::rejoin_pgpass_name,
+                fmt::format("*:*:*:{}:{}\n", setup_.rejoin_role(), rejoin_.view()), owner);
         }
         add("install", install_script(setup_, host, std::span{files_}.subspan(first)), script);
         for (auto& each : std::span{files_}.subspan(first)) each.name.insert(0, host.name + "/");

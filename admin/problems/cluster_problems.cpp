@@ -29,6 +29,8 @@ problem problem_of_event(const ha::failover_record& event)
         found.code = "writes_fail";
     } else if (event.kind == "failover" || event.kind == "switchover") {
         found.message = event.kind + " is blocked";
+    } else if (event.kind == "primary lost") {
+        found.message = "the primary is lost, and is not replaced automatically";
     }
     return found;
 }
@@ -187,11 +189,13 @@ private:
             !primary->has_facts || primary->is_absent || primary->is_closed)
             return;
         if (primary->answers) append(found_, find_missing_privilege(of_, *primary));
+        append(found_, find_read_only_primary(*primary));
         for (const auto& node : view_.nodes) {
             const auto* const standby = seen_.find(node.id);
             if (!standby || standby == primary || !standby->is_standby()) continue;
             append(found_, find_broken_stream(*standby, &primary->config));
             append(found_, find_replay_problems(*standby, record_));
+            append(found_, find_wrong_standby_name(of_, *standby));
             if (node.is_valid()) append(found_, find_lag(of_.cluster.delay, node));
             if (of_.cluster.compares_histories()) inspect_sender(*standby, *primary);
         }

@@ -222,6 +222,19 @@ std::optional<problem> find_lookup_problem(const configuration& of, const lookup
     return failed_auth_query(of, test.node, test.query_error);
 }
 
+std::optional<problem> find_closed_hba(const config::settings& values,
+                                       const core::login_rules& rules)
+{
+    const auto rejects = [](const auto& each) { return each.method == config::hba_method::reject; };
+    if (!values.enable_pool_hba || !std::ranges::all_of(rules.hba.records(), rejects))
+        return std::nullopt;
+    return problem{.code = "all_clients_rejected",
+                   .level = severity::error,
+                   .message = "no client can log in",
+                   .detail = "pool_hba.conf has no record with another method than reject.",
+                   .hint = "Restore the file or add a record, and run pgtorii reload."};
+}
+
 bool blocks_logins(const lookup_test& test, const config::settings& values,
                    const core::login_rules& rules, bool has_lookup_connection)
 {

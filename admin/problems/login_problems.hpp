@@ -43,6 +43,10 @@ problem failed_auth_query(const configuration& of, int node, const std::string& 
 
 std::optional<problem> find_lookup_problem(const configuration& of, const lookup_test& test);
 
+/// Reports a pool_hba.conf in which no record admits a client.
+std::optional<problem> find_closed_hba(const config::settings& values,
+                                       const core::login_rules& rules);
+
 /// Whether the failure of the test keeps out all clients. It does not if pool_passwd has clients,
 /// if pool_hba.conf lets some in without a secret, or while an older lookup connection still works.
 bool blocks_logins(const lookup_test& test, const config::settings& values,

@@ -102,6 +102,7 @@ const std::vector<problem>& problem_monitor::refresh()
         const auto details = cluster->details();
         append(found, find_cluster_problems(configuration_, *cluster->view(), details.seen,
                                             details.record));
+        append(found, find_closed_hba(*settings_, *details.login));
         if (details.seen.find(lookup_.node))
             append(found, find_lookup_problem(configuration_, lookup_));
     }
@@ -114,7 +115,8 @@ const std::vector<problem>& problem_monitor::refresh()
 bool problem_monitor::are_logins_blocked() const
 {
     const auto details = process_.cluster()->details();
-    return blocks_logins(lookup_, *process_.settings(), *details.login,
+    return find_closed_hba(*process_.settings(), *details.login) ||
+           blocks_logins(lookup_, *process_.settings(), *details.login,
                          details.has_lookup_connection);
 }
 
@@ -126,7 +128,24 @@ runtime::awaitable<> problem_monitor::refresh_periodically()
         const auto woken = co_await pause.async_wait(runtime::tuple_token);
         if (std::get<0>(woken)) co_return;
         refresh();
+        if (process_.cluster() && settings_->use_watchdog) report_impairment();
     }
+}
+
+/// The leader waits until the other nodes have run their checks: if they have the same fault, a
+/// handover would only disconnect its clients.
+void problem_monitor::report_impairment()
+{
+    const auto is_listed = [this](std::string_view code) {
+        return std::ranges::count(list_.current(), code, &problem::code) > 0;
+    };
+    const bool is_impaired =
+        are_logins_blocked() || (is_listed("no_primary") && is_listed("sr_check_login_failed"));
+    if (!is_impaired) unimpaired_at_ = clock::now();
+    const auto report = process_.watchdog();
+    const auto delay = 3 * refresh_period + settings_->sr_check_period;
+    process_.set_impaired(is_impaired &&
+                          (report.leader != report.self || clock::now() > unimpaired_at_ + delay));
 }
 
 /// The connection of the user directory proves nothing: it outlives a change of its password.

@@ -29,12 +29,14 @@ private:
     runtime::awaitable<> refresh_periodically();
     runtime::awaitable<> test_lookups();
     void adopt_settings();
+    void report_impairment();
 
     core::operations& process_;
     core::operations::settings_ptr settings_;  // from which configuration_ was made
     configuration configuration_;
     lookup_test lookup_;
     clock::time_point lookup_due_{};
+    clock::time_point unimpaired_at_{};
     problem_list list_;
 };
 

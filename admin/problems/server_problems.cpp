@@ -3,6 +3,7 @@
 #include "admin/problems/wording.hpp"
 #include "config/text/text.hpp"
 #include "ha/failover/slot_plan.hpp"
+#include "ha/record/standby_names.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -226,6 +227,38 @@ std::vector<problem> find_slot_problems(const configuration& of, const ha::serve
                          : drop + ", unless its consumer will return."});
     }
     return found;
+}
+
+std::optional<problem> find_wrong_standby_name(const configuration& of,
+                                               const ha::server_evidence& standby)
+{
+    const auto& name = standby.config.application_name;
+    const auto& used = standby.facts.standby_name;
+    if (of.cluster.failover.synchronous_mode == config::sync_mode::off || name.empty() ||
+        used.empty() || ha::normalized_name(used) == ha::normalized_name(name))
+        return std::nullopt;
+    return problem{
+        .code = "wrong_standby_name",
+        .level = severity::error,
+        .node = standby.id(),
+        .message = "synchronous_mode cannot use this standby",
+        .detail = fmt::format("it streams as \"{}\", but backend_application_name{} is \"{}\"",
+                              used, standby.id(), name),
+        .hint =
+            fmt::format("Set application_name={} in its primary_conninfo, and reload it.", name)};
+}
+
+std::optional<problem> find_read_only_primary(const ha::server_evidence& server)
+{
+    if (!server.is_writable() || !server.facts.is_read_only || server.facts.fenced_timeline != 0)
+        return std::nullopt;
+    return problem{.code = "primary_read_only",
+                   .node = server.id(),
+                   .message = "transactions on the primary are read-only by default",
+                   .detail = "default_transaction_read_only is on in the session of sr_check_user.",
+                   .hint =
+                       "Turn it off in the server's configuration, or for that role or database. "
+                       "Managed services turn it on when the disk is nearly full."};
 }
 
 std::optional<problem> find_zero_priorities(const ha::cluster_evidence& seen)

@@ -23,9 +23,16 @@ std::vector<problem> find_extra_primaries(const ha::cluster_evidence& seen,
 std::optional<problem> find_missing_privilege(const configuration& of,
                                               const ha::server_evidence& server);
 
+/// A primary that a switchover has made read-only does not count.
+std::optional<problem> find_read_only_primary(const ha::server_evidence& server);
+
 /// `primary` is null if it is not known.
 std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
                                           const ha::node_config* primary);
+
+/// Reports a standby that synchronous_mode cannot list.
+std::optional<problem> find_wrong_standby_name(const configuration& of,
+                                               const ha::server_evidence& standby);
 
 /// Reports a standby that has diverged, or whose replay is paused.
 std::vector<problem> find_replay_problems(const ha::server_evidence& standby,

@@ -273,8 +273,10 @@ bool failover_steps::wait_for_candidate(const candidate& standby, const candidat
         return each.is_refusing && !each.is_closed;
     });
     if (refusing != seen_.servers.end()) {
-        detail +=
-            fmt::format(" Node {} rejects sr_check_user: {}.", refusing->id(), refusing->cause);
+        detail += fmt::format(" Node {} rejects sr_check_user: {}.", refusing->id(),
+                              refusing->rejection && !refusing->rejection->message.empty()
+                                  ? refusing->rejection->message
+                                  : refusing->cause);
         hint = "Correct the login of sr_check_user, and reload. " + hint;
     }
     if (!record_.sync.externals.empty() && rules().promotes() && rules().requires_proof())

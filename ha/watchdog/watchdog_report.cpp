@@ -132,7 +132,10 @@ watchdog_report report_of(const consensus& self, const watchdog_config& config,
         if (shown.state != watchdog_state::dead) shown.name = name_of_member(place, false);
         const bool is_there = self.is_there(peer, now);
         if (is_there) ++report.there_count;
-        if (!can_vote(peer, self, now)) shown.trouble = trouble_of(peer, shown.state, trouble_with);
+        if (!can_vote(peer, self, now))
+            shown.trouble = trouble_of(peer, shown.state, trouble_with);
+        else if (peer.status && !peer.status->can_lead && !peer.is_witness)
+            shown.trouble = "it is not eligible as leader; see its log for the reason";
     }
     report.why_leaderless = why_no_leader(self, report, now);
     return report;

@@ -60,7 +60,7 @@ class Site:
             each.power_off()
         self.lan.close()
 
-    def add_server(self, name: str, primary: str | None, options: str = "") -> Machine:
+    def add_server(self, name: str, primary: str | None) -> Machine:
         machine = self.machines[name] = Machine(self.lan, self.lan[name])
         machine.boot()
         issued = self.authority.issue(name, f"DNS:{name}")
@@ -72,7 +72,7 @@ class Site:
         machine.run(f"cat >>{etc}/pg_hba.conf", printed("hostssl") + "\n")
         if primary:
             machine.run(f"cd /; rm -r {data}; runuser -u postgres -- pg_basebackup -c fast -R -D {data}"
-                        f" -d 'host={primary} user=replicator password=streams {TLS} {options}'")
+                        f" -d 'host={primary} user=replicator password=streams {TLS}'")
         machine.run(f"systemctl enable --now {self.unit}")
         if not primary:
             self.sql(machine, "ALTER ROLE postgres PASSWORD 'boss'; CREATE ROLE app LOGIN PASSWORD 'works';"
@@ -85,15 +85,17 @@ class Site:
 
     def follow_the_manual(self) -> str:
         """Returns the output of init. Shell functions stand in for scp and ssh."""
-        first = self.nodes[0]
+        first, second = self.nodes[:2]
         harness.wait_until(lambda: self.sql(first, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'")
                            == "2", "the standbys stream")
-        output = first.run(printed("pgtorii init"), "boss\n")
+        output = second.run(printed("pgtorii init"), "boss\n")
         remote = "".join(f'root@{each.name}() {{ {shlex.join(each.shell)} "$*"; }}\n' for each in self.nodes)
         remote += 'ssh() { "$@"; }\nscp() { tar -cC "${2%/*}" "${2##*/}" | "${3%:}" tar -x; }\n'
-        done = subprocess.run(["bash", "-ec", remote + printed("for host")], cwd=first.disk / "root", text=True,
+        done = subprocess.run(["bash", "-ec", remote + printed("for host")], cwd=second.disk / "root", text=True,
                               capture_output=True, check=False)
         assert done.returncode == 0, done
+        early = self.nodes[2].call("pgtorii status")
+        assert early.returncode != 0 or "Leader: none" not in early.stdout, early
         self.wait_until_healthy()
         return output
 
@@ -132,7 +134,7 @@ class Site:
     @functools.cached_property
     def login(self) -> dict:
         return {"user": "app", "password": "works", "sslmode": "verify-full",
-                "sslrootcert": str(self.nodes[0].disk / "root/site/db1/server.crt")}
+                "sslrootcert": str(self.nodes[1].disk / "root/site/db1/server.crt")}
 
     def session(self, **changes) -> harness.Session:
         with self.lan["client"].entered():

@@ -252,3 +252,17 @@ def test_the_former_primary_after_a_switchover():
         harness.wait_until(lambda: shown() == ["unreachable", "unknown", None], "it is shown as unreachable")
         old.rejoin(new)
         expect(rest)
+
+
+def test_a_read_only_primary_and_rules_that_admit_nobody(cluster):
+    with with_scram(cluster) as gate:
+        rest = Web(gate)
+        cluster.primary.set("default_transaction_read_only", "on")
+        try:
+            expect(rest, ("primary_read_only", 0))
+        finally:
+            cluster.primary.set("default_transaction_read_only", "off")
+        gate.write_files({"pool_hba.conf": "host all app all reject\n"})
+        gate.reload()
+        expect(rest, ("all_clients_rejected", None))
+        assert rest.get("/readyz").status == 503

@@ -121,6 +121,18 @@ def test_the_locks_of_a_lost_leader_are_released(cluster):
     cluster.wait_until_healthy()
 
 
+def test_a_leader_with_a_wrong_password_hands_over_for_a_failover(cluster):
+    broken, primary = cluster.leader, cluster.primary
+    with cluster.under_load() as writers:
+        broken.run("cp /etc/pgtorii/pool_passwd .; echo wrong | pgtorii passwd -m -u pgtorii_failover; pgtorii reload")
+        primary.run(f"systemctl stop {cluster.unit}")
+        writers.wait_for_writes()
+        assert cluster.leader is not broken
+        broken.run("cp pool_passwd /etc/pgtorii; pgtorii reload")
+        primary.run(f"systemctl start {cluster.unit}")
+    cluster.wait_until_healthy()
+
+
 def test_a_rolling_restart_refuses_no_connection_for_more_than_a_second(cluster):
     primary = cluster.primary
     with cluster.under_load(), cluster.connecting() as gaps:
@@ -143,9 +155,13 @@ def test_pool_size_standbys_and_passwords_change_without_a_restart(cluster):
         with cluster.session() as own:
             assert own.one("PGPOOL SHOW num_init_children") == "30"
 
-        added = cluster.add_server("db4", cluster.primary.name, "application_name=db4")
+        added = cluster.add_server("db4", cluster.primary.name)
         reload_each(cluster, "printf 'backend_%s3 = %s\\n' hostname db4 port 5432 weight 1 application_name db4"
                              " >>pgpool.conf")
+        harness.wait_until(lambda: [each["code"] for each in cluster.status()["problems"]] == ["wrong_standby_name"],
+                           "the default name is reported")
+        cluster.sql(added, "SELECT format('ALTER SYSTEM SET primary_conninfo = %L', current_setting('primary_conninfo')"
+                           " || ' application_name=db4') \\gexec\nSELECT pg_reload_conf()")
         cluster.wait_until_healthy(standbys=3)
 
         def reads_from_new_standby() -> bool:
@@ -161,7 +177,9 @@ def test_pool_size_standbys_and_passwords_change_without_a_restart(cluster):
             cluster.sql(primary, f"ALTER ROLE {role} PASSWORD 'new-{role}'")
             reload_each(cluster, f"echo new-{role} | pgtorii passwd -m -u {role}")
         cluster.sql(primary, "ALTER ROLE pgtorii_rejoin PASSWORD 'new'")
-        reload_each(cluster, "sed -i 's/[^:]*$/new/' pcppass rejoin.*pass; sed -i s/:.*/:$(pg_md5 new)/ pcp.conf")
+        reload_each(cluster, "sed -i s/:.*/:$(pg_md5 new)/ pcp.conf")
+        assert primary.call("pgtorii check").stdout.count("pgtorii rejoin cannot log in") == 4
+        reload_each(cluster, "sed -i 's/[^:]*$/new/' pcppass rejoin.*pass")
         reload_each(cluster, "sed -i 's/^wd_authkey.*/wd_authkey = another_long_random_text/' pgpool.conf")
         cluster.wait_until_healthy()
         cluster.sql(primary, "ALTER ROLE app PASSWORD 'new'")
