@@ -69,10 +69,10 @@ private:
     {
         for (const auto& each : facts_.servers) {
             if (each.replication.reload_error.empty() || !rules_.seals_standbys()) continue;
-            report(severity::error, *seen_.find(each.node),
-                   "the server cannot reload its configuration, which can block a failover: " +
-                       each.replication.reload_error,
-                   "Correct that file.");
+            const auto found =
+                problems::unreloadable_server(each.node, each.replication.reload_error);
+            report(found.level, *seen_.find(each.node), found.message + ": " + found.detail,
+                   found.hint);
         }
     }
 

@@ -3,10 +3,13 @@
 #include "admin/problems/certificate_problems.hpp"
 #include "admin/problems/cluster_problems.hpp"
 #include "admin/problems/lookup_probe.hpp"
+#include "admin/problems/server_problems.hpp"
 #include "admin/problems/watchdog_problems.hpp"
+#include "admin/problems/wording.hpp"
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/log.hpp"
+#include "ha/orders/sql_action_io.hpp"
 
 #include <fmt/format.h>
 
@@ -76,7 +79,9 @@ problem_monitor::problem_monitor(core::operations& process, std::string config_f
 void problem_monitor::start()
 {
     process_.admin_tasks().spawn([this] { return refresh_periodically(); });
-    if (process_.cluster()) process_.admin_tasks().spawn([this] { return test_lookups(); });
+    if (!process_.cluster()) return;
+    process_.admin_tasks().spawn([this] { return test_lookups(); });
+    process_.admin_tasks().spawn([this] { return test_server_files(); });
 }
 
 void problem_monitor::adopt_settings()
@@ -102,6 +107,9 @@ const std::vector<problem>& problem_monitor::refresh()
         const auto details = cluster->details();
         append(found, find_cluster_problems(configuration_, *cluster->view(), details.seen,
                                             details.record));
+        for (const auto& each : server_file_errors_) {
+            if (details.seen.find(each.node)) found.push_back(each);
+        }
         append(found, find_closed_hba(*settings_, *details.login));
         if (details.seen.find(lookup_.node))
             append(found, find_lookup_problem(configuration_, lookup_));
@@ -146,6 +154,32 @@ void problem_monitor::report_impairment()
     const auto delay = 3 * refresh_period + settings_->sr_check_period;
     process_.set_impaired(is_impaired &&
                           (report.leader != report.self || clock::now() > unimpaired_at_ + delay));
+}
+
+/// The server parses its files for this query, so it is not part of each replication check.
+runtime::awaitable<> problem_monitor::test_server_files()
+{
+    constexpr std::chrono::seconds period_min{10};
+    constexpr std::chrono::seconds query_limit{5};
+    const auto home = process_.admin_tasks().home();
+    runtime::timer pause{home};
+    for (;;) {
+        pause.expires_after(std::max(period_min, process_.settings()->sr_check_period));
+        const auto woken = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(woken)) co_return;
+        std::vector<ha::server_evidence> servers;
+        if (configuration_.cluster.failover.seals_standbys())
+            servers = process_.cluster()->details().seen.servers;
+        std::vector<problem> found;
+        for (const auto& each : servers) {
+            if (!each.config.is_configured || !each.answers || !each.facts.may_alter_system)
+                continue;
+            ha::sql_connection server{home, each.config, process_.tls().servers, query_limit};
+            const auto error = co_await server.ask(ha::reload_error_query);
+            if (!error.empty()) found.push_back(unreloadable_server(each.id(), shortened(error)));
+        }
+        server_file_errors_ = std::move(found);
+    }
 }
 
 /// The connection of the user directory proves nothing: it outlives a change of its password.

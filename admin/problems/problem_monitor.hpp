@@ -28,6 +28,7 @@ public:
 private:
     runtime::awaitable<> refresh_periodically();
     runtime::awaitable<> test_lookups();
+    runtime::awaitable<> test_server_files();
     void adopt_settings();
     void report_impairment();
 
@@ -37,6 +38,7 @@ private:
     lookup_test lookup_;
     clock::time_point lookup_due_{};
     clock::time_point unimpaired_at_{};
+    std::vector<problem> server_file_errors_;
     problem_list list_;
 };
 

@@ -283,6 +283,16 @@ std::optional<problem> find_paused_failover(const configuration& of,
                        "Run pgtorii resume or pcp_resume_failover when the maintenance is over."};
 }
 
+problem unreloadable_server(int node, std::string error)
+{
+    return {.code = "server_configuration_invalid",
+            .level = severity::error,
+            .node = node,
+            .message = "the server cannot reload its configuration, which can block a failover",
+            .detail = std::move(error),
+            .hint = "Correct that file."};
+}
+
 problem detached_node(int node)
 {
     return {.code = "node_detached",

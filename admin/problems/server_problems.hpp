@@ -47,6 +47,9 @@ std::optional<problem> find_zero_priorities(const ha::cluster_evidence& seen);
 std::optional<problem> find_paused_failover(const configuration& of,
                                             const ha::cluster_record& record);
 
+/// `error` is the result of ha::reload_error_query.
+problem unreloadable_server(int node, std::string error);
+
 problem detached_node(int node);
 
 }  // namespace pgtorii::admin::problems

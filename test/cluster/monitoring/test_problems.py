@@ -266,3 +266,16 @@ def test_a_read_only_primary_and_rules_that_admit_nobody(cluster):
         gate.reload()
         expect(rest, ("all_clients_rejected", None))
         assert rest.get("/readyz").status == 503
+
+
+def test_a_typo_in_the_configuration_of_a_standby(cluster):
+    file = cluster.standbys[0].directory / "postgresql.conf"
+    text = file.read_text()
+    with Gate(cluster, files={"pcp.conf": pcp.CONF}, auto_promote="on") as gate:
+        file.write_text(text + "work_mme = 1\n")
+        try:
+            (problem,) = expect(Web(gate), ("server_configuration_invalid", 1)).values()
+            assert "postgresql.conf" in problem["detail"], problem
+        finally:
+            file.write_text(text)
+        expect(Web(gate))
