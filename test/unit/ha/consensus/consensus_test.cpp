@@ -331,6 +331,10 @@ TEST_CASE("A failover does not wait for grants to a node that has long been sile
     const int leader = three.leader();
     three.at((leader + 1) % 3).is_cut = true;
     three.run_for(election + second);
+    auto closed = three.machine(leader).newest();
+    closed.is_closed = true;
+    three.decide(leader, closed);
+    three.run_for(second / 2);  // the other node returns its grant
     CHECK(three.machine(leader).grants_end() <= three.local(three.at(leader)));
 }
 
