@@ -275,7 +275,8 @@ bool failover_steps::wait_for_candidate(const candidate& standby, const candidat
     if (refusing != seen_.servers.end()) {
         detail += fmt::format(" Node {} rejects sr_check_user: {}.", refusing->id(),
                               refusing->rejection && !refusing->rejection->message.empty()
-                                  ? refusing->rejection->message
+                                  ? fmt::format("{} ({})", refusing->rejection->message,
+                                                refusing->rejection->sqlstate)
                                   : refusing->cause);
         hint = "Correct the login of sr_check_user, and reload. " + hint;
     }
