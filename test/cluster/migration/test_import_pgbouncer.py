@@ -145,10 +145,12 @@ def test_a_primary_and_its_standby_become_one_cluster(cluster):
     told = run_import(ini)
     assert told.returncode == 0 and 'writes to "shop_ro" go to the primary' in told.stderr, told
     assert f"pgtorii import-pgbouncer -a pool_hba.conf -p pool_passwd {ini} > pgpool.conf" in told.stderr, told
+    cluster.run("GRANT pg_monitor TO bob")  # with a standby, the lack of it is logged as a problem
     with replaced(cluster, ini, expected="the same cluster") as gate:
         gate.log.wait_for("standby node is 1")
         serves_as_before(cluster, gate)
         assert session(gate.port, "alice", dbname="shop_ro").one("SELECT current_database()") == "shop"
+    cluster.run("REVOKE pg_monitor FROM bob")
 
 
 def outcome(port: int, user: str, password: str, database: str) -> str | None:
