@@ -216,3 +216,13 @@ def test_a_switchover_sees_the_sessions_of_other_watchdog_nodes():
         shown = command(duo.witness, "status", code=None)
         assert f"Leader: node {number}" in shown and "this node, witness" in shown, shown
         assert "is a witness" in command(duo.witness, "pause", code=1)
+
+
+def test_a_graceful_switchover_waits_longer_than_ten_seconds():
+    with scenario(1) as (_, gate), gate.session() as slow, ThreadPoolExecutor(1) as threads:
+        slow.run("BEGIN; INSERT INTO t VALUES (1)")
+        switchover = threads.submit(subprocess.run, [gate.program, "switchover", "--gracefully", "-f", gate.conf],
+                                    capture_output=True, timeout=120)
+        slow.run("SELECT pg_sleep(14); COMMIT")
+        assert switchover.result().returncode == 0, switchover.result()
+        gate.until_primary(1)
