@@ -49,14 +49,29 @@ constexpr std::string_view access_parameters[] = {
     "rest_ssl",
     "wd_authkey",
     "wd_ssl",
+    "backend_discovery_ssl_name",
+    "proxy_protocol_networks",
+    "server_password_user_list",
 };
 
 /// The loss of one of these would go unnoticed until a server fails or lags.
 constexpr std::string_view safety_parameters[] = {
-    "sr_check_user",    "health_check_user", "health_check_period",    "auto_promote",
-    "synchronous_mode", "failover_command",  "follow_primary_command", "fence_command",
-    "restart_command",  "cluster_manager",   "use_watchdog",           "delegate_ip",
+    "sr_check_user",
+    "health_check_user",
+    "health_check_period",
+    "auto_promote",
+    "synchronous_mode",
+    "failover_command",
+    "follow_primary_command",
+    "fence_command",
+    "restart_command",
+    "cluster_manager",
+    "use_watchdog",
+    "delegate_ip",
     "causal_reads",
+    "backend_discovery",
+    "peer_hosts",
+    "server_password_command",
 };
 
 /// Fewer settings at the end of a file are often a temporary addition.

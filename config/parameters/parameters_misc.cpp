@@ -712,6 +712,75 @@ constexpr parameter pgtorii_rows[] = {
         .in(unit::bytes)
         .at_reload()
         .ours(),
+    row<&settings::backend_discovery>(
+        "backend_discovery", "off",
+        "Source of the list of standbys. dns: the addresses of backend_discovery_hostname. "
+        "patroni: the members at patroni_urls. query: the rows of backend_discovery_query.")
+        .at_reload()
+        .ours(),
+    row<&settings::backend_discovery_hostname>(
+        "backend_discovery_hostname", "",
+        "Host name that resolves to the addresses of all standbys, such as a headless Service.")
+        .at_reload()
+        .ours(),
+    row<&settings::backend_discovery_port>(
+        "backend_discovery_port", "5432",
+        "Port of the discovered servers, if the source reports none.")
+        .range(1, 65535)
+        .at_reload()
+        .ours(),
+    row<&settings::backend_discovery_query>("backend_discovery_query", "",
+                                            "Query that returns a row for each standby.")
+        .at_reload()
+        .ours(),
+    row<&settings::backend_discovery_period>("backend_discovery_period", "5s",
+                                             "Interval at which the list of standbys is read.")
+        .range(100, 3600000)
+        .at_reload()
+        .ours(),
+    row<&settings::backend_discovery_weight>("backend_discovery_weight", "1",
+                                             "Load balance weight of each discovered standby.")
+        .range(0, 100000000)
+        .at_reload()
+        .ours(),
+    row<&settings::backend_discovery_ssl_name>(
+        "backend_discovery_ssl_name", "",
+        "Name that verify-full requires in the certificates of discovered servers.")
+        .at_reload()
+        .ours(),
+    row<&settings::peer_hosts>(
+        "peer_hosts", "",
+        "Other pgtorii instances, as host or host:port, to which cancel requests for unknown "
+        "sessions are forwarded. If empty, the watchdog nodes.")
+        .at_reload()
+        .ours(),
+    row<&settings::proxy_protocol_networks>("proxy_protocol_networks", "",
+                                            "Networks of load balancers, in CIDR notation, whose "
+                                            "connections begin with a PROXY protocol header.")
+        .at_reload()
+        .ours(),
+    row<&settings::server_password_command>(
+        "server_password_command", "",
+        "Shell command that prints the password for a server connection, such as an IAM token.")
+        .at_reload()
+        .ours(),
+    row<&settings::server_password_user_list>(
+        "server_password_user_list", "",
+        "Server users whose passwords come from server_password_command. If empty, all.")
+        .at_reload()
+        .ours(),
+    row<&settings::server_password_lifetime>(
+        "server_password_lifetime", "10min",
+        "Lifetime of a password from server_password_command, if the command prints none.")
+        .range(1, 86400)
+        .at_reload()
+        .ours(),
+    row<&settings::secret_check_period>("secret_check_period", "0",
+                                        "Interval at which certificates and password files are "
+                                        "checked for changes; 0 reads them only at a reload.")
+        .range(0, 86400)
+        .at_reload()
+        .ours(),
 };
 
 constexpr section misc_sections[] = {

@@ -81,7 +81,8 @@ enum class delay_logging : std::uint8_t { always, if_over_threshold, none };
 enum class lifecheck : std::uint8_t { query, heartbeat, external };
 enum class cache_store : std::uint8_t { shmem, memcached };
 enum class balance_policy : std::uint8_t { weighted, least_busy };
-enum class causality : std::uint8_t { off, session, global };
+enum class causality : std::uint8_t { off, session, global, cluster };
+enum class discovery_source : std::uint8_t { off, dns, patroni, query };
 /// Which standby takes the place of a lost primary: the one with the most WAL, or the lowest id.
 enum class candidate_rule : std::uint8_t { lsn, main };
 enum class sync_mode : std::uint8_t { off, on, strict };
@@ -498,6 +499,19 @@ struct settings {
     std::string backend_ssl_cert;
     std::string backend_ssl_key;
     bool wd_ssl{};
+    discovery_source backend_discovery{};
+    std::string backend_discovery_hostname;
+    int backend_discovery_port{};
+    std::string backend_discovery_query;
+    std::chrono::milliseconds backend_discovery_period{};
+    double backend_discovery_weight{};
+    std::string backend_discovery_ssl_name;
+    string_list peer_hosts;  ///< "host" or "host:port"
+    string_list proxy_protocol_networks;
+    std::string server_password_command;
+    string_list server_password_user_list;
+    std::chrono::seconds server_password_lifetime{};
+    std::chrono::seconds secret_check_period{};  ///< Zero: files are read only at a reload.
 };
 
 /// The pool mode of this user's sessions in this database.

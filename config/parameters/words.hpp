@@ -96,6 +96,13 @@ inline constexpr word causalities[] = {
     named("off", causality::off),
     named("session", causality::session),
     named("global", causality::global),
+    named("cluster", causality::cluster),
+};
+inline constexpr word discovery_sources[] = {
+    named("off", discovery_source::off),
+    named("dns", discovery_source::dns),
+    named("patroni", discovery_source::patroni),
+    named("query", discovery_source::query),
 };
 inline constexpr word candidate_rules[] = {
     named("lsn", candidate_rule::lsn),
@@ -193,6 +200,8 @@ consteval std::span<const word> words_of()
         return word_lists::balance_policies;
     else if constexpr (std::is_same_v<Enum, causality>)
         return word_lists::causalities;
+    else if constexpr (std::is_same_v<Enum, discovery_source>)
+        return word_lists::discovery_sources;
     else if constexpr (std::is_same_v<Enum, candidate_rule>)
         return word_lists::candidate_rules;
     else if constexpr (std::is_same_v<Enum, sync_mode>)

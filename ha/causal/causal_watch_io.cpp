@@ -78,6 +78,7 @@ void causal_watch::cover_earlier_writes()
     // Only reads after set_config() need the ticket, and many applications have none.
     case config::causality::session: sampler_.add_deferred_ticket(); break;
     // Every read needs it. Sampling at once keeps the standbys usable if the primary fails.
+    case config::causality::cluster:
     case config::causality::global: board_.note_write_of_all(board_.request()); break;
     }
 }
