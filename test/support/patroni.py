@@ -67,9 +67,13 @@ class Member:
 
 
 class Team:
-    """A leader and a replica. `servers` are as those of a Cluster. With `authority` the REST API uses TLS."""
+    """A leader and a replica. `servers` are as those of a Cluster. With `authority` the REST API uses TLS.
 
-    def __init__(self, authority: Authority | None = None):
+    `dynamic` is added to Patroni's dynamic configuration.
+    """
+
+    def __init__(self, authority: Authority | None = None, **dynamic):
+        self._dynamic = dynamic
         self.authority = authority
         self.directory = harness.make_directory()
         self.servers = [Member(self, "one"), Member(self, "two")]
@@ -88,11 +92,7 @@ class Team:
              "--initial-cluster", f"default={peers}"], self.directory / "etcd.log", as_owner=True)
         harness.wait_for_port(self._etcd_port)
         for member in self.servers:
-            member.directory.mkdir()
-            member.file.write_text(json.dumps(self._configuration_of(member)))
-            if os.geteuid() == 0:
-                harness.shutil.chown(member.directory, harness.OWNER, harness.OWNER)
-            member.process = harness.start_process([f"{BIN}/patroni", member.file], member.log.path, as_owner=True)
+            self._start(member)
         pairs = {"master", "replica"}, {"primary", "replica"}
         harness.wait_until(lambda: {member.role() for member in self.servers} in pairs,
                            "a leader and a replica run", alive=self.servers[0].process)
@@ -105,6 +105,27 @@ class Team:
             with contextlib.suppress(FileNotFoundError):  # Patroni detaches PostgreSQL from itself
                 member.kill_server()
         harness.kill_tree(self._etcd)
+
+    def _start(self, member: Member) -> None:
+        member.directory.mkdir()
+        member.file.write_text(json.dumps(self._configuration_of(member)))
+        if os.geteuid() == 0:
+            harness.shutil.chown(member.directory, harness.OWNER, harness.OWNER)
+        member.process = harness.start_process([f"{BIN}/patroni", member.file], member.log.path, as_owner=True)
+
+    def add(self, name: str) -> Member:
+        """Returns a new replica when it runs."""
+        member = Member(self, name)
+        self.servers.append(member)
+        self._start(member)
+        harness.wait_until(lambda: member.role() == "replica", f"{name} is a replica", alive=member.process)
+        return member
+
+    def remove(self, member: Member) -> None:
+        """Stops its Patroni, which stops PostgreSQL. The member stays listed until its lease ends."""
+        member.process.terminate()
+        harness.wait_for_end(member.process)
+        self.servers.remove(member)
 
     def pause(self) -> None:
         self.servers[0].ask("/config", {"pause": True})
@@ -130,7 +151,8 @@ class Team:
             "scope": "team", "name": member.name, "etcd3": {"host": f"127.0.0.1:{self._etcd_port}"}, "restapi": api,
             "bootstrap": {
                 "dcs": {"ttl": 20, "loop_wait": 1, "retry_timeout": 3, "primary_start_timeout": 0,
-                        "master_start_timeout": 0, "postgresql": {"parameters": {"max_connections": 50}}},
+                        "master_start_timeout": 0, "postgresql": {"parameters": {"max_connections": 50}},
+                        **self._dynamic},
                 "initdb": [{"auth": "trust"}, {"encoding": "UTF8"}, {"locale": "C"}],
                 "pg_hba": ["local all all trust", "host all all 127.0.0.1/32 trust",
                            "host replication all 127.0.0.1/32 trust"]},
