@@ -330,8 +330,9 @@ constexpr parameter pgtorii_rows[] = {
         .ours(),
     row<&settings::causal_reads>(
         "causal_reads", "off",
-        "Makes reads see earlier writes of the same session (session) or of all sessions of this "
-        "process (global). A standby serves a read only after it has replayed those writes.")
+        "Makes reads see earlier writes of the same session (session), of all sessions of this "
+        "process (global), or of any client of the primary (cluster, at the cost of a round trip "
+        "to it). A standby serves a read only after it has replayed those writes.")
         .at_reload()
         .ours(),
     row<&settings::causal_reads_by_table>("causal_reads_by_table", "off",
@@ -349,7 +350,7 @@ constexpr parameter pgtorii_rows[] = {
         "causal_reads_timeout", "100ms",
         "Maximum time that a causal read waits for a standby to replay the required WAL before it "
         "is sent to the primary; 0 disables waiting. Unless the file sets this parameter, reads "
-        "wait only if the primary has no weight.")
+        "wait only if the primary has no weight or causal_reads is cluster.")
         .range(0, 3600000)
         .at_reload()
         .ours(),

@@ -35,6 +35,8 @@ struct cached_result {
     std::vector<seen_table> made_from;
     std::uint64_t ticket = 0;  ///< The causal board's of the moment before it was asked for.
     clock::time_point made_at{};
+    /// It reflects all commits of this ha::wal_position::snapshot. Zero if that is unknown.
+    std::uint64_t snapshot = 0;
 
     bool holds() const
     {

@@ -4,11 +4,12 @@
 
 namespace pgtorii::ha {
 
-void causal_board::raise(number& known, std::uint64_t ticket)
+bool causal_board::raise(number& known, std::uint64_t ticket)
 {
     auto before = known.load();
     while (before < ticket && !known.compare_exchange_weak(before, ticket)) {
     }
+    return before < ticket;
 }
 
 // request(), want() and fall_asleep() are sequentially consistent: either the sampler sees who has
@@ -28,6 +29,17 @@ std::uint64_t causal_board::request_for_notification()
     note_write_of_all(ticket);
     raise(notified_, ticket);
     return ticket;
+}
+
+void causal_board::issue(std::uint64_t ticket)
+{
+    if (raise(requested_, ticket)) wake_if_asleep();
+}
+
+void causal_board::hurry(std::uint64_t ticket)
+{
+    raise(requested_, ticket);
+    if (raise(hurried_, ticket)) wake_();
 }
 
 void causal_board::want()
@@ -75,17 +87,34 @@ bool causal_board::has_replayed(int node, std::uint64_t ticket)
 causal_board::progress causal_board::progress_of(int node) const
 {
     const auto& cell = nodes_.at(static_cast<std::size_t>(node));
-    return {cell.replayed.load(), cell.sampled.load(), cell.lsn.load(), cell.lag.load()};
+    return {cell.replayed.load(), cell.sampled.load(), cell.lsn.load(), cell.lag.load(),
+            cell.previous_lag.load()};
 }
 
 // The order is the reverse of that in progress_of(), so that `lsn` is never older than `sampled`.
 void causal_board::publish(int node, const progress& made)
 {
     auto& cell = nodes_.at(static_cast<std::size_t>(node));
+    cell.previous_lag = made.previous_lag;
     cell.lag = made.lag;
     cell.lsn = made.lsn;
     cell.sampled = made.sampled;
     cell.replayed = made.replayed;
+}
+
+causal_board::primary_sample causal_board::primary() const
+{
+    return {primary_.ticket.load(), primary_.snapshot.load(), primary_.first_ticket.load(),
+            primary_.is_available.load()};
+}
+
+// The order is the reverse of that in primary().
+void causal_board::publish(const primary_sample& newest)
+{
+    primary_.is_available = newest.is_available;
+    primary_.first_ticket = newest.first_ticket;
+    primary_.snapshot = newest.snapshot;
+    primary_.ticket = newest.ticket;
 }
 
 bool causal_board::fall_asleep(std::uint64_t requested_before)

@@ -21,6 +21,8 @@ namespace pgtorii::ha {
 /// A writer takes a ticket after its commit, and records it for its tables before its client is
 /// told. A reader finds the ticket that it needs with last_write(), and may use any standby for
 /// which has_replayed() is true. If a standby lacks it, the reader calls want().
+///
+/// A reader that must also see commits without tickets needs next_ticket().
 class causal_board {
 public:
     static constexpr std::size_t node_count_max = 128;
@@ -57,6 +59,13 @@ public:
     // For readers.
 
     std::uint64_t last_ticket() const { return requested_.load(); }
+    /// Returns a ticket that no sample begun so far covers. Concurrent readers get the same one. It
+    /// causes no sample until issue() or hurry() is called.
+    std::uint64_t next_ticket() const { return last_ticket() + 1; }
+    /// Has the primary sampled for a ticket at the next poll.
+    void issue(std::uint64_t ticket);
+    /// Has it sampled at once, or directly after the sample that is under way.
+    void hurry(std::uint64_t ticket);
     /// Returns the newest ticket of request_for_notification(), or zero.
     std::uint64_t notified_ticket() const { return notified_.load(); }
     /// Returns a ticket that follows all writes to these tables.
@@ -70,11 +79,24 @@ public:
         std::uint64_t lsn = 0;       ///< Zero unless it is on the primary's timeline.
         /// For how long the standby had lacked a ticket at its last sample.
         clock::duration lag{};
+        /// The lag before its last progress, which predicts the wait for the next commit.
+        clock::duration previous_lag{};
         friend bool operator==(const progress&, const progress&) = default;
     };
     /// The lag of a standby that does not report its position.
     static constexpr clock::duration unknown_lag = clock::duration::max();
     progress progress_of(int node) const;
+
+    /// The newest sample of the primary. Published only with causal_reads = cluster.
+    struct primary_sample {
+        std::uint64_t ticket = 0;        ///< The newest ticket that it covers.
+        std::uint64_t snapshot = 0;      ///< See wal_position.
+        std::uint64_t first_ticket = 0;  ///< A standby that has replayed it shows `snapshot`.
+        bool is_available = false;       ///< Another sample can be expected.
+        friend bool operator==(const primary_sample&, const primary_sample&) = default;
+    };
+    /// Each member is at least as new as those before it.
+    primary_sample primary() const;
 
     /// Keeps the sampler running for a while.
     void want();
@@ -87,6 +109,8 @@ public:
     /// Works like request(), without waking the sampler.
     std::uint64_t add_ticket() { return requested_.fetch_add(1) + 1; }
     void publish(int node, const progress& made);
+    void publish(const primary_sample& newest);
+    std::uint64_t hurried_ticket() const { return hurried_.load(); }
     /// Return true if want(), add_waiter() or has_replayed() was called since the last call.
     bool take_want() { return wanted_.exchange(false); }
     bool take_waiters() { return has_waiters_.exchange(false); }
@@ -109,13 +133,22 @@ private:
         number sampled{0};
         number lsn{0};
         std::atomic<clock::duration> lag{};
+        std::atomic<clock::duration> previous_lag{};
         std::atomic<bool> is_used{false};
     };
+    struct primary_cell {
+        number ticket{0};
+        number snapshot{0};
+        number first_ticket{0};
+        std::atomic<bool> is_available{false};
+    };
 
-    static void raise(number& known, std::uint64_t ticket);
+    /// Returns false if `known` was not lower.
+    static bool raise(number& known, std::uint64_t ticket);
     void wake_if_asleep();
 
     alignas(64) number requested_{0};  // each write changes it
+    number hurried_{0};
     std::function<void()> wake_;
     alignas(64) number notified_{0};
     number all_tables_{0};
@@ -124,6 +157,7 @@ private:
     std::atomic<bool> has_waiters_{false};
     std::atomic<bool> is_hurried_{false};
     std::atomic<bool> is_asleep_{true};
+    primary_cell primary_;
     std::array<node_cell, node_count_max> nodes_;
     std::array<number, bucket_count> buckets_{};
 };

@@ -14,6 +14,10 @@ void causal_sampler::configure(const config::settings& settings)
     is_on_ = settings.backend_clustering_mode == config::clustering_mode::streaming_replication;
     poll_ = std::max<clock::duration>(settings.causal_reads_poll, std::chrono::milliseconds(1));
     lifetime_ = std::max<clock::duration>(want_lifetime, settings.causal_reads_timeout);
+    timeout_ = settings.causal_reads_timeout;
+    is_cluster_wide_ = is_on_ && settings.causal_reads == config::causality::cluster;
+    validates_cache_ = is_cluster_wide_ && settings.memory_cache_enabled;
+    publish_primary();
 }
 
 void causal_sampler::on_view(const cluster_view& view)
@@ -30,21 +34,25 @@ void causal_sampler::on_view(const cluster_view& view)
     for (const auto& seen : view.nodes) {
         auto& node = nodes_[static_cast<std::size_t>(seen.id)];
         const bool is_primary = seen.id == view.primary;
-        const bool is_same = node.is_valid == seen.is_valid() && node.is_primary == is_primary &&
+        // Cluster-wide reads never leave a connection idle, and a smart shutdown waits for it.
+        const bool is_valid = seen.is_valid() && !(is_cluster_wide_ && seen.is_closed);
+        const bool is_same = node.is_valid == is_valid && node.is_primary == is_primary &&
                              node.addresses == seen.addresses &&
                              node.server_generation == seen.generation_min;
         if (is_same) continue;
         const bool is_other_server =
             std::exchange(node.server_generation, seen.generation_min) != seen.generation_min;
         if (is_other_server && is_primary) forget_history();
-        node.is_valid = seen.is_valid();
+        node.is_valid = is_valid;
         node.is_primary = is_primary;
         node.addresses = seen.addresses;
         node.next = clock::time_point::min();
         ++node.generation;
         node.has_failed = false;
+        node.previous_lag = {};
         forget_position(seen.id);
     }
+    publish_primary();
 }
 
 void causal_sampler::add_deferred_ticket()
@@ -74,7 +82,7 @@ void causal_sampler::read_requests(clock::time_point now)
 bool causal_sampler::is_needed(clock::time_point now) const
 {
     if (!is_on_ || !last_call_) return false;
-    if (std::ranges::none_of(nodes_, is_standby)) return false;
+    if (!validates_cache_ && std::ranges::none_of(nodes_, is_standby)) return false;
     if (now < *last_call_ + polls_after_want * poll_) return true;
     if (now >= *last_call_ + lifetime_) return false;
     return has_open_ticket() ||
@@ -93,6 +101,13 @@ bool causal_sampler::has_question(const record& node) const
     return node.is_primary ? has_open_ticket() : node.needs_renewal || is_behind(node);
 }
 
+/// Returns true for a standby that hurried reads do not wait for.
+bool causal_sampler::is_slow(int node) const
+{
+    const auto made = board_.progress_of(node);
+    return std::max(made.lag, made.previous_lag) >= timeout_;
+}
+
 clock::time_point causal_sampler::due(int node) const
 {
     const auto id = static_cast<std::size_t>(node);
@@ -100,7 +115,13 @@ clock::time_point causal_sampler::due(int node) const
         return clock::time_point::max();
     }
     const auto& at = nodes_[id];
-    return board_.has_waiters() && has_question(at) ? std::min(at.next, at.hurried_next) : at.next;
+    if (!has_question(at)) return at.next;
+    const auto reached =
+        at.is_primary ? history_.newest_ticket() : board_.progress_of(node).replayed;
+    const bool is_hurried = is_cluster_wide_ && board_.hurried_ticket() > reached && !at.has_failed;
+    if (is_hurried && at.is_primary) return clock::time_point::min();
+    const bool is_awaited = is_hurried ? !is_slow(node) : board_.has_waiters();
+    return is_awaited ? std::min(at.next, at.hurried_next) : at.next;
 }
 
 std::optional<position_question> causal_sampler::begin(int node, clock::time_point now)
@@ -126,13 +147,20 @@ void causal_sampler::on_answer(const position_question& asked, const wal_positio
     const auto id = static_cast<std::size_t>(asked.node);
     if (id >= nodes_.size() || nodes_[id].generation != asked.generation) return;
     auto& at = nodes_[id];
+    at.has_failed = position.timeline == 0;
     if (!asked.of_primary) {
+        if (is_cluster_wide_ && history_.ticket_at(position) > at.ticket) {
+            const auto lag = board_.progress_of(asked.node).lag;
+            at.previous_lag = lag == causal_board::unknown_lag ? clock::duration::zero() : lag;
+            at.hurried_next = asked.time;
+        }
         at.position = position;
         at.answered = asked;
-        at.has_failed = position.timeline == 0;
         return publish(asked.node);
     }
-    if (position.timeline == 0) return;
+    if (at.has_failed) return publish_primary();
+    if (std::exchange(snapshot_, position.snapshot) != position.snapshot)
+        snapshot_ticket_ = asked.covers;
     at.hurried_interval = hurried_poll;
     std::vector<std::uint64_t> in_use;
     for (const auto& each : nodes_) {
@@ -148,8 +176,9 @@ void causal_sampler::on_failure(const position_question& asked, clock::time_poin
     const auto id = static_cast<std::size_t>(asked.node);
     if (id >= nodes_.size() || nodes_[id].generation != asked.generation) return;
     nodes_[id].next = nodes_[id].hurried_next = now + pause;
-    nodes_[id].has_failed = !asked.of_primary;
+    nodes_[id].has_failed = true;
     forget_position(asked.node);
+    publish_primary();
 }
 
 void causal_sampler::on_disconnected(int node)
@@ -170,7 +199,7 @@ void causal_sampler::publish(int node)
 {
     auto& at = nodes_[static_cast<std::size_t>(node)];
     causal_board::progress made;
-    if (at.has_failed) made.lag = causal_board::unknown_lag;
+    if (at.has_failed && !at.is_primary) made.lag = causal_board::unknown_lag;
     if (at.position.timeline != 0) {
         made = {.replayed = history_.ticket_at(at.position),
                 .sampled = at.answered.covers,
@@ -179,14 +208,33 @@ void causal_sampler::publish(int node)
         if (std::exchange(at.ticket, made.replayed) < made.replayed)
             at.hurried_interval = hurried_poll;
     }
+    made.previous_lag = at.previous_lag;
     if (made == board_.progress_of(node)) return;
     board_.publish(node, made);
+    has_news_ = true;
+}
+
+void causal_sampler::publish_primary()
+{
+    const auto answers = [](const record& node) {
+        return node.is_primary && node.is_valid && !node.has_failed;
+    };
+    // `first_ticket` never goes back, because a reader may combine it with an older snapshot.
+    causal_board::primary_sample newest{.first_ticket = snapshot_ticket_};
+    if (is_cluster_wide_) {
+        newest.ticket = history_.newest_ticket();
+        newest.snapshot = snapshot_;
+        newest.is_available = std::ranges::any_of(nodes_, answers);
+    }
+    if (newest == board_.primary()) return;
+    board_.publish(newest);
     has_news_ = true;
 }
 
 void causal_sampler::publish_all()
 {
     for (std::size_t id = 0; id < nodes_.size(); ++id) publish(static_cast<int>(id));
+    publish_primary();
 }
 
 void causal_sampler::forget_position(int node)
@@ -198,6 +246,7 @@ void causal_sampler::forget_position(int node)
 void causal_sampler::forget_history()
 {
     history_.clear();
+    snapshot_ = 0;
     publish_all();
 }
 

@@ -31,7 +31,7 @@ struct position_question {
 /// most `want_lifetime` (or causal_reads_timeout, if that is longer) after it. Awake, each node is
 /// looked at once a poll, and asked only if its answer could change something. Asleep, nothing is
 /// asked until the board wakes it. While a session waits, questions follow each other sooner,
-/// except to a standby that makes no progress.
+/// except to a standby that makes no progress. For a hurried ticket the primary is asked at once.
 ///
 /// Invariants:
 /// - `covers` is read from the board when a question begins, before its driver sends it: a ticket
@@ -53,6 +53,8 @@ public:
     void configure(const config::settings& settings);
     /// The cluster has changed. To be told before any session is.
     void on_view(const cluster_view& view);
+    /// Returns true for a node of the last view that may get questions.
+    bool is_sampled(int node) const { return nodes_.at(static_cast<std::size_t>(node)).is_valid; }
     /// Adds a write of all tables that starts no sampling until a session needs it.
     void add_deferred_ticket();
 
@@ -88,6 +90,7 @@ private:
         wal_position position;       // of a standby; zeros: not known
         position_question answered;  // that gave the position
         std::uint64_t ticket = 0;    // the last that it was known to have replayed
+        clock::duration previous_lag{};
         bool has_failed = false;
         bool needs_renewal = false;
         clock::time_point next = clock::time_point::min();
@@ -101,19 +104,26 @@ private:
     bool has_open_ticket() const { return requested_ > history_.newest_ticket(); }
     bool is_behind(const record& node) const;
     bool has_question(const record& node) const;
+    bool is_slow(int node) const;
     void publish(int node);
+    void publish_primary();
     void publish_all();
     void forget_position(int node);
     void forget_history();
 
     causal_board& board_;
     bool is_on_ = false;
+    bool is_cluster_wide_ = false;  // causal_reads = cluster
+    bool validates_cache_ = false;  // so the primary is sampled even without standbys
+    clock::duration timeout_{};
     clock::duration poll_ = std::chrono::milliseconds(10);
     clock::duration lifetime_ = want_lifetime;
     std::vector<record> nodes_;
     int primary_ = -1;             // the last one that was known
     std::uint64_t requested_ = 0;  // as last read from the board
     ticket_history history_;
+    std::uint64_t snapshot_ = 0;         // of the newest sample
+    std::uint64_t snapshot_ticket_ = 0;  // of the first sample that had it
     std::optional<clock::time_point> last_call_;
     bool is_awake_ = false;
     bool has_news_ = false;

@@ -75,10 +75,11 @@ void causal_watch::cover_earlier_writes()
     if (!has_seen_primary_ || std::exchange(covered_mode_, mode_) == mode_) return;
     switch (mode_) {
     case config::causality::off: break;
+    // Each read has its own ticket. This one opens the connections.
+    case config::causality::cluster: board_.request(); break;
     // Only reads after set_config() need the ticket, and many applications have none.
     case config::causality::session: sampler_.add_deferred_ticket(); break;
     // Every read needs it. Sampling at once keeps the standbys usable if the primary fails.
-    case config::causality::cluster:
     case config::causality::global: board_.note_write_of_all(board_.request()); break;
     }
 }
@@ -114,13 +115,14 @@ void causal_watch::add_servers()
 void causal_watch::take_in(server& at)
 {
     const auto id = static_cast<std::size_t>(at.node);
-    const bool is_there = id < nodes_.size() && id < configs_.size() && nodes_[id].is_valid();
+    const bool is_there =
+        id < nodes_.size() && id < configs_.size() && sampler_.is_sampled(at.node);
     const auto login = is_there ? configs_[id].login : check_login{};
     const auto addresses = is_there ? nodes_[id].addresses : std::vector<socket_address>{};
     const auto generation = is_there ? nodes_[id].generation_min : 0;
     if (at.login != login || at.addresses != addresses || at.generation != generation)
         disconnect(at);
-    at.generation = generation;
+    if (std::exchange(at.generation, generation) != generation) at.refusal_count = 0;
     at.login = login;
     at.addresses = addresses;
     if (!is_there) return;
@@ -167,19 +169,21 @@ runtime::awaitable<void> causal_watch::sample(server_ptr at)
         }
         tell(*at, answer ? error_code() : answer.error());
         // The standbys may lack the new position.
-        if (question->of_primary && board_.has_waiters()) on_wake();
+        if (question->of_primary && (board_.has_waiters() || mode_ == config::causality::cluster))
+            on_wake();
         if (sampler_.take_news()) on_sample_();
     }
 }
 
 /// Each refused query is an error in the server's log, and Aurora refuses all of them.
-void causal_watch::back_off(const server& at, const position_question& asked,
-                            const std::string& refusal)
+void causal_watch::back_off(server& at, const position_question& asked, const std::string& refusal)
 {
     constexpr int warning_count = 2;
     const auto pause =
         causal_sampler::pause_after_failure * (1 << std::min(at.refusal_count - 1, 7));
     sampler_.on_failure(asked, clock::now(), pause);
+    // The address may lead to another server by now, and this one may have been demoted.
+    if (asked.of_primary && at.refusal_count >= warning_count) disconnect(at);
     if (at.refusal_count != warning_count) return;
     runtime::log::write(
         config::message_level::warning, {},
@@ -267,7 +271,7 @@ runtime::awaitable<result<wal_position>> causal_watch::ask(server_ptr at, bool o
         if (!failure) failure = used->talk.failure();
     }
     if (!failure) {
-        used->talk.ask(of_primary);
+        used->talk.ask(of_primary, mode_ == config::causality::cluster);
         connection.limit_to(clock::now() + answer_limit);
         failure = co_await converse(connection, used->talk);
         if (!failure) failure = used->talk.failure();

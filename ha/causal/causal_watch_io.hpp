@@ -69,7 +69,7 @@ private:
     void add_servers();
     void configure(const settings_ptr& settings);
     void cover_earlier_writes();
-    void back_off(const server& at, const position_question& asked, const std::string& refusal);
+    void back_off(server& at, const position_question& asked, const std::string& refusal);
     void disconnect(server& at);
     void take_in(server& at);
     void tell(server& at, error_code failure);

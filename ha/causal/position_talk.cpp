@@ -3,9 +3,11 @@
 #include "ha/view/error.hpp"
 #include "ha/view/number_text.hpp"
 
+#include <fmt/format.h>
+
 #include <array>
+#include <string>
 #include <string_view>
-#include <utility>
 
 namespace pgtorii::ha {
 namespace {
@@ -35,6 +37,26 @@ constexpr position_questions texts_before_10 = {
     " FROM pg_catalog.pg_control_checkpoint())) WHERE pg_catalog.pg_is_in_recovery()",
 };
 
+// The snapshot is taken before the LSN is read, so all its commits precede that LSN. The number of
+// ended transaction IDs grows whenever a commit becomes visible, which can be long after its WAL
+// record. A standby's snapshot lists no running transactions, and only its xmin says anything.
+constexpr position_questions snapshot_columns = {
+    "pg_catalog.txid_snapshot_xmax(s), pg_catalog.txid_snapshot_xmax(s)"
+    " - (SELECT pg_catalog.count(*) FROM pg_catalog.txid_snapshot_xip(s))",
+    "pg_catalog.txid_snapshot_xmin(s)",
+};
+// After a crash, the IDs of lost asynchronous commits are used again. A crash resets the
+// statistics, also if the postmaster survives it. Before PostgreSQL 15 they are slow to read.
+constexpr std::string_view crash_marker_column =
+    ", COALESCE(pg_catalog.date_part('epoch', pg_catalog.pg_stat_get_bgwriter_stat_reset_time())"
+    " * 1000000, 0)::pg_catalog.int8";
+
+std::string_view position_statement_name(bool of_primary, bool with_snapshot)
+{
+    if (with_snapshot) return of_primary ? "pgtorii_insert_snapshot" : "pgtorii_replay_snapshot";
+    return of_primary ? "pgtorii_insert_lsn" : "pgtorii_replay_lsn";
+}
+
 /// An insert position right behind the header of a page, where nothing has been written yet, stands
 /// for the end of the last record, at the start of that page: there replay stops. Without this a
 /// floor behind the header would be reached only when the primary writes again.
@@ -57,7 +79,9 @@ std::optional<wal_position> position_of_primary(std::span<const reply_column> ro
     const auto offset = number_from<std::uint32_t>(row[2].text, 10);
     const auto page = number_from<std::uint32_t>(row[3].text, 10);
     if (!lsn || !timeline || *timeline == 0 || !offset || !page || *offset > *lsn) return {};
-    return wal_position{.lsn = page_start_of(*lsn, *offset, *page), .timeline = *timeline};
+    return wal_position{.lsn = page_start_of(*lsn, *offset, *page),
+                        .timeline = *timeline,
+                        .xid = number_from<std::uint64_t>(row[4].text, 10).value_or(0)};
 }
 
 std::optional<wal_position> position_of_standby(std::span<const reply_column> row)
@@ -65,25 +89,33 @@ std::optional<wal_position> position_of_standby(std::span<const reply_column> ro
     const auto lsn = lsn_from(row[0].text);
     const auto timeline = number_from<std::uint32_t>(row[1].text, 10);
     if (!lsn || !timeline || *timeline == 0) return {};
-    return wal_position{.lsn = *lsn, .timeline = *timeline};
+    return wal_position{.lsn = *lsn,
+                        .timeline = *timeline,
+                        .xid = number_from<std::uint64_t>(row[2].text, 10).value_or(0)};
 }
 
 }  // namespace
 
-void position_talk::ask(bool of_primary)
+void position_talk::ask(bool of_primary, bool with_snapshot)
 {
-    const auto& texts = is_older_than_10() ? texts_before_10 : texts_since_10;
-    const auto sql = of_primary ? texts.of_primary : texts.of_standby;
+    const bool with_marker = of_primary && with_snapshot && !crash_marker_;
+    const auto sql = [&] {
+        const auto& texts = is_older_than_10() ? texts_before_10 : texts_since_10;
+        const auto plain = of_primary ? texts.of_primary : texts.of_standby;
+        if (!with_snapshot) return std::string{plain};
+        return fmt::format("SELECT p.*, {}{} FROM ({}) p, pg_catalog.txid_current_snapshot() s",
+                           of_primary ? snapshot_columns.of_primary : snapshot_columns.of_standby,
+                           with_marker ? crash_marker_column : "", plain);
+    };
     // A pooler in front of the server may not keep prepared statements.
     may_prepare_ = may_prepare_ && refusal().empty();
     auto& out = begin_question();
-    if (may_prepare_) {
-        const auto* const name = of_primary ? "pgtorii_insert_lsn" : "pgtorii_replay_lsn";
-        if (!std::exchange(of_primary ? has_insert_query_ : has_replay_query_, true))
-            out.parse(name, sql);
+    if (may_prepare_ && !with_marker) {
+        const auto name = position_statement_name(of_primary, with_snapshot);
+        if (prepared_.insert(name).second) out.parse(name, sql());
         out.bind({}, name).execute({}).sync();
     } else {
-        out.query(sql);
+        out.query(sql());
     }
     asks_primary_ = of_primary;
     position_.reset();
@@ -91,9 +123,16 @@ void position_talk::ask(bool of_primary)
 
 error_code position_talk::on_row(std::span<const std::byte> body)
 {
-    std::array<reply_column, 4> row;
+    std::array<reply_column, 7> row;
     if (const auto failure = read_columns(body, row)) return failure;
     position_ = asks_primary_ ? position_of_primary(row) : position_of_standby(row);
+    if (!crash_marker_) crash_marker_ = number_from<std::uint64_t>(row[6].text, 10);
+    const auto ended_count = number_from<std::uint64_t>(row[5].text, 10);
+    if (position_ && ended_count && crash_marker_) {
+        constexpr std::uint64_t spread = 0x9e37'79b9'7f4a'7c15U;
+        position_->snapshot =
+            (*crash_marker_ * spread + position_->timeline) * spread + *ended_count;
+    }
     return {};
 }
 

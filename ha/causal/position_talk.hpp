@@ -3,8 +3,11 @@
 #include "ha/causal/ticket_history.hpp"
 #include "ha/client/server_talk.hpp"
 
+#include <cstdint>
 #include <optional>
+#include <set>
 #include <span>
+#include <string_view>
 #include <utility>
 
 namespace pgtorii::ha {
@@ -17,8 +20,8 @@ public:
     explicit position_talk(check_login login) : server_talk(std::move(login)) {}
 
     /// Asks for the insert position (a primary) or the replay position (a standby), with its
-    /// timeline.
-    void ask(bool of_primary);
+    /// timeline. `with_snapshot` adds the other members of wal_position.
+    void ask(bool of_primary, bool with_snapshot = false);
     /// The answer to the last question. Nullopt: the server has none.
     std::optional<wal_position> position() const { return position_; }
 
@@ -28,9 +31,8 @@ private:
 
     bool asks_primary_ = false;
     bool may_prepare_ = true;
-    // Prepared on this connection.
-    bool has_insert_query_ = false;
-    bool has_replay_query_ = false;
+    std::set<std::string_view> prepared_;        // on this connection
+    std::optional<std::uint64_t> crash_marker_;  // no connection outlives a crash
     std::optional<wal_position> position_;
 };
 

@@ -11,6 +11,12 @@ void ticket_history::add(const sample& newest, std::span<const std::uint64_t> in
 {
     always_assert(newest.ticket >= newest_ticket() && 2 * in_use.size() < sample_count_max);
     if (newest.position.timeline != timeline()) clear();
+    // Nothing has committed, so the earlier LSN suffices.
+    if (!samples_.empty() && newest.position.snapshot != 0 &&
+        newest.position.snapshot == samples_.back().position.snapshot) {
+        samples_.back().ticket = newest.ticket;
+        return;
+    }
     auto added = newest;
     // A crash of the primary loses the WAL that it had not flushed.
     while (!samples_.empty() && samples_.back().position.lsn >= added.position.lsn) {
@@ -31,8 +37,10 @@ void ticket_history::add(const sample& newest, std::span<const std::uint64_t> in
 std::uint64_t ticket_history::ticket_at(const wal_position& replayed) const
 {
     if (replayed.timeline != timeline()) return 0;
-    const auto next = std::ranges::upper_bound(
-        samples_, replayed.lsn, {}, [](const sample& each) { return each.position.lsn; });
+    auto next = std::ranges::upper_bound(samples_, replayed.lsn, {},
+                                         [](const sample& each) { return each.position.lsn; });
+    while (next != samples_.end() && next->position.xid != 0 && next->position.xid <= replayed.xid)
+        ++next;
     return next == samples_.begin() ? 0 : std::prev(next)->ticket;
 }
 

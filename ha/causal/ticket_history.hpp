@@ -12,6 +12,15 @@ namespace pgtorii::ha {
 struct wal_position {
     std::uint64_t lsn = 0;
     std::uint32_t timeline = 0;  ///< Zero if the position is unknown.
+
+    // These are zero unless causal_reads = cluster. They show that a standby has all commits even
+    // if other WAL, which the primary is in no hurry to flush, has not reached it.
+
+    /// On the primary, no transaction from this ID on has ended (xmax). On a standby, all below it
+    /// have (xmin).
+    std::uint64_t xid = 0;
+    /// Identifies the commits that are visible on the primary. It is the same in every pgtorii.
+    std::uint64_t snapshot = 0;
     friend bool operator==(const wal_position&, const wal_position&) = default;
 };
 

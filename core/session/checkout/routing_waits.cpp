@@ -62,6 +62,7 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
     auto& client = session.client();
     auto route = analyze_and_route(session, what);
     auto start = session.home().loop.now();
+    auto replay_start = start;  // a lookup does not use up the wait for a standby
     bool is_causal_waiter = false;
     while (!client.is_over() && !client.wants_cancel && must_wait(session, route)) {
         const bool was_causal_waiter = std::exchange(is_causal_waiter, false);
@@ -72,13 +73,14 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
             client.note(co_await client.wait());
         } else if (must_review_node(session)) {
             co_await review_balanced_node(session);
-            start = session.home().loop.now();
+            start = replay_start = session.home().loop.now();
         } else if (work.question) {
             const auto until = start + client.settings->catalog_wait_timeout;
             ++work.lookup_count;
             work.way.has_waited = !co_await wait_for_facts(session, work.question, until);
-        } else if (const auto left =
-                       start + client.settings->causal_reads_timeout - session.home().loop.now();
+            replay_start = session.home().loop.now();
+        } else if (const auto left = replay_start + client.settings->causal_reads_timeout -
+                                     session.home().loop.now();
                    left.count() <= 0) {
             work.way.has_waited = true;
         } else if (was_causal_waiter) {

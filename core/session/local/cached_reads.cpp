@@ -105,16 +105,42 @@ bool had_definitions(const client& client, const unit_at_work& work, int node)
     return node == client.cluster().view->primary || (node == standby && replayed >= all->ticket());
 }
 
+/// Returns true if a result whose tables this process has not written suits a causal read.
+bool is_recent_enough(const causal_reads& causal, const cached_result& known)
+{
+    if (!causal.is_on()) return true;
+    if (causal.is_cluster_wide())
+        return known.snapshot != 0 && known.snapshot == causal.sample().snapshot;
+    // What nothing invalidates may be older than what this session has to see.
+    return !known.made_from.empty() || known.ticket >= causal.ticket();
+}
+
+runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
+{
+    auto& cluster = client.cluster();
+    auto& loop = client.home.loop;
+    const auto until = loop.now() + client.settings->causal_reads_timeout;
+    const auto is_pending = [&] {
+        const auto newest = cluster.causal.primary();
+        return newest.is_available && newest.ticket < ticket && loop.now() < until;
+    };
+    cluster.causal.issue(ticket);
+    while (is_pending()) {
+        cluster.causal.hurry(ticket);
+        cluster.add_causal_waiter(client.id);
+        if (!is_pending()) break;
+        if (!co_await wait_for_event(client, event_causal, until - loop.now())) break;
+    }
+}
+
 bool send_if_cached(local_parts session, const unit& what, const cacheable_read& read,
                     std::string_view key, std::uint64_t hash)
 {
     auto& loop = session.home().loop;
-    // What nothing invalidates may be older than what this session has to see.
-    const auto oldest = session.causal().ticket();
     const bool is_found = session.cluster().cache->results.find(
         static_cast<std::size_t>(loop.index()), key, hash, loop.now(),
         [&](const cached_result& known) {
-            return (!known.made_from.empty() || known.ticket >= oldest) &&
+            return is_recent_enough(session.causal(), known) &&
                    build_cached_reply(session, read, known);
         });
     if (is_found) send_cached_reply(session, what, read);
@@ -162,11 +188,17 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read, w
     auto& caching = session.caching();
     const auto& settings = *client.settings;
     if (session.transaction().is_open() && !read.is_parsed_now &&
-        !had_definitions(client, session.work(), what.node))
+        (session.causal().is_cluster_wide() || !had_definitions(client, session.work(), what.node)))
         return cache_refusal::in_transaction;
     if (what.key.empty()) return cache_refusal::catalog_unknown;
     std::optional<std::uint64_t> awaited;
     cached_result begun;
+    if (session.causal().is_cluster_wide()) {
+        const auto sample = session.causal().sample();
+        if (sample.snapshot == 0 || !client.cluster().has_replayed(what.node, sample.first_ticket))
+            return cache_refusal::not_replayed;
+        begun.snapshot = sample.snapshot;
+    }
     begun.ticket = ticket_of_result(session, what.node);
     begun.made_at = client.home.loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
@@ -184,6 +216,15 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read, w
         static_cast<std::size_t>(settings.memqcache_maxcache) + other_reply_bytes);
     caching.recorded->awaited_ticket = awaited;
     return cache_refusal::none;
+}
+
+runtime::task<> wait_for_snapshot(local_parts session, const unit& what)
+{
+    if (session.causal().sample().snapshot != 0) co_return;
+    const auto read = cacheable_read_of(session.client(), session.work(), what);
+    if (read && judge_session(session, *read) == cache_refusal::none &&
+        judge_read(session, *read).why == cache_refusal::none)
+        co_await wait_for_primary_sample(session.client(), session.causal().ticket());
 }
 
 bool awaits_replay(const cache_state& caching)
@@ -260,6 +301,9 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
         const bool is_known = cache->results.find(
             static_cast<std::size_t>(session.home().loop.index()), key_of(session, read),
             session.home().loop.now(), [](const cached_result&) { return true; });
+        if (is_known && session.causal().is_cluster_wide())
+            return "its result is in the cache, and is used unless a transaction has ended since "
+                   "(causal_reads = cluster)";
         if (is_known) return "its result is in the cache";
         why = judge_read(session, read).why;
     }
@@ -290,6 +334,7 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     if (is_standby && client.pool->has_new_configuration() && link.cache_version != version) return;
     if (!cache.shared) return cache.results.add(std::move(key), std::move(*result));
     const auto item = short_name(key);
+    if (result->snapshot != 0) recorded->versions.push_back(std::to_string(result->snapshot));
     cache.shared->keep(item, seal(item, key, recorded->versions, *result, cache.shared->secret()));
 }
 

@@ -13,6 +13,9 @@ namespace pgtorii::core {
 /// Answers the current request from the cache, without a connection or a pool slot. Returns false
 /// on a miss, and then records the answer from the node of `route` if it is cacheable.
 bool answer_from_cache(local_parts session, const unit& what, const unit_route& route);
+/// With causal_reads = cluster, waits up to causal_reads_timeout for the sample of the primary
+/// without which a cacheable read bypasses the cache.
+runtime::task<> wait_for_snapshot(local_parts session, const unit& what);
 /// Returns true if the answer can be recorded only after wait_for_replay().
 bool awaits_replay(const cache_state& caching);
 /// Waits up to causal_reads_timeout until the standby is known to have the last writes to the

@@ -124,6 +124,8 @@ bool may_set_on_standby(route_parts session, routing::setting_change change, std
     if (change != routing::setting_change::set_local || !session.record().settings.can_record(sql))
         return false;
     if (name == "role") {
+        // The standby may lack a REVOKE that has bypassed this process.
+        if (session.causal().is_cluster_wide()) return false;
         const auto& client = session.client();
         return session.cluster().roles.contains(
             {session.work().way.reader_node, client.user(), client.catalog().generation, sql});

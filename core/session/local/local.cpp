@@ -12,6 +12,18 @@ namespace pgtorii::core {
 
 using runtime::task;
 
+namespace {
+
+request_outcome end_cache_wait(local_parts session, const unit& what)
+{
+    if (!session.client().wants_cancel || session.transaction().status() != 'I')
+        return unless_over(session, request_outcome::pending);
+    session.client().send_refusal({});
+    return refuse_request(session, what);
+}
+
+}  // namespace
+
 task<request_outcome> answer_command(connection_parts session, const unit& what)
 {
     census everybody;
@@ -40,10 +52,20 @@ task<request_outcome> answer_with_memcached(local_parts session, const unit& wha
 task<request_outcome> wait_to_record(local_parts session, const unit& what)
 {
     co_await wait_for_replay(session.client(), session.caching(), session.work());
-    if (!session.client().wants_cancel || session.transaction().status() != 'I')
-        co_return unless_over(session, request_outcome::pending);
-    session.client().send_refusal({});
-    co_return refuse_request(session, what);
+    co_return end_cache_wait(session, what);
+}
+
+task<request_outcome> answer_after_snapshot(local_parts session, const unit& what,
+                                            const unit_route& route)
+{
+    co_await wait_for_snapshot(session, what);
+    if (const auto outcome = end_cache_wait(session, what); outcome != request_outcome::pending)
+        co_return outcome;
+    if (session.cluster().cache->shared)
+        co_return co_await answer_with_memcached(session, what, route);
+    if (answer_from_cache(session, what, route)) co_return request_outcome::cache_hit;
+    if (awaits_replay(session.caching())) co_return co_await wait_to_record(session, what);
+    co_return request_outcome::pending;
 }
 
 task<bool> answer_after_describe(local_parts session, const unit& what, const unit_route& route,
@@ -52,6 +74,7 @@ task<bool> answer_after_describe(local_parts session, const unit& what, const un
     const bool is_shared = session.cluster().cache->shared != nullptr;
     // A cached reply must not overtake the description.
     if (link.ledger.is_settled() && link.skip_bytes == 0) {
+        if (session.causal().is_cluster_wide()) co_await wait_for_snapshot(session, what);
         if (!is_shared && answer_from_cache(session, what, route)) co_return true;
         if (is_shared && co_await answer_from_memcached(session, what, route)) co_return true;
     }

@@ -19,5 +19,8 @@ runtime::task<request_outcome> wait_to_record(local_parts session, const unit& w
 /// statement on `link`. Returns true if all messages before the Sync have been answered.
 runtime::task<bool> answer_after_describe(local_parts session, const unit& what,
                                           const unit_route& route, const server_link& link);
+/// Takes the place of the steps for either kind of cache with causal_reads = cluster.
+runtime::task<request_outcome> answer_after_snapshot(local_parts session, const unit& what,
+                                                     const unit_route& route);
 
 }  // namespace pgtorii::core

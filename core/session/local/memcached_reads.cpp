@@ -63,7 +63,11 @@ task<cache_refusal> answer(local_parts session, const unit& what, const unit_rou
     const auto* const now = facts_of(session, *read.facts);
     if (key.empty() || !now || now->version != catalog.version)
         co_return cache_refusal::catalog_unknown;
+    // The snapshot is sealed as one more version. No result has the snapshot zero.
+    const bool has_snapshot = session.causal().is_cluster_wide();
+    if (has_snapshot) seen.versions.push_back(std::to_string(session.causal().sample().snapshot));
     const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
+    if (has_snapshot) seen.versions.pop_back();
     is_told = known && build_cached_reply(session, read, *known);
     if (is_told) {
         send_cached_reply(session, what, read);

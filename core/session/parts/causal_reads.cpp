@@ -19,9 +19,31 @@ std::size_t database_key(const client& client)
 // A write that the read must see precedes both tickets, so a session needs no list of its tables.
 std::uint64_t causal_reads::ticket_for(const routing::catalog_facts* read) const
 {
-    if (!read || !read->read_keys || !client_.settings->causal_reads_by_table) return ticket();
+    if (!read || !read->read_keys || !client_.settings->causal_reads_by_table || is_cluster_wide())
+        return ticket();
     const auto& board = client_.cluster().causal;
     return std::min(ticket(), board.last_write(database_key(client_), read->read_keys->all()));
+}
+
+void causal_reads::take_next_ticket(std::size_t ahead_bytes)
+{
+    if (ahead_bytes == 0 || ahead_bytes > covered_bytes_) {
+        ticket_ = client_.cluster().causal.next_ticket();
+        covered_bytes_ = client_.input.size();
+    }
+    covered_bytes_ -= ahead_bytes;
+}
+
+void causal_reads::begin_pipeline(std::size_t current_bytes)
+{
+    covered_bytes_ -= is_cluster_wide() ? std::min(current_bytes, covered_bytes_) : covered_bytes_;
+}
+
+ha::causal_board::primary_sample causal_reads::sample() const
+{
+    auto newest = client_.cluster().causal.primary();
+    if (newest.ticket < ticket_) newest.snapshot = 0;
+    return newest;
 }
 
 void causal_reads::publish(const write_set& written)

@@ -5,6 +5,7 @@
 #include "routing/rules/session_tracker.hpp"
 
 #include <algorithm>
+#include <cstddef>
 #include <cstdint>
 
 namespace pgtorii::core {
@@ -15,6 +16,11 @@ public:
     explicit causal_reads(const client& whose) : client_(whose) {}
 
     bool is_on() const { return client_.settings->causal_reads != config::causality::off; }
+    /// Returns true if reads must also see the commits that bypass this process.
+    bool is_cluster_wide() const
+    {
+        return client_.settings->causal_reads == config::causality::cluster;
+    }
     /// Returns the newest ticket that any read must see, or zero if there is none.
     std::uint64_t ticket() const { return is_on() ? ticket_ : 0; }
     /// Returns the ticket that a read with these facts must see. Null stands for any table.
@@ -24,10 +30,11 @@ public:
     /// Makes a read see all sessions' earlier writes: in `global` mode, and after a setting that
     /// would keep the read on the primary without causal reads. Otherwise it must see those that
     /// notifications have announced. Not to be called again after a wait, so that later writes
-    /// cannot delay the read.
-    void take_ticket(const routing::session_tracker& tracker)
+    /// cannot delay the read. `ahead_bytes` is the size of a request that is sent ahead.
+    void take_ticket(const routing::session_tracker& tracker, std::size_t ahead_bytes = 0)
     {
         if (!is_on()) return;
+        if (is_cluster_wide()) return take_next_ticket(ahead_bytes);
         const auto& settings = *client_.settings;
         const auto& board = client_.cluster().causal;
         const bool sees_all =
@@ -35,10 +42,18 @@ public:
             (tracker.has_chosen_tenant() && !settings.load_balance_after_set_config);
         ticket_ = sees_all ? board.last_ticket() : std::max(ticket_, board.notified_ticket());
     }
+    /// Lets the requests that have arrived with the current one, of this size, share its ticket.
+    void begin_pipeline(std::size_t current_bytes);
+    /// Returns a sample of the primary that began after the request had arrived. Its `snapshot` is
+    /// zero if there is none.
+    ha::causal_board::primary_sample sample() const;
 
 private:
+    void take_next_ticket(std::size_t ahead_bytes);
+
     const client& client_;
     std::uint64_t ticket_ = 0;
+    std::size_t covered_bytes_ = 0;  // of the client's input, which arrived before the ticket
 };
 
 /// Adds the tables of a statement that is about to be sent to the primary.

@@ -3,6 +3,7 @@
 #include "routing/sql/mixed_hash.hpp"
 
 #include <algorithm>
+#include <optional>
 #include <random>
 #include <utility>
 
@@ -57,8 +58,7 @@ bool may_change_node(route_parts session)
 {
     const auto& settings = *session.client().settings;
     // A session that keeps to one node relies on never seeing older data than before.
-    if (has_fixed_node(settings) && settings.causal_reads != config::causality::global)
-        return false;
+    if (has_fixed_node(settings) && settings.causal_reads < config::causality::global) return false;
     const auto* const wish = redirect_of(session.client());
     return joined_standby(session) < 0 && (!wish || wish->target != config::redirect_target::node);
 }
@@ -143,6 +143,41 @@ void choose_balanced_node(route_parts session)
     if (nearer >= 0) displace(session, nearer);
 }
 
+/// Returns the least lag of the standbys that could serve the read, or nullopt if there is none.
+std::optional<clock::duration> least_lag(route_parts session, bool counts_previous)
+{
+    const auto& cluster = session.cluster();
+    const bool may_change = joined_standby(session) < 0;
+    std::optional<clock::duration> least;
+    for (const auto& node : cluster.view->nodes) {
+        const bool may_serve = node.id == session.work().way.reader_node ||
+                               (may_change && may_substitute(session, node));
+        if (!may_serve || !node.is_valid() || node.may_be_several || node.replay_lsn == 0) continue;
+        const auto made = cluster.causal.progress_of(node.id);
+        const auto lag = counts_previous ? std::max(made.lag, made.previous_lag) : made.lag;
+        least = std::min(lag, least.value_or(lag));
+    }
+    return least;
+}
+
+/// With causal_reads = cluster no standby is current without a wait, so the weights do not matter.
+bool waits_for_sample(route_parts session)
+{
+    auto& board = session.cluster().causal;
+    const auto ticket = session.work().way.needed_ticket;
+    const auto primary = board.primary();
+    // Even a slow standby serves the read if the sample shows no new commit.
+    const auto lag = least_lag(session, primary.ticket >= ticket);
+    if (!lag) return false;
+    const bool waits =
+        primary.is_available && *lag < session.client().settings->causal_reads_timeout;
+    if (waits)
+        board.hurry(ticket);
+    else
+        board.issue(ticket);  // to learn when waiting pays again
+    return waits;
+}
+
 }  // namespace
 
 std::uint64_t balance_key(const client& client)
@@ -186,6 +221,9 @@ bool choose_reader(route_parts session)
 
 bool waits_for_replay(route_parts session)
 {
+    if (session.causal().is_cluster_wide()) return waits_for_sample(session);
+    // The ticket may be a next_ticket() from before a reload.
+    session.cluster().causal.issue(session.work().way.needed_ticket);
     const auto& settings = *session.client().settings;
     const auto& cluster = session.cluster();
     const auto& view = *cluster.view;
@@ -194,14 +232,8 @@ bool waits_for_replay(route_parts session)
         const auto& primary = view.nodes[static_cast<std::size_t>(view.primary)];
         if (primary.weight > 0 && !primary.is_closed && !primary.is_doubtful) return false;
     }
-    const bool may_change = joined_standby(session) < 0;
-    return std::ranges::any_of(view.nodes, [&](const ha::node_view& node) {
-        const bool may_serve = node.id == session.work().way.reader_node ||
-                               (may_change && may_substitute(session, node));
-        return may_serve && node.is_valid() && !node.may_be_several && node.replay_lsn != 0 &&
-               (is_asked_for ||
-                cluster.causal.progress_of(node.id).lag < settings.causal_reads_timeout);
-    });
+    const auto lag = least_lag(session, false);
+    return lag && (is_asked_for || *lag < settings.causal_reads_timeout);
 }
 
 bool may_overflow_to(route_parts session, int node)

@@ -32,6 +32,7 @@ inline bool must_review_node(route_parts session)
 /// another standby may serve this transaction. Returns false if the chosen node lacks it.
 bool choose_reader(route_parts session);
 /// Returns true if a read for which no standby is current waits instead of going to the primary.
+/// Requests the sample that the read needs.
 bool waits_for_replay(route_parts session);
 /// Returns true if the read that has been routed may run on this standby, because its own is full.
 bool may_overflow_to(route_parts session, int node);

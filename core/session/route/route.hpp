@@ -9,13 +9,13 @@
 namespace pgtorii::core {
 
 /// Starts the routing of a new request. Its later segments, and routing after a wait, go on from
-/// there.
-inline void begin_routing(route_parts session)
+/// there. `ahead_bytes` is the size of a request that is sent ahead.
+inline void begin_routing(route_parts session, std::size_t ahead_bytes = 0)
 {
     auto& way = session.work().way;
     way.has_waited = way.has_drawn = way.has_audited = way.has_looked_at_shared = false;
     way.catalog_revision = session.client().catalog().revision();
-    session.causal().take_ticket(session.record().tracker);
+    session.causal().take_ticket(session.record().tracker, ahead_bytes);
 }
 
 /// Shortens `what` to its first segment if no single node can serve all of it. The route is final

@@ -197,6 +197,7 @@ bool begin_pipeline(local_parts session, const server_link& link, const unit& cu
     work.pipeline = std::make_unique<pipeline>(link.node(), lease.main_node(),
                                                session.transaction().status() != 'I',
                                                session.home().loop.now());
+    session.causal().begin_pipeline(current.bytes);
     const auto& statement = work.facts->first();
     const auto effect = effect_of_request(statement, *found, is_main);
     const bool writes =
@@ -258,7 +259,7 @@ bool examine_next(local_parts session, server_link& link, const unit& what, queu
     const auto sql = analyze_ahead(session, what);
     if (!sql || !is_pipelined_text(session.client(), *work.facts)) return false;
 
-    begin_routing(session);
+    begin_routing(session, what.bytes);
     const auto route =
         resolve(session, judge(session, work.facts, *sql, what.type != unit::kind::query));
     next.choice = route.choice;
