@@ -9,6 +9,7 @@
 #include "core/runtime/worker_count.hpp"
 #include "core/service_manager.hpp"
 #include "core/session/client_session.hpp"
+#include "ha/client/password_source_io.hpp"
 
 #include <algorithm>
 #include <filesystem>
@@ -80,6 +81,7 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
     : settings_(std::move(first.settings)),
       login_(std::move(first.login)),
       tls_(runtime::load_tls_now(settings_)),
+      passwords_(std::make_unique<ha::password_source>(control_.get_executor(), *settings_)),
       reloader_(control_.get_executor(), std::move(files), settings_, login_,
                 std::bind_front(&gate::install, this)),
       signals_(control_,
@@ -136,6 +138,7 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
         auto made = std::make_unique<lane>(i);
         made->home = std::make_unique<session_home>(made->loop, services_, settings_, login_, tls_);
         made->cluster = cluster_->make_context(*made->home);
+        made->cluster->passwords = passwords_.get();
         homes_.push_back(made->home.get());
         lanes_.push_back(std::move(made));
     }
@@ -425,6 +428,7 @@ awaitable<> gate::shut_down()
     co_await cluster_->stop_failover();
     if (watchdog_) co_await watchdog_acceptor_->leave(*stopping_ != stop_mode::immediate);
     co_await cluster_->stop_monitoring();
+    passwords_->stop();
     signals_.stop();
     runtime::log::tell_repeats(clock::time_point::max());
     log(config::message_level::log, "Pgpool-II system is shutdown");

@@ -118,6 +118,7 @@ private:
     login_rules_ptr login_;
     runtime::tls_contexts tls_;
     boost::asio::io_context control_{1};
+    std::unique_ptr<ha::password_source> passwords_;
     reloader reloader_;
     signal_watch signals_;
     runtime::task_group tasks_;

@@ -4,6 +4,7 @@
 
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
+#include "ha/client/password_source_io.hpp"
 
 #include <tuple>
 
@@ -54,6 +55,7 @@ void gate::publish_configuration()
 {
     derive_ahead(login_, calculations_);
     runtime::log::configure(*settings_);
+    passwords_->reconfigure(*settings_);
     cluster_->use_tls(tls_);
     cluster_->reconfigure(settings_, login_);
     if (watchdog_) {

@@ -95,6 +95,8 @@ struct cluster_facts {
     std::string login_trigger_databases;  ///< Their names, with commas between them.
     bool wants_passwords = false;  ///< It asks sr_check_user for one, and so probably all users.
     std::vector<secret_facts> secrets;
+    std::map<std::string, ha::observation>
+        command_logins;  ///< With server_password_command, by user.
     std::size_t untried_secret_count = 0;
     std::vector<std::string> patroni_failures;
     std::string memcached_failure;  ///< Empty: it answers, or the query cache does not use one.

@@ -199,6 +199,18 @@ std::vector<diagnostic> check_secrets(const configuration& of, const cluster_fac
         if (auto wrong = finding_of(of, of.node(facts.asked_node), each))
             found.push_back(std::move(*wrong));
     }
+    for (const auto& [user, seen] : facts.command_logins) {
+        const bool needs_tls = seen.failure == ha::errc::password_needs_tls;
+        // pg_hba.conf may permit other databases than the one that was tried.
+        if (!needs_tls &&
+            (!seen.sqlstate.starts_with("28") || problems::is_hba_refusal(rejection_of(seen))))
+            continue;
+        found.push_back(finding(
+            severity::error, place_of(of.node(facts.asked_node)),
+            fmt::format("user {} could not log in: {}", config::in_quotes(user), cause_of(seen)),
+            needs_tls ? "Set backend_ssl_mode to verify-full."
+                      : "Check the role, and the output of server_password_command for it."));
+    }
     if (facts.untried_secret_count > 0) {
         found.push_back(
             finding(severity::notice, of.passwd_file,

@@ -5,12 +5,14 @@
 #include "admin/cli/server_challenge.hpp"
 #include "config/parameters/database_names.hpp"
 #include "config/text/text.hpp"
+#include "core/base/scope_exit.hpp"
 #include "core/base/sql_text.hpp"
 #include "core/cache/memcached_replies.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/task_group.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/client/conninfo.hpp"
+#include "ha/client/password_source_io.hpp"
 #include "ha/client/probe_io.hpp"
 #include "ha/client/sql_connection_io.hpp"
 #include "ha/patroni/patroni_io.hpp"
@@ -26,6 +28,7 @@
 #include <chrono>
 #include <map>
 #include <memory>
+#include <set>
 #include <span>
 #include <string>
 #include <utility>
@@ -92,6 +95,7 @@ public:
           tls_(tls.servers),
           patroni_tls_(tls.patroni),
           home_(loop_.get_executor()),
+          passwords_(home_, of.values),
           visits_(home_),
           rehearsals_(home_),
           whole_(home_)
@@ -108,6 +112,7 @@ public:
 private:
     awaitable<void> ask_all()
     {
+        const scope_exit stop_passwords{[this] { passwords_.stop(); }};
         for (const auto& node : of_.cluster.nodes) {
             if (!node.is_configured) continue;
             auto& server = facts_.servers.emplace_back();
@@ -131,6 +136,7 @@ private:
         co_await ask_directory();
         if (const auto& as = asked_server().look.by.as; !as.password.empty())
             facts_.wants_passwords = (co_await challenge_of(as)).wants_password;
+        co_await try_password_command();
         co_await try_secrets();
         if (!of_.cluster.failover.promotes() || asked_server().look.seen.facts.in_recovery)
             co_return;
@@ -375,6 +381,32 @@ private:
             facts_.directory_refusal = "query has no parameter $1 for the user name";
     }
 
+    /// Logs in as each server user of clients that the files name.
+    awaitable<void> try_password_command()
+    {
+        const auto& values = of_.values;
+        std::set<std::string> users;
+        for (const std::string_view item : values.server_user_list) {
+            const auto database = config::trimmed(item.substr(0, item.find(':')));
+            if (const auto user = config::server_user_of(values, database)) users.insert(*user);
+        }
+        if (values.enable_pool_hba && users_ && !has_server_user_everywhere(values)) {
+            for (const auto& user : values.server_password_user_list) users.insert(user);
+            for (const auto& [user, known] : users_->credentials) users.insert(user);
+        }
+        const auto deadline = clock::now() + secrets_limit;
+        const auto& own = asked_server().look.by.as;
+        for (const auto& user : users) {
+            if (!passwords_.covers(user)) continue;
+            auto& seen = facts_.command_logins[user];
+            const ha::check_login as{user, own.database, {}, application_name};
+            if (clock::now() < deadline)
+                seen = co_await look(facts_.asked_node, as, ha::look_for::life);
+            else
+                ++facts_.untried_secret_count;
+        }
+    }
+
     awaitable<void> try_secrets()
     {
         if (!users_) co_return;
@@ -383,6 +415,7 @@ private:
         // With a server user for every database, no server sees the secrets of clients.
         if (has_server_user_everywhere(of_.values)) sorted.clear();
         for (const auto& [user, known] : users_->server_credentials) sorted[user] = known;
+        for (const auto& [user, seen] : facts_.command_logins) sorted.erase(user);
         const auto deadline = clock::now() + secrets_limit;
         for (const auto& [user, known] : sorted) {
             const bool goes_on = clock::now() < deadline &&
@@ -394,13 +427,14 @@ private:
             tried.is_for_servers = users_->server_credentials.contains(user);
             facts_.secrets.push_back(std::move(tried));
         }
-        facts_.untried_secret_count = sorted.size() - facts_.secrets.size();
+        facts_.untried_secret_count += sorted.size() - facts_.secrets.size();
     }
 
     ha::check_login client_login_of(const std::string& user, const core::credential& known) const
     {
         using kind = core::credential::kind;
         ha::check_login as{user, asked_server().look.by.as.database, {}, application_name};
+        as.allows_password_command = false;
         if (known.what() == kind::password) as.password = known.password();
         if (known.what() == kind::md5) as.password = known.md5_verifier(user);
         return as;
@@ -458,6 +492,7 @@ private:
     runtime::tls_context_ptr patroni_tls_;
     boost::asio::io_context loop_{1};
     runtime::executor home_;
+    ha::password_source passwords_;
     runtime::task_group visits_;
     runtime::task_group rehearsals_;
     runtime::task_group whole_;

@@ -4,6 +4,7 @@
 #include "config/auth/ip_address.hpp"
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
+#include "ha/client/password_source_io.hpp"
 #include "ha/view/error.hpp"
 
 #include <fmt/format.h>
@@ -13,6 +14,10 @@
 namespace pgtorii::admin::problems {
 
 namespace {
+
+constexpr const char* password_command_advice =
+    "Run server_password_command as pgtorii's user, with PGTORII_SERVER_USER, PGTORII_SERVER_HOST "
+    "and PGTORII_SERVER_PORT set, and check its output";
 
 /// The parameters that a login comes from.
 struct login_parameters {
@@ -98,6 +103,7 @@ std::string advice_on_hba(const ha::check_login& as, const ha::login_rejection& 
 
 std::string advice_on_password(const configuration& of, const login& by)
 {
+    if (ha::has_password_command(of.values, by.as.user)) return password_command_advice;
     const auto names = parameters_of(of, by.what);
     if (is_written(of, by.what))
         return fmt::format("Set the correct password: {} = '...'", names.password);
@@ -110,6 +116,8 @@ std::string advice_on_refusal(const configuration& of, const login& by,
     const auto& as = by.as;
     const auto names = parameters_of(of, by.what);
     if (seen.failure == ha::errc::password_missing) return advice_on_password(of, by);
+    if (seen.failure == ha::errc::password_command_failed) return advice_on_password(of, by) + '.';
+    if (seen.failure == ha::errc::password_needs_tls) return "Set backend_ssl_mode to verify-full.";
     // The server reports an expired password as a wrong one.
     if (seen.sqlstate == "28P01")
         return advice_on_password(of, by) + ". Also check the role's VALID UNTIL.";
@@ -121,6 +129,9 @@ std::string advice_on_refusal(const configuration& of, const login& by,
                    : "Use the method scram-sha-256 for this user in the node's pg_hba.conf.";
     }
     if (is_hba_refusal(seen)) return advice_on_hba(as, seen);
+    // PAM, which verifies the tokens of Amazon RDS, reports a wrong one as 28000.
+    if (seen.sqlstate == "28000" && ha::has_password_command(of.values, as.user))
+        return advice_on_password(of, by) + ". Also check that the role has LOGIN.";
     if (seen.sqlstate == "28000") {
         return fmt::format("Run CREATE ROLE {0} LOGIN on the primary (ALTER ROLE {0} LOGIN if the "
                            "role exists), or change {1}.",
@@ -199,6 +210,24 @@ problem rejected_login(const configuration& of, int node, const login& by,
                 config::in_quotes(by.as.user), config::in_quotes(by.as.database)),
             .detail = seen.message.empty() ? seen.failure.message() : shortened(seen.message),
             .hint = advice_on_refusal(of, source, seen)};
+}
+
+problem password_command_problem(const ha::password_fault& fault)
+{
+    const auto& [user, host, port] = fault.key;
+    const auto subject = fmt::format("user {} at {}:{}", config::in_quotes(user), host, port);
+    problem found{.code = "server_password_rejected",
+                  .level = fault.has_usable_password ? severity::warning : severity::error,
+                  .subject = subject,
+                  .message = "could not log in as " + subject,
+                  .detail = "The server rejects the password from server_password_command.",
+                  .hint = std::string{password_command_advice} + '.'};
+    if (fault.failure.empty()) return found;
+    found.code = "server_password_command_failed";
+    found.message = "server_password_command failed for " + subject;
+    found.detail = fault.failure;
+    found.grace = std::chrono::seconds{1};
+    return found;
 }
 
 problem failed_auth_query(const configuration& of, int node, const std::string& error)

@@ -3,6 +3,7 @@
 #include "admin/problems/configuration.hpp"
 #include "admin/problems/problem.hpp"
 #include "core/login/login_rules.hpp"
+#include "ha/client/password_cache.hpp"
 #include "ha/view/observation.hpp"
 
 #include <cstdint>
@@ -38,6 +39,8 @@ bool is_hba_refusal(const ha::login_rejection& seen);
 
 problem rejected_login(const configuration& of, int node, const login& by,
                        const ha::login_rejection& seen);
+
+problem password_command_problem(const ha::password_fault& fault);
 
 problem failed_auth_query(const configuration& of, int node, const std::string& error);
 

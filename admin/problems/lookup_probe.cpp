@@ -1,5 +1,6 @@
 #include "admin/problems/lookup_probe.hpp"
 
+#include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"
 #include "protocol/server_messages.hpp"
 #include "protocol/server_refusal.hpp"
@@ -66,10 +67,10 @@ runtime::awaitable<lookup_test> test_lookup(runtime::executor home,
     for (const auto& server : servers) {
         const auto connection = std::make_shared<runtime::control_connection>(home);
         lookup_talk talk{as};
-        auto failure =
-            co_await ha::connect(*connection, server.addresses, server.hostname, tls,
-                                 server.connect_timeout, clock::now() + lookup_test_limit);
-        if (!failure) failure = co_await ha::converse(*connection, talk);
+        const ha::login_target target{server.addresses, server.hostname, server.port, tls,
+                                      server.connect_timeout};
+        const auto failure = co_await ha::connect_and_log_in(*connection, talk, target,
+                                                             clock::now() + lookup_test_limit);
         if (!failure && !talk.failure() && !auth_query.empty()) {
             talk.ask(auth_query, as.user);
             static_cast<void>(co_await ha::converse(*connection, talk));

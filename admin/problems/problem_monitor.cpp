@@ -9,6 +9,7 @@
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
 #include "core/runtime/log.hpp"
+#include "ha/client/password_source_io.hpp"
 #include "ha/orders/sql_action_io.hpp"
 
 #include <fmt/format.h>
@@ -113,6 +114,10 @@ const std::vector<problem>& problem_monitor::refresh()
         append(found, find_closed_hba(*settings_, *details.login));
         if (details.seen.find(lookup_.node))
             append(found, find_lookup_problem(configuration_, lookup_));
+    }
+    if (const auto* const passwords = ha::password_source::of(process_.admin_tasks().home())) {
+        for (const auto& each : passwords->faults())
+            found.push_back(password_command_problem(each));
     }
     append(found, find_expiring_certificates(certificates_of(process_.tls()), when.wall));
     append(found, find_reload_problem(process_.last_reload()));

@@ -92,6 +92,24 @@ void check_logins(const settings& values, findings& found)
           "Set enable_pool_hba to on, and configure client authentication in pool_hba.conf."}});
 }
 
+void check_password_command(const settings& values, findings& found)
+{
+    if (values.server_password_command.empty()) {
+        if (values.server_password_user_list.empty()) return;
+        found.push_back({severity::warning,
+                         "server_password_user_list",
+                         {"server_password_user_list has no effect without server_password_command",
+                          "Set server_password_command, or remove the list."}});
+    } else if (!values.enable_pool_hba && values.server_user_list.empty()) {
+        found.push_back(
+            {severity::warning,
+             "server_password_command",
+             {"with enable_pool_hba = off, server_password_command is not used for the connections "
+              "of clients",
+              "Set enable_pool_hba to on, and configure client authentication in pool_hba.conf."}});
+    }
+}
+
 void check_database_names(const settings& values, findings& found)
 {
     for (const std::string_view item : values.database_alias_list) {
@@ -188,6 +206,7 @@ std::vector<finding> cross_check(const settings& values)
     check_node_limits(values, found);
     check_reserve(values, found);
     check_logins(values, found);
+    check_password_command(values, found);
     check_database_names(values, found);
     check_watchdog(values, found);
     check_watchdog_cache(values, found);

@@ -763,6 +763,7 @@ constexpr parameter pgtorii_rows[] = {
     row<&settings::server_password_command>(
         "server_password_command", "",
         "Shell command that prints the password for a server connection, such as an IAM token.")
+        .password()
         .at_reload()
         .ours(),
     row<&settings::server_password_user_list>(

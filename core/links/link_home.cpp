@@ -43,4 +43,12 @@ void link_home::derive_keys(const credential_ptr& known,
     if (!calculations_.run(derive)) deliver(runtime::aborted());
 }
 
+credential_ptr link_home::credential_of(const std::shared_ptr<const config::secret>& password)
+{
+    if (const auto found = credentials_.find(password); found != credentials_.end())
+        return found->second;
+    std::erase_if(credentials_, [](const auto& each) { return each.first.expired(); });
+    return credentials_[password] = credential::of_password(password->view());
+}
+
 }  // namespace pgtorii::core

@@ -11,6 +11,13 @@
 #include "core/settings/shared_settings.hpp"
 #include "ha/view/cluster_view.hpp"
 
+#include <map>
+#include <memory>
+
+namespace pgtorii::ha {
+class password_source;
+}
+
 namespace pgtorii::core {
 
 using awaited_keys = runtime::awaited_value<result<protocol::scram_client_keys>>;
@@ -32,6 +39,7 @@ public:
     runtime::tls_contexts tls;  ///< For new connections.
     ha::cluster_view_ptr view;
     idle_leases idle;
+    ha::password_source* passwords = nullptr;  ///< Set before the worker runs.
 
     /// Where to reach a node; without addresses when there is none, or its name does not resolve.
     server_place place_of(int node) const;
@@ -41,9 +49,13 @@ public:
     /// nobody waits.
     void derive_keys(const credential_ptr& known, const protocol::scram_client::derivation& wanted,
                      const awaited_keys& into);
+    /// Returns the same credential for each use of a password from `passwords`, so that its keys
+    /// are derived once.
+    credential_ptr credential_of(const std::shared_ptr<const config::secret>& password);
 
 private:
     runtime::side_threads& calculations_;
+    std::map<std::weak_ptr<const config::secret>, credential_ptr, std::owner_less<>> credentials_;
 };
 
 }  // namespace pgtorii::core

@@ -2,6 +2,7 @@
 
 #include "core/links/link_pool.hpp"
 #include "core/runtime/tls_stream.hpp"
+#include "ha/view/error.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"
@@ -12,6 +13,7 @@
 
 #include <array>
 #include <charconv>
+#include <sys/socket.h>
 #include <utility>
 
 namespace pgtorii::core {
@@ -54,6 +56,12 @@ std::string end_point_of(const server_link& link)
 {
     if (!link.transport.tls()) return {};
     return std::string{protocol::as_text(link.transport.tls()->server_end_point())};
+}
+
+bool is_private_link(const server_link& link)
+{
+    return link.transport.tls() ||
+           reinterpret_cast<const sockaddr*>(link.address.storage.data())->sa_family == AF_UNIX;
 }
 
 std::optional<challenge> challenge_of(const protocol::authentication_message& asked)
@@ -250,6 +258,16 @@ link_login::step link_login::on_challenge(std::span<const std::byte> body)
 
 link_login::step link_login::prove(const protocol::authentication_message& asked)
 {
+    if (asked.is(protocol::authentication_code::cleartext_password) &&
+        link_.home()->credential == credential::of_command() && !is_private_link(link_)) {
+        outcome_ = {};
+        outcome_.what = opening::outcome::refused;
+        outcome_.error = {.severity = "FATAL",
+                          .sqlstate = "28000",
+                          .message = make_error_code(ha::errc::password_needs_tls).message(),
+                          .hint = "Set backend_ssl_mode to verify-full."};
+        return step::failed;
+    }
     const auto made = secret_->answer(proof_, asked, user_, answer_);
     using proof_step = protocol::login_proof::step;
     if (!made) return fail("invalid authentication message from server: " + made.error().message());

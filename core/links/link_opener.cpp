@@ -21,7 +21,9 @@ link_opener::link_opener(link_home& home, server_link& link, const server_dial::
       dial_(std::in_place, link.transport, told, home.place_of(link.node()))
 {
     const auto id = static_cast<std::size_t>(link.node());
-    if (id < home.view->nodes.size()) link.node_generation = home.view->nodes[id].generation_max;
+    if (id >= home.view->nodes.size()) return;
+    link.node_generation = home.view->nodes[id].generation_max;
+    if (secrets_.current == credential::of_command()) use_password_command(home.view->nodes[id]);
 }
 
 link_opener::step link_opener::go_on()
@@ -44,28 +46,10 @@ link_opener::step link_opener::go_on()
 
 link_opener::step link_opener::go_on_with_attempt()
 {
+    if (command_) return go_on_with_command();
     auto reached = login_ ? go_on_logging_in() : go_on_dialing();
     if (reached == step::over && retry_with_previous_password()) reached = go_on_dialing();
     return reached;
-}
-
-/// pool_passwd may have changed before the server has, or before a standby has replayed the change.
-bool link_opener::retry_with_previous_password()
-{
-    if (!secrets_.previous || outcome_.what != opening::outcome::refused || !outcome_.is_proven ||
-        link_.is_authenticated)
-        return false;
-    runtime::log::write(
-        config::message_level::log, {.process_kind = "CHILD"},
-        {.message = fmt::format("server {} rejected the new password of user \"{}\" in pool_passwd",
-                                link_.node(), user_),
-         .detail = "Trying the previous password."});
-    secrets_.current = std::exchange(secrets_.previous, nullptr);
-    login_.reset();
-    link_.transport.close();
-    link_.output.clear();
-    dial_.emplace(link_.transport, told_, home_.place_of(link_));
-    return true;
 }
 
 link_opener::step link_opener::fail(std::string why)

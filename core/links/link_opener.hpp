@@ -29,8 +29,8 @@ public:
         over,   ///< outcome() says how.
     };
 
-    /// `packet`: the start-up message. `key_bit` is raised when keys have been derived. `relays`:
-    /// see link_login. All but the packet must outlive it.
+    /// `packet`: the start-up message. `key_bit` is raised when keys or a password arrive.
+    /// `relays`: see link_login. All but the packet must outlive it.
     link_opener(link_home& home, server_link& link, const server_dial::listener& told,
                 std::uint32_t key_bit, std::string packet, std::string_view user, bool relays);
 
@@ -53,11 +53,19 @@ private:
     bool close_for_next_attempt();
     void note_settings();
 
+    // Passwords: link_opener_passwords.cpp
+    struct command_login;
+    void dial_again();
+    bool is_password_rejected() const;
+    bool retry_with_previous_password();
+    void use_password_command(const ha::node_view& node);
+    step go_on_with_command();
+    step give_up_on_command(const std::string& failure);
+
     step go_on_with_attempt();
     step go_on_dialing();
     step go_on_logging_in();
     void note_login();
-    bool retry_with_previous_password();
     step fail(std::string why);
 
     link_home& home_;
@@ -68,8 +76,9 @@ private:
     std::string_view user_;
     bool relays_;
     credential::server_secrets secrets_;
-    std::optional<server_dial> dial_;  // never empty
-    std::optional<link_login> login_;  // once it is connected: TLS is part of some proofs
+    std::shared_ptr<command_login> command_;  // null without server_password_command
+    std::optional<server_dial> dial_;         // never empty
+    std::optional<link_login> login_;         // once it is connected: TLS is part of some proofs
     std::optional<awaited_keys> keys_;
     opening outcome_;
     std::optional<login_attempts> attempts_;

@@ -77,6 +77,16 @@ credential_ptr credential::of_stored(std::string_view rolpassword)
     return parsed ? of_verifier(std::move(*parsed)) : nullptr;
 }
 
+const credential_ptr& credential::of_command()
+{
+    static const auto instance = [] {
+        auto made = of_password({});
+        made->fingerprint_ = "server_password_command";
+        return made;
+    }();
+    return instance;
+}
+
 void credential::make_entry()
 {
     static std::atomic<std::uint64_t> count{0};

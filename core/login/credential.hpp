@@ -38,6 +38,9 @@ public:
     static credential_ptr of_verifier(protocol::scram_verifier stored);
     /// Of what a server keeps for a role (pg_authid.rolpassword). Null: it is neither form.
     static credential_ptr of_stored(std::string_view rolpassword);
+    /// Stands for the passwords of server_password_command, and holds none. So a pool outlasts
+    /// them.
+    static const credential_ptr& of_command();
 
     kind what() const { return kind_; }
     /// Equal for equal secrets while this process lives; tells nobody what they are.

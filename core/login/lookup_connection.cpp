@@ -1,5 +1,6 @@
 #include "core/login/lookup_connection.hpp"
 
+#include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"
 
 #include <fmt/format.h>
@@ -18,6 +19,7 @@ lookup_connection::lookup_connection(runtime::executor home, ha::check_login log
 
 runtime::awaitable<bool> lookup_connection::connect(runtime::tls_context_ptr tls)
 {
+    tls_ = tls;
     const auto error = co_await ha::connect(*connection_, node_.addresses, node_.hostname, tls,
                                             node_.connect_timeout, clock::now() + answer_limit);
     if (error) failure_ = fmt::format("Server {}: {}", node_.id, error.message());
@@ -26,8 +28,16 @@ runtime::awaitable<bool> lookup_connection::connect(runtime::tls_context_ptr tls
 
 runtime::awaitable<bool> lookup_connection::exchange()
 {
-    connection_->limit_to(clock::now() + answer_limit);
-    auto error = co_await ha::converse(*connection_, talk_);
+    const auto deadline = clock::now() + answer_limit;
+    connection_->limit_to(deadline);
+    error_code error;
+    if (std::exchange(has_begun_login_, true)) {
+        error = co_await ha::converse(*connection_, talk_);
+    } else {
+        const ha::login_target target{node_.addresses, node_.hostname, node_.port, tls_,
+                                      node_.connect_timeout};
+        error = co_await ha::complete_login(*connection_, talk_, target, deadline);
+    }
     connection_->limit_to(clock::time_point::max());
     if (!error) error = talk_.failure();
     if (!error) co_return true;

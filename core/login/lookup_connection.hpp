@@ -34,6 +34,8 @@ private:
     const ha::node_view node_;
     const std::shared_ptr<runtime::control_connection> connection_;
     user_talk talk_;
+    runtime::tls_context_ptr tls_;
+    bool has_begun_login_ = false;
     std::string failure_;
 };
 

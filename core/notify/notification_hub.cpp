@@ -61,6 +61,7 @@ void notification_hub::take_settings()
 {
     home_.settings = host_.settings;
     home_.tls = host_.tls;
+    home_.passwords = host_.passwords;
 }
 
 void notification_hub::review_connections()

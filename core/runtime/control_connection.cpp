@@ -29,6 +29,12 @@ clock::time_point control_connection::suspend_limit()
     return std::exchange(deadline_, clock::time_point::max());
 }
 
+bool control_connection::is_private() const
+{
+    error_code failure;
+    return tls_ || stream.local_endpoint(failure).protocol().family() == AF_UNIX;
+}
+
 void control_connection::drop()
 {
     tls_.reset();

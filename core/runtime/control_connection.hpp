@@ -37,6 +37,9 @@ public:
     /// Reads without waiting; returns 0 if no data is available.
     [[nodiscard]] result<std::size_t> receive_now(std::span<std::byte> into);
 
+    /// Returns true with TLS, and for a Unix-domain socket.
+    bool is_private() const;
+
     /// Closes the stream at `deadline`, which replaces the previous one. time_point::max() means no
     /// deadline.
     void limit_to(clock::time_point deadline);

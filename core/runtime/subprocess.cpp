@@ -30,14 +30,18 @@ using stream_descriptor = asio::posix::basic_stream_descriptor<executor>;
 
 /// Returns the environment without the variables that systemd means for this process alone. With
 /// them, a PostgreSQL server that a command starts would report its state as that of this service.
-std::vector<char*> command_environment()
+std::vector<char*> command_environment(std::vector<std::string>& added)
 {
     constexpr std::array<std::string_view, 9> omitted{
         "NOTIFY_SOCKET=", "LISTEN_PID=",    "LISTEN_PIDFDID=",   "LISTEN_FDS=",   "LISTEN_FDNAMES=",
         "WATCHDOG_PID=",  "WATCHDOG_USEC=", "SYSTEMD_EXEC_PID=", "INVOCATION_ID="};
     std::vector<char*> kept;
+    for (auto& each : added) kept.push_back(each.data());
     for (char** each = environ; *each; ++each) {
         const std::string_view entry = *each;
+        const auto prefix = entry.substr(0, entry.find('=') + 1);
+        if (std::ranges::any_of(added, [prefix](auto& own) { return own.starts_with(prefix); }))
+            continue;
         if (std::ranges::none_of(omitted, [entry](auto name) { return entry.starts_with(name); }))
             kept.push_back(*each);
     }
@@ -48,12 +52,14 @@ std::vector<char*> command_environment()
 /// What posix_spawn is told, freed at the end.
 class spawn_plan {
 public:
-    explicit spawn_plan(int output)
+    spawn_plan(int output, bool discards_errors)
     {
         ::posix_spawn_file_actions_init(&actions_);
         ::posix_spawnattr_init(&attributes_);
         ::posix_spawn_file_actions_addopen(&actions_, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
         ::posix_spawn_file_actions_adddup2(&actions_, output, STDOUT_FILENO);
+        if (discards_errors)
+            ::posix_spawn_file_actions_addopen(&actions_, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
         ::posix_spawn_file_actions_addclosefrom_np(&actions_, STDERR_FILENO + 1);
         sigset_t none;
         sigset_t all;
@@ -74,15 +80,16 @@ public:
     spawn_plan& operator=(const spawn_plan&) = delete;
 
     /// Gives the process id, which is its group's too.
-    result<pid_t> start_shell(const std::string& text) const
+    result<pid_t> start_shell(const shell_command& command) const
     {
         std::string shell = "sh";
         std::string option = "-c";
-        std::string copy = text;
+        std::string copy = command.text;
+        auto added = command.environment;
         const std::array<char*, 4> arguments{shell.data(), option.data(), copy.data(), nullptr};
         pid_t pid = -1;
         const int failure = ::posix_spawn(&pid, "/bin/sh", &actions_, &attributes_,
-                                          arguments.data(), command_environment().data());
+                                          arguments.data(), command_environment(added).data());
         if (failure != 0) return error_code(failure, boost::system::system_category());
         return pid;
     }
@@ -206,8 +213,8 @@ result<std::shared_ptr<running_shell>> start(executor home, const shell_command&
     if (::pipe2(ends.data(), O_CLOEXEC) != 0) return last_error();
     descriptor reading(ends[0]);
     const descriptor writing(ends[1]);
-    const spawn_plan plan(writing.get());
-    const auto pid = plan.start_shell(command.text);
+    const spawn_plan plan(writing.get(), command.discards_errors);
+    const auto pid = plan.start_shell(command);
     if (!pid) return pid.error();
     descriptor pidfd(static_cast<int>(::syscall(SYS_pidfd_open, *pid, 0)));
     if (!pidfd.is_open()) {

@@ -7,6 +7,7 @@
 #include <cstddef>
 #include <functional>
 #include <string>
+#include <vector>
 
 namespace pgtorii::runtime {
 
@@ -17,6 +18,8 @@ struct shell_command {
     std::size_t output_bytes_max = 64 * 1024;  ///< Of standard output; what is above is dropped.
     /// If not null, receives a function that kills the command, and does nothing once it has ended.
     std::function<void()>* kill = nullptr;
+    std::vector<std::string> environment{};  ///< NAME=VALUE; these override our own variables.
+    bool discards_errors = false;  ///< Standard error is /dev/null, because it may show a secret.
 };
 
 /// How a command has ended.

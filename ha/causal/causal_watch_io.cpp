@@ -2,6 +2,7 @@
 
 #include "core/runtime/log.hpp"
 #include "ha/causal/position_talk.hpp"
+#include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"
 #include "ha/view/error.hpp"
 
@@ -36,6 +37,7 @@ struct causal_watch::server {
     runtime::timer wake;
     check_login login;
     std::string hostname;
+    int port = 0;
     std::vector<socket_address> addresses;
     std::chrono::milliseconds connect_timeout{};
     std::shared_ptr<causal_watch::channel> channel;
@@ -127,6 +129,7 @@ void causal_watch::take_in(server& at)
     at.addresses = addresses;
     if (!is_there) return;
     at.hostname = nodes_[id].hostname;
+    at.port = nodes_[id].port;
     at.connect_timeout = nodes_[id].connect_timeout;
 }
 
@@ -262,12 +265,9 @@ runtime::awaitable<result<wal_position>> causal_watch::ask(server_ptr at, bool o
     auto& connection = *used->connection;
     error_code failure;
     if (is_new) {
-        const auto hostname = at->hostname;  // they may change meanwhile
-        const auto addresses = at->addresses;
+        const login_target target{at->addresses, at->hostname, at->port, tls_, at->connect_timeout};
         const auto deadline = clock::now() + login_limit;
-        failure =
-            co_await connect(connection, addresses, hostname, tls_, at->connect_timeout, deadline);
-        if (!failure) failure = co_await converse(connection, used->talk);
+        failure = co_await connect_and_log_in(connection, used->talk, target, deadline);
         if (!failure) failure = used->talk.failure();
     }
     if (!failure) {

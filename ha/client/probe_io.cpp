@@ -1,6 +1,7 @@
 #include "ha/client/probe_io.hpp"
 
 #include "core/runtime/errand.hpp"
+#include "ha/client/login_io.hpp"
 #include "ha/view/error.hpp"
 #include "protocol/writer.hpp"
 
@@ -55,16 +56,14 @@ runtime::awaitable<probe_outcome> probe_addresses(runtime::executor home, const 
 {
     probe_outcome outcome;
     const auto connection = std::make_shared<runtime::control_connection>(home);
-    auto failure = co_await connect(*connection, addresses, node.hostname, std::move(tls),
-                                    node.connect_timeout, deadline);
     outcome.talk = std::make_shared<probe>(what == look_for::role ? node.login : node.health_login,
                                            what, skipped, node.check_timeout);
     auto& talk = *outcome.talk;
-    if (!failure) {
-        failure = co_await converse(*connection, talk);
-        if (connection->is_late()) failure = errc::check_late;
-        outcome.seen.has_write_failed = connection->is_late() && talk.is_writing();
-    }
+    const login_target target{addresses, node.hostname, node.port, std::move(tls),
+                              node.connect_timeout};
+    auto failure = co_await connect_and_log_in(*connection, talk, target, deadline);
+    if (connection->is_late()) failure = errc::check_late;
+    outcome.seen.has_write_failed = connection->is_late() && talk.is_writing();
     if (!failure) outcome.seen = talk.take_result();
     connection->limit_to(clock::time_point::max());
     if (failure)

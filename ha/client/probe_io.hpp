@@ -37,7 +37,7 @@ runtime::awaitable<result<protocol::scram_client_keys>> make_keys(runtime::contr
                                                                   key_maker make);
 
 /// Plays a conversation until it `is_done`: sends its output(), gives it what comes. The error, if
-/// any, is the connection's. Both must outlive it.
+/// any, is the connection's. Both must outlive it. A server_talk begins with connect_and_log_in().
 template <class Talk>
 runtime::awaitable<error_code> converse(runtime::control_connection& with, Talk& talk)
 {
@@ -76,6 +76,7 @@ struct probe_outcome {
 /// Looks at a server once: resolves its name, connects to its addresses in order, logs in and asks.
 /// Connects again if the server closes the connection without an error message.
 /// Never takes longer than check_timeout, and for one address never longer than connect_timeout.
+/// A wait for server_password_command may take check_timeout once more.
 /// `node` and `addresses` must outlive it.
 runtime::awaitable<probe_outcome> look_at(runtime::executor home, const node_config& node,
                                           look_for what, address_source& addresses,

@@ -1,5 +1,6 @@
 #include "ha/client/server_login.hpp"
 
+#include "config/text/secret.hpp"
 #include "ha/client/server_fault.hpp"
 #include "ha/view/error.hpp"
 #include "ha/view/number_text.hpp"
@@ -12,6 +13,42 @@ namespace pgtorii::ha {
 server_login::server_login(check_login login, protocol::message_buffer& out)
     : login_(std::move(login)),
       out_(out)
+{
+    send_startup_message();
+}
+
+void server_login::restart(std::string_view password, bool is_private)
+{
+    config::wipe(login_.password);
+    login_.password = password;
+    uses_command_ = true;
+    allows_clear_text_ = is_private;
+    has_sent_password_ = false;
+    proof_.emplace();
+    missing_keys_ = {};
+    failure_ = {};
+    sqlstate_.clear();
+    message_.clear();
+    out_.wipe();
+    send_startup_message();
+}
+
+bool server_login::needs_other_password() const
+{
+    // pg_hba.conf rejects a login before the password, and NOLOGIN after AuthenticationOk.
+    const bool is_rejected =
+        has_sent_password_ && !is_authenticated_ && sqlstate_.starts_with("28");
+    return uses_command_ && (is_rejected || failure_ == errc::password_missing);
+}
+
+void server_login::note_command_failure(const std::string& cause)
+{
+    failure_ = errc::password_command_failed;
+    sqlstate_ = "28000";
+    message_ = failure_.message() + ": " + cause;
+}
+
+void server_login::send_startup_message()
 {
     protocol::startup_parameters parameters;
     if (!login_.application_name.empty())
@@ -46,11 +83,14 @@ server_login::outcome server_login::on_authentication(std::span<const std::byte>
     const auto asked = protocol::read_authentication(body);
     if (!asked) return fail(errc::reply_malformed);
     if (asked->is(protocol::authentication_code::ok)) {
-        if (!proof_.may_end()) return fail(errc::reply_unexpected);
+        if (!proof_->may_end()) return fail(errc::reply_unexpected);
         is_authenticated_ = true;
         return outcome::pending;
     }
+    if (!allows_clear_text_ && asked->is(protocol::authentication_code::cleartext_password))
+        return refuse(errc::password_needs_tls);
     if (login_.password.empty()) return refuse(errc::password_missing);
+    has_sent_password_ = true;
     return answer(*asked);
 }
 
@@ -58,17 +98,18 @@ server_login::outcome server_login::answer(const protocol::authentication_messag
 {
     using step = protocol::login_proof::step;
     // Of pool_passwd it may be the md5 form, which servers that ask by md5 take.
-    const bool is_md5 = protocol::is_md5_verifier(login_.password);
+    const bool is_md5 = !uses_command_ && protocol::is_md5_verifier(login_.password);
     const protocol::login_secrets known{.user = login_.user,
                                         .password = is_md5 ? std::string_view{} : login_.password,
                                         .md5_verifier =
                                             is_md5 ? login_.password : std::string_view{}};
-    const auto made = proof_.on_challenge(asked, known, out_);
+    const auto made = proof_->on_challenge(asked, known, out_);
     if (!made) return fail(made.error());
     if (*made == step::unprovable) return refuse(errc::authentication_unsupported);
     if (*made != step::derive) return outcome::pending;
-    if (const auto keys = known_login_keys(login_.password, proof_.wanted())) return on_keys(*keys);
-    missing_keys_ = [password = login_.password, wanted = proof_.wanted()] {
+    if (const auto keys = known_login_keys(login_.password, proof_->wanted()))
+        return on_keys(*keys);
+    missing_keys_ = [password = login_.password, wanted = proof_->wanted()] {
         return derive_login_keys(password, wanted);
     };
     return outcome::pending;
@@ -78,7 +119,7 @@ server_login::outcome server_login::on_keys(const result<protocol::scram_client_
 {
     missing_keys_ = {};
     if (!keys) return refuse(keys.error());
-    if (const auto failure = proof_.on_keys(*keys, out_)) return fail(failure);
+    if (const auto failure = proof_->on_keys(*keys, out_)) return fail(failure);
     return outcome::pending;
 }
 

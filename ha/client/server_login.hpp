@@ -9,6 +9,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 
@@ -37,6 +38,15 @@ public:
     const key_maker& missing_keys() const { return missing_keys_; }
     outcome on_keys(const result<protocol::scram_client_keys>& keys);
 
+    const check_login& as() const { return login_; }
+    /// Starts over with a password from server_password_command, which may be empty. It is sent in
+    /// clear text only if the connection `is_private`.
+    void restart(std::string_view password, bool is_private);
+    bool is_password_accepted() const { return has_sent_password_ && is_authenticated_; }
+    /// Returns true if the password given to restart() was needed and empty, or was rejected.
+    bool needs_other_password() const;
+    void note_command_failure(const std::string& cause);
+
     /// Why it was refused or has failed.
     error_code failure() const { return failure_; }
     const std::string& sqlstate() const { return sqlstate_; }    ///< Empty: not the server's word.
@@ -47,6 +57,7 @@ public:
     bool is_older_than_10() const { return major_version_ > 0 && major_version_ < 10; }
 
 private:
+    void send_startup_message();
     outcome on_authentication(std::span<const std::byte> body);
     outcome answer(const protocol::authentication_message& asked);
     outcome on_error(std::span<const std::byte> body);
@@ -56,8 +67,11 @@ private:
 
     check_login login_;
     protocol::message_buffer& out_;
-    protocol::login_proof proof_;
+    std::optional<protocol::login_proof> proof_{std::in_place};  // never empty
     key_maker missing_keys_;
+    bool uses_command_ = false;
+    bool allows_clear_text_ = true;
+    bool has_sent_password_ = false;
     bool is_authenticated_ = false;
     int major_version_ = 0;  // 0: the server did not report server_version
     bool is_read_only_ = false;

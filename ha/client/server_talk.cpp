@@ -51,7 +51,29 @@ bool server_talk::on_message(char type, std::span<const std::byte> body)
     return is_reading();
 }
 
+void server_talk::restart_login(std::string_view password, bool is_private)
+{
+    login_.restart(password, is_private);
+    frames_ = {};
+    state_ = state::logging_in;
+}
+
+void server_talk::give_up_login(const std::string& command_failure)
+{
+    if (!command_failure.empty()) login_.note_command_failure(command_failure);
+    finish_login(server_login::outcome::refused);
+}
+
 void server_talk::on_login_step(server_login::outcome reached)
+{
+    // Derived classes see only the last attempt.
+    if (login_.needs_other_password())
+        state_ = state::failed;
+    else
+        finish_login(reached);
+}
+
+void server_talk::finish_login(server_login::outcome reached)
 {
     switch (reached) {
     case server_login::outcome::pending: return;

@@ -37,6 +37,13 @@ public:
     /// The server has closed the connection.
     void on_end();
 
+    /// If login().needs_other_password(), the driver must call one of the next two functions.
+    const server_login& login() const { return login_; }
+    /// See server_login::restart().
+    void restart_login(std::string_view password, bool is_private);
+    /// `command_failure` is empty if server_password_command works.
+    void give_up_login(const std::string& command_failure);
+
     /// Nothing is owed: logged in, answered, or failed.
     bool is_done() const { return state_ == state::idle || state_ == state::failed; }
     /// Why nothing more can be asked; none while all is well.
@@ -75,6 +82,7 @@ protected:
 private:
     enum class state : std::uint8_t { logging_in, idle, asking, failed };
 
+    void finish_login(server_login::outcome reached);
     bool on_message(char type, std::span<const std::byte> body);
     bool is_reading() const
     {

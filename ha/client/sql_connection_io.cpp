@@ -1,5 +1,6 @@
 #include "ha/client/sql_connection_io.hpp"
 
+#include "ha/client/login_io.hpp"
 #include "ha/view/error.hpp"
 
 #include <array>
@@ -36,10 +37,8 @@ runtime::awaitable<error_code> sql_connection::arrive()
     address_source names(home_, node_.hostname, node_.port);
     const auto addresses = co_await names.resolve(deadline_);
     if (!addresses) co_return addresses.error();
-    const auto failure = co_await connect(*connection_, *addresses, node_.hostname, tls_,
-                                          node_.connect_timeout, deadline_);
-    if (failure) co_return failure;
-    co_return co_await converse(*connection_, talk_);
+    const login_target target{*addresses, node_.hostname, node_.port, tls_, node_.connect_timeout};
+    co_return co_await connect_and_log_in(*connection_, talk_, target, deadline_);
 }
 
 runtime::awaitable<std::string> sql_connection::ask(std::string sql)

@@ -2,6 +2,7 @@
 
 #include "core/runtime/log.hpp"
 #include "ha/client/address_source_io.hpp"
+#include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"
 #include "ha/recovery/recovery_talk.hpp"
 #include "ha/view/error.hpp"
@@ -161,9 +162,9 @@ runtime::awaitable<std::string> recovery::log_in(channel& at, const recovery_pla
     address_source names(home_, plan.source.hostname, plan.source.port);
     const auto addresses = co_await names.resolve(deadline);
     if (!addresses) co_return addresses.error().message();
-    auto failure = co_await connect(*at.connection, *addresses, plan.source.hostname, tls_,
-                                    plan.connect_timeout, deadline);
-    if (!failure) failure = co_await converse(*at.connection, at.talk);
+    const login_target target{*addresses, plan.source.hostname, plan.source.port, tls_,
+                              plan.connect_timeout};
+    auto failure = co_await connect_and_log_in(*at.connection, at.talk, target, deadline);
     if (!failure && !at.talk.failure()) {
         at.talk.lift_limits();
         failure = co_await converse(*at.connection, at.talk);

@@ -15,7 +15,8 @@ struct check_login {
     std::string user;
     std::string database;
     std::string password;
-    std::string application_name{};  ///< Empty: none is told.
+    std::string application_name{};       ///< Empty: none is told.
+    bool allows_password_command = true;  ///< server_password_command may override `password`.
     friend bool operator==(const check_login&, const check_login&) = default;
 };
 

@@ -21,6 +21,8 @@ enum class errc {
     server_refused,
     delays_malformed,
     called_down,
+    password_command_failed,
+    password_needs_tls,
 };
 
 /// The category of errc; its messages are for operators.

@@ -148,7 +148,8 @@ awaitable<void> life_check::ask(const watchdog_place* place)
     there.port = place->pgpool_port;
     there.login = {.user = user.empty() ? "postgres" : user,
                    .database = settings->wd_lifecheck_dbname,
-                   .password = plain_password(settings->wd_lifecheck_password)};
+                   .password = plain_password(settings->wd_lifecheck_password),
+                   .allows_password_command = false};  // the peer is pgtorii
     there.connect_timeout = limit;
     sql_connection visit{home_, std::move(there), settings->ssl ? tls_ : nullptr, limit};
     const auto answer = co_await visit.ask(settings->wd_lifecheck_query);

@@ -391,6 +391,8 @@ task<bool> client_login::prove_by_hba(const protocol::startup_result& asked)
     if (!facts) co_return false;
     const auto& known = facts->credential;
     using config::hba_method;
+    is_trusted_ = record->method == hba_method::trust &&
+                  record->certificate != config::client_certificate::verify_full;
     switch (record->method) {
     case hba_method::reject: co_return false;
     case hba_method::trust:

@@ -6,6 +6,7 @@
 #include "core/base/counted.hpp"
 #include "core/login/client_application.hpp"
 #include "core/login/peer_name.hpp"
+#include "ha/client/password_source_io.hpp"
 #include "protocol/login_errors.hpp"
 
 #include <utility>
@@ -125,10 +126,11 @@ task<bool> client_login::authenticate(const protocol::startup_result& asked)
     const auto& settings = *client_.settings;
     const bool is_allowed = config::is_database_allowed(settings, asked.database);
     const auto server_user = config::server_user_of(settings, asked.database);
+    const bool has_hba = settings.enable_pool_hba;
     bool is_known = true;
     if (is_allowed && server_user) {
         is_known = co_await prove_without_servers(asked);
-    } else if (settings.enable_pool_hba) {
+    } else if (has_hba) {
         is_known = co_await prove_by_hba(asked);
     } else if (is_allowed) {
         is_known = co_await prove_as_servers_ask();
@@ -140,8 +142,18 @@ task<bool> client_login::authenticate(const protocol::startup_result& asked)
             "allowed_database_list or denied_database_list excludes it");
         co_return false;
     }
-    if (server_user) become_server_user(*server_user);
+    if (server_user)
+        become_server_user(*server_user);
+    else if (has_hba && may_use_password_command(client_.user()))
+        become(credential::of_command());
     co_return true;
+}
+
+/// Call it only after prove_by_hba() or prove_without_servers() has succeeded.
+bool client_login::may_use_password_command(std::string_view server_user) const
+{
+    return ha::has_password_command(*client_.settings, server_user) && !is_trusted_ &&
+           !must_be_judged_;
 }
 
 /// For server_user_list. The client has authenticated under its own name.
@@ -152,6 +164,7 @@ void client_login::become_server_user(const std::string& user)
     auto known = home_.login->find_for_servers(user);
     if (user == client_.user() && !(known && known->can_prove())) known = client_.pool->credential;
     if (known && !known->can_prove()) known = nullptr;
+    if (may_use_password_command(user)) known = credential::of_command();
     const auto packet = protocol::with_startup_value(client_.pool->key, "user", user);
     client_.join(client_.cluster().links.find(packet, user, client_.database(), known, alias()),
                  std::string{client_.start_name()});

@@ -37,6 +37,7 @@ inline constexpr const char* unknown_password_hint =
 /// - An unauthenticated client learns nothing about users.
 /// - A connection opened with a secret serves only clients that have proven that they know it,
 ///   or another value of its entry in pool_passwd.
+/// - server_password_command serves only clients whose identity pgtorii has verified itself.
 class client_login {
 public:
     /// Returns false if the session is over. The client has then received the error, if any.
@@ -57,6 +58,7 @@ private:
     std::string_view alias() const;
     runtime::task<bool> authenticate(const protocol::startup_result& asked);
     void become_server_user(const std::string& user);
+    bool may_use_password_command(std::string_view server_user) const;
     runtime::task<> learn_peer_name();
     runtime::task<bool> enter(const cancel_key& key);
     runtime::task<std::shared_ptr<const welcome>> find_cached_login();
@@ -155,10 +157,11 @@ private:
     client_wait wait_{client_};
     scoped_timeout timeout_{client_};  // authentication_timeout
     bool must_be_judged_ = false;      // only a server can verify the password
-    bool has_server_user_ = false;     // by server_user_list; servers do not challenge the client
-    bool is_looked_up_ = false;        // auth_query has supplied the credential
-    bool has_lookup_failed_ = false;   // auth_query has returned an error
-    bool was_asked_ = false;           // pgtorii has asked for a password
+    bool is_trusted_ = false;  // pool_hba.conf accepts the client without proof of its identity
+    bool has_server_user_ = false;    // by server_user_list; servers do not challenge the client
+    bool is_looked_up_ = false;       // auth_query has supplied the credential
+    bool has_lookup_failed_ = false;  // auth_query has returned an error
+    bool was_asked_ = false;          // pgtorii has asked for a password
 };
 
 }  // namespace pgtorii::core

@@ -1,0 +1,102 @@
+// Repeats a login with another password, from pool_passwd or from server_password_command.
+
+#include "core/links/link_opener.hpp"
+
+#include "core/runtime/log.hpp"
+#include "ha/client/password_source_io.hpp"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+namespace pgtorii::core {
+
+struct link_opener::command_login {
+    command_login(ha::password_source& source, ha::password_key key)
+        : attempts(source, std::move(key))
+    {
+    }
+
+    ha::password_attempts attempts;
+    std::optional<runtime::awaited_value<ha::password_answer>> next;
+};
+
+void link_opener::dial_again()
+{
+    login_.reset();
+    link_.transport.close();
+    link_.output.clear();
+    dial_.emplace(link_.transport, told_, home_.place_of(link_));
+}
+
+bool link_opener::is_password_rejected() const
+{
+    return outcome_.what == opening::outcome::refused && outcome_.is_proven &&
+           !link_.is_authenticated;
+}
+
+/// pool_passwd may have changed before the server has, or before a standby has replayed the change.
+bool link_opener::retry_with_previous_password()
+{
+    if (!secrets_.previous || !is_password_rejected()) return false;
+    runtime::log::write(
+        config::message_level::log, {.process_kind = "CHILD"},
+        {.message = fmt::format("server {} rejected the new password of user \"{}\" in pool_passwd",
+                                link_.node(), user_),
+         .detail = "Trying the previous password."});
+    secrets_.current = std::exchange(secrets_.previous, nullptr);
+    dial_again();
+    return true;
+}
+
+void link_opener::use_password_command(const ha::node_view& node)
+{
+    command_ = std::make_shared<command_login>(
+        *home_.passwords, ha::password_key{std::string{user_}, node.hostname, node.port});
+    if (const auto& first = command_->attempts.current())
+        secrets_.current = home_.credential_of(first);
+}
+
+link_opener::step link_opener::go_on_with_command()
+{
+    auto& [attempts, next] = *command_;
+    if (next) {
+        if (!next->is_there()) return step::waits;
+        const auto answer = next->take();
+        next.reset();
+        if (!attempts.take(answer)) return give_up_on_command(answer.failure);
+        secrets_.current = home_.credential_of(attempts.current());
+        dial_again();
+    }
+    const auto reached = login_ ? go_on_logging_in() : go_on_dialing();
+    if (reached != step::over) return reached;
+    if (outcome_.is_proven && link_.is_authenticated) attempts.on_accepted();
+    const bool is_missing = outcome_.asked && !attempts.current();
+    if (!is_missing && !(is_password_rejected() && outcome_.error.sqlstate.starts_with("28")))
+        return step::over;
+    link_.transport.close();
+    attempts.request_next(next.emplace(home_.loop, told_.events, key_bit_).deliver());
+    return step::waits;
+}
+
+link_opener::step link_opener::give_up_on_command(const std::string& failure)
+{
+    const auto rejection = outcome_.asked ? std::string{} : outcome_.error.message;
+    outcome_ = {};
+    outcome_.what = opening::outcome::refused;
+    // 28P01 would make the client ask its user for another password.
+    outcome_.error = {
+        .severity = "FATAL",
+        .sqlstate = "28000",
+        .message =
+            failure.empty()
+                ? fmt::format("server {} rejected the password of user \"{}\" from "
+                              "server_password_command",
+                              link_.node(), user_)
+                : fmt::format("server_password_command failed for user \"{}\" and server {}: {}",
+                              user_, link_.node(), failure),
+        .detail = rejection};
+    return step::over;
+}
+
+}  // namespace pgtorii::core

@@ -1,0 +1,37 @@
+#pragma once
+
+#include "core/runtime/control_connection.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "ha/client/server_talk.hpp"
+#include "ha/view/cluster_view.hpp"
+
+#include <chrono>
+#include <string>
+#include <vector>
+
+namespace pgtorii::ha {
+
+struct login_target {
+    std::vector<socket_address> addresses;
+    std::string host;  ///< As configured.
+    int port = 0;
+    runtime::tls_context_ptr tls;
+    std::chrono::milliseconds connect_timeout{};
+};
+
+/// Connects, and runs `talk` until it is done. Every internal connection to a server begins here,
+/// so that server_password_command applies. The error is that of the connection; a failure of the
+/// command counts as a rejected login, which `talk` reports.
+///
+/// Waits for passwords until `deadline`. Each attempt gets the whole time again, because the delay
+/// is not the server's fault.
+runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& with,
+                                                  server_talk& talk, const login_target& target,
+                                                  clock::time_point deadline);
+
+/// The same for a connection that is already open.
+runtime::awaitable<error_code> complete_login(runtime::control_connection& with, server_talk& talk,
+                                              const login_target& target,
+                                              clock::time_point deadline);
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,216 @@
+#include "ha/client/password_cache.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace pgtorii::ha {
+namespace {
+
+constexpr std::chrono::milliseconds password_pause_min{100};
+constexpr std::chrono::seconds password_retry_pause_max{1};
+constexpr std::chrono::seconds password_fault_pause_max{5};
+/// How long after the last login a fault is reported, and a failed command repeated.
+constexpr std::chrono::minutes password_fault_life{5};
+/// How long an expired and unused password is kept, in case the command fails.
+constexpr std::chrono::hours password_idle_life{24};
+
+clock::duration password_pause(int run_count, clock::duration limit)
+{
+    return std::min<clock::duration>(password_pause_min * (1 << std::clamp(run_count - 1, 0, 10)),
+                                     limit);
+}
+
+}  // namespace
+
+password_ptr password_cache::entry::best(clock::time_point now) const
+{
+    const bool is_refresh_late = !failure.empty() || (is_running && run_began_at < expires_at);
+    if (now >= expires_at && !is_refresh_late) return nullptr;
+    return is_latest_rejected && accepted ? accepted : latest;
+}
+
+clock::time_point password_cache::entry::next_run_at(clock::time_point now) const
+{
+    if (is_running) return clock::time_point::max();
+    if (!waiting.empty() || (!failure.empty() && now < used_at + password_fault_life))
+        return pause_end;
+    if (used_at <= run_began_at) return clock::time_point::max();
+    return retry ? pause_end : std::max(refresh_at, pause_end);
+}
+
+clock::time_point password_cache::entry::forget_at() const
+{
+    if (is_running || !waiting.empty()) return clock::time_point::max();
+    return std::max(used_at, expires_at) + password_idle_life;
+}
+
+void password_cache::entry::store(password_output output, clock::time_point now)
+{
+    failure = std::move(output.failure);
+    failure_count = output.password ? 0 : failure_count + 1;
+    if (!output.password) return;
+    // Equal passwords share one object, so that pointers can be compared.
+    if (!latest || latest->view() != output.password->view()) {
+        const bool is_reverted = accepted && accepted->view() == output.password->view();
+        latest = is_reverted ? accepted : output.password;
+        is_latest_rejected = false;
+    }
+    expires_at = now + output.lifetime;
+    refresh_at = now + clock::duration{output.lifetime} / 2;
+}
+
+password_ptr password_cache::first(const password_key& key, clock::time_point now)
+{
+    const auto found = entries_.find(key);
+    if (found == entries_.end()) return nullptr;
+    auto& of = found->second;
+    of.used_at = now;
+    due_at_ = std::min(due_at_, of.next_run_at(now));
+    return of.best(now);
+}
+
+/// Returns null if the cache is full, and logins wait for all entries.
+password_cache::entry* password_cache::find_or_add(const password_key& key)
+{
+    if (entries_.size() >= entry_count_max && !entries_.contains(key)) {
+        const auto oldest = std::ranges::min_element(
+            entries_, {}, [](const auto& each) { return each.second.forget_at(); });
+        if (oldest->second.forget_at() == clock::time_point::max()) return nullptr;
+        entries_.erase(oldest);
+    }
+    return &entries_[key];
+}
+
+void password_cache::request(const password_key& key, password_request asked, clock::time_point now)
+{
+    due_at_ = {};
+    auto* const found = find_or_add(key);
+    if (!found) return answer(asked, {.failure = "too many runs are pending"});
+    auto& of = *found;
+    of.used_at = now;
+    if (asked.rejected && asked.rejected == of.latest) of.is_latest_rejected = true;
+    if (asked.rejected == of.accepted) of.accepted.reset();
+    if (const auto other = of.best(now); other && other != asked.rejected && now < asked.deadline)
+        return answer(asked, {.password = other});
+    if (!of.retry) of.retry = retry_period{.end = now + retry_window};
+    if (asked.rejected) of.retry->has_rejection = true;
+    if (of.pause_end <= std::max(now, of.retry->end)) return of.waiting.push_back(std::move(asked));
+    // No run is near. An expired password is better than none.
+    answer(asked, {asked.rejected ? nullptr : of.latest, of.failure});
+}
+
+void password_cache::on_accepted(const password_key& key, const password_ptr& password)
+{
+    const auto found = entries_.find(key);
+    if (found == entries_.end()) return;
+    auto& of = found->second;
+    of.accepted = password;
+    if (password == of.latest) of.is_latest_rejected = false;
+    if (!std::exchange(of.retry, std::nullopt)) return;
+    if (of.failure.empty()) of.pause_end = of.run_began_at + password_pause_min;
+    due_at_ = {};
+    answer_all(of, {.password = password});
+}
+
+void password_cache::on_run_end(const password_key& key, password_output output,
+                                clock::time_point now)
+{
+    auto& of = entries_.at(key);
+    of.is_running = false;
+    --run_count_;
+    due_at_ = {};
+    if (std::exchange(of.is_run_outdated, false)) return;
+    of.store(std::move(output), now);
+    auto pause = password_pause(of.failure_count, password_fault_pause_max);
+    if (of.retry) {
+        const auto next = password_pause(++of.retry->run_count, password_retry_pause_max);
+        const bool is_over = now + next > of.retry->end && of.retry->has_rejection;
+        pause = is_over ? password_fault_pause_max : std::max(pause, next);
+    }
+    of.pause_end = now + pause;
+    if (of.retry) answer_after_run(of, now);
+}
+
+void password_cache::answer_after_run(entry& of, clock::time_point now)
+{
+    const password_answer result{of.best(now), of.failure};
+    if (result.password && !of.retry->has_rejection) of.retry.reset();
+    if (!of.retry || of.pause_end > of.retry->end) return answer_all(of, result);
+    if (!result.password || of.waiting.empty()) return;
+    answer(of.waiting.front(), result);
+    of.waiting.pop_front();
+}
+
+void password_cache::on_reload(const std::function<bool(const std::string& user)>& is_kept)
+{
+    due_at_ = {};
+    for (auto& [key, of] : entries_) {
+        if (!is_kept(key.user)) {
+            answer_all(of, {.failure = "it is no longer set for this user"});
+            const bool is_running = of.is_running;
+            of = {};
+            of.is_running = is_running;
+        }
+        of.is_run_outdated = of.is_running;
+        of.refresh_at = of.pause_end = {};
+        of.failure_count = 0;
+    }
+}
+
+password_cache::actions password_cache::advance(clock::time_point now)
+{
+    std::erase_if(entries_, [now](const auto& each) { return each.second.forget_at() <= now; });
+    due_at_ = clock::time_point::max();
+    std::multimap<clock::time_point, const password_key*> due;  // the longest overdue first
+    for (auto& [key, of] : entries_) {
+        const bool is_slow = of.failure.empty() && (of.is_running || !of.latest);
+        for (auto each = of.waiting.begin(); each != of.waiting.end();) {
+            if (now < each->deadline) {
+                due_at_ = std::min(due_at_, each->deadline);
+                ++each;
+                continue;
+            }
+            answer(*each, {.failure = is_slow ? "it has not finished in time" : of.failure});
+            each = of.waiting.erase(each);
+        }
+        if (const auto run_at = of.next_run_at(now); run_at <= now)
+            due.emplace(run_at, &key);
+        else
+            due_at_ = std::min({due_at_, run_at, of.forget_at()});
+    }
+    actions next{.runs = {}, .deliveries = std::exchange(deliveries_, {})};
+    for (const auto& [since, key] : due) {
+        if (run_count_ == run_count_max) break;
+        ++run_count_;
+        auto& of = entries_.at(*key);
+        of.is_running = true;
+        of.run_began_at = now;
+        next.runs.push_back(*key);
+    }
+    return next;
+}
+
+std::vector<password_fault> password_cache::faults(clock::time_point now) const
+{
+    std::vector<password_fault> found;
+    for (const auto& [key, of] : entries_) {
+        const bool is_rejected = of.retry && of.retry->has_rejection;
+        if (now < of.used_at + password_fault_life &&
+            (!of.failure.empty() || (is_rejected && now >= of.retry->end)))
+            found.push_back({key, of.failure, of.latest && !is_rejected});
+    }
+    return found;
+}
+
+void password_cache::answer(password_request& asked, password_answer with)
+{
+    due_at_ = {};
+    deliveries_.emplace_back(std::bind_front(std::move(asked.deliver), std::move(with)));
+}
+
+void password_cache::answer_all(entry& of, const password_answer& with)
+{
+    for (auto& each : std::exchange(of.waiting, {})) answer(each, with);
+}
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,112 @@
+#pragma once
+
+#include "core/base/clock.hpp"
+#include "ha/client/password_output.hpp"
+
+#include <cstddef>
+#include <functional>
+#include <list>
+#include <map>
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace pgtorii::ha {
+
+struct password_key {
+    std::string user;
+    std::string host;
+    int port = 0;
+    auto operator<=>(const password_key&) const = default;
+};
+
+struct password_answer {
+    password_ptr password{};  ///< Null: the login must give up.
+    std::string failure{};    ///< Why the command has failed; empty if it works.
+};
+
+/// A login that needs a password, or another one.
+struct password_request {
+    password_ptr rejected;  ///< Null if the login had none.
+    clock::time_point deadline;
+    std::function<void(password_answer)> deliver;
+};
+
+struct password_fault {
+    password_key key;
+    std::string failure;  ///< Empty: the command works, but the server rejects its password.
+    bool has_usable_password = false;
+};
+
+/// Holds the passwords of server_password_command, and decides when the command runs and when a
+/// rejected login is repeated. Has no I/O.
+///
+/// A rotation changes the server and the secret store at different moments. So a login falls back
+/// to the password that the server accepted last. Without one, it waits for up to `retry_window`,
+/// while the command runs at growing intervals. After each run one login tries for all that wait.
+class password_cache {
+public:
+    static constexpr std::chrono::seconds retry_window{5};
+    static constexpr std::size_t entry_count_max = 4096;
+    static constexpr std::size_t run_count_max = 16;
+
+    /// Returns the password for a login's first attempt, or null.
+    password_ptr first(const password_key& key, clock::time_point now);
+    /// A later advance() answers the request, by its deadline.
+    void request(const password_key& key, password_request asked, clock::time_point now);
+    void on_accepted(const password_key& key, const password_ptr& password);
+    void on_run_end(const password_key& key, password_output output, clock::time_point now);
+    /// Forgets the users that `is_kept` rejects, and makes a run due for the others.
+    void on_reload(const std::function<bool(const std::string& user)>& is_kept);
+
+    struct actions {
+        std::vector<password_key> runs;  ///< Each must be followed by on_run_end().
+        std::vector<std::function<void()>> deliveries;
+    };
+    actions advance(clock::time_point now);
+    /// When advance() is due. Every other call may bring this forward.
+    clock::time_point due_at() const { return due_at_; }
+
+    std::vector<password_fault> faults(clock::time_point now) const;
+
+private:
+    /// Lasts from a request until the server accepts a password.
+    struct retry_period {
+        clock::time_point end;
+        int run_count = 0;
+        bool has_rejection = false;
+    };
+    struct entry {
+        password_ptr latest;
+        password_ptr accepted;  // null once the server has rejected it
+        bool is_latest_rejected = false;
+        clock::time_point refresh_at{};
+        clock::time_point expires_at{};
+        clock::time_point used_at{};
+        clock::time_point run_began_at{};
+        clock::time_point pause_end{};  // no run begins earlier
+        bool is_running = false;
+        bool is_run_outdated = false;  // it began before a reload
+        int failure_count = 0;
+        std::string failure;
+        std::optional<retry_period> retry;
+        std::list<password_request> waiting;
+
+        password_ptr best(clock::time_point now) const;
+        clock::time_point next_run_at(clock::time_point now) const;
+        clock::time_point forget_at() const;
+        void store(password_output output, clock::time_point now);
+    };
+
+    entry* find_or_add(const password_key& key);
+    void answer(password_request& asked, password_answer with);
+    void answer_all(entry& of, const password_answer& with);
+    void answer_after_run(entry& of, clock::time_point now);
+
+    std::map<password_key, entry> entries_;
+    std::vector<std::function<void()>> deliveries_;
+    std::size_t run_count_ = 0;
+    clock::time_point due_at_ = clock::time_point::max();
+};
+
+}  // namespace pgtorii::ha
