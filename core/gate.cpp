@@ -248,6 +248,7 @@ void gate::run(const std::function<void()>& ready)
 {
     start_workers();
     tasks_.spawn([this] { return sweep(); });
+    admin_tasks_.spawn([this] { return reloader_.watch_secrets(); });
     if (handover_) handover_->start();
     if (watchdog_) watchdog_acceptor_->open();
     cluster_->start();

@@ -66,6 +66,7 @@ public:
     ha::watchdog_report watchdog() const override { return watchdogs_.get(); }
     runtime::awaitable<reload_result> reload() override { return reloader_.run(); }
     const reload_result& last_reload() const override { return reloader_.last(); }
+    secret_failures last_secret_check() const override { return reloader_.failures(); }
     config::load_outcome preview_reload() const override { return reloader_.preview(); }
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
@@ -98,7 +99,8 @@ private:
     runtime::awaitable<> finish_failover();
     runtime::awaitable<> finish_sessions();
     runtime::awaitable<> shut_down();
-    runtime::awaitable<ha::outcome> install(settings_ptr settings, login_rules_ptr login);
+    runtime::awaitable<ha::outcome> install(settings_ptr settings, login_rules_ptr login,
+                                            std::optional<runtime::tls_contexts> tls);
     void publish_configuration();
     void join_watchdog(const ha::watchdog_config& config);
     runtime::awaitable<> synchronize_workers();

@@ -3,7 +3,6 @@
 #include "core/gate.hpp"
 
 #include "core/runtime/log.hpp"
-#include "core/runtime/tls_loading.hpp"
 #include "ha/client/password_source_io.hpp"
 
 #include <tuple>
@@ -28,16 +27,15 @@ bool has_other_tls_to_servers(const config::settings& before, const config::sett
 
 }  // namespace
 
-/// Certificates and keys are read at every reload, because their files change under the same names.
-/// Open connections keep the ones that they began with.
-awaitable<ha::outcome> gate::install(settings_ptr settings, login_rules_ptr login)
+/// Open connections keep the certificates that they began with.
+awaitable<ha::outcome> gate::install(settings_ptr settings, login_rules_ptr login,
+                                     std::optional<runtime::tls_contexts> tls)
 {
-    const auto tls = co_await runtime::load_tls(control_.get_executor(), settings);
     const bool needs_new_connections = has_other_tls_to_servers(*settings_, *settings);
     const std::function<void()> commit = [&] {
         settings_ = settings;
         login_ = login;
-        tls_ = tls;
+        if (tls) tls_ = *tls;
         publish_configuration();
     };
     if (const auto refused = co_await cluster_->drain_removed_nodes(*settings, commit))

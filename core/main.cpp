@@ -124,7 +124,7 @@ void tell_start(const config::settings& values, std::optional<core::detachment>&
 }
 
 /// Only votes in the watchdog.
-int bear_witness(const core::command_line& call, config::config_file file,
+int bear_witness(const core::command_line& call, core::startup_files files,
                  const core::settings_ptr& values, std::optional<core::detachment>& detached)
 {
     if (!values->use_watchdog) {
@@ -134,7 +134,7 @@ int bear_witness(const core::command_line& call, config::config_file file,
     const auto config = pgtorii::ha::read_watchdog_config(*values, call.config_file.string());
     const auto pid_file = take_place(call, *values);
     pgtorii::ha::watchdog_board board;
-    core::witness witness{values, config, board, {call, std::move(file)}};
+    core::witness witness{values, config, board, std::move(files)};
     pgtorii::admin::pcp_server pcp{witness, call.pcp_file.string()};
     pgtorii::admin::web_server web{witness, call};
     witness.run([&] {
@@ -158,10 +158,12 @@ int serve(const core::command_line& call)
     if (!call.stays_in_foreground) detached = core::detachment::begin();
     auto file = load(call);
     if (file.loaded.has_errors()) return exit_fatal;
+    auto secrets = core::digest_secret_files(file, file.loaded.values, call);
     const auto values = std::make_shared<const config::settings>(
         core::completed_settings(file.loaded.values, call));
     runtime::log::configure(*values);
-    if (call.is_witness) return bear_witness(call, std::move(file), values, detached);
+    core::startup_files files{call, std::move(file), std::move(secrets)};
+    if (call.is_witness) return bear_witness(call, std::move(files), values, detached);
     const auto login = load_login(call, *values);
     if (!login) return exit_fatal;
     std::shared_ptr<const pgtorii::ha::watchdog_config> watchdog;
@@ -179,7 +181,7 @@ int serve(const core::command_line& call)
         ha::discard_status_file(ha::work_file(*values, ha::status_file::name));
     auto gate = std::make_unique<core::gate>(
         core::configuration{values, login, watchdog, call.discards_status}, status, watchdogs,
-        commands, core::startup_files{call, std::move(file)});
+        commands, std::move(files));
     pgtorii::admin::pcp_server pcp{*gate, call.pcp_file.string()};
     pgtorii::admin::web_server web{*gate, call};
     pgtorii::admin::console console{*gate};

@@ -38,6 +38,8 @@ public:
     virtual runtime::awaitable<reload_result> reload() = 0;
     /// The result of the last reload, without such quotations; `applied` before the first one.
     virtual const reload_result& last_reload() const = 0;
+    /// The result of the last check for changed certificates and passwords.
+    virtual secret_failures last_secret_check() const { return {}; }
     /// pgpool.conf as a reload would read it now. Certificates and the primary are not checked.
     virtual config::load_outcome preview_reload() const = 0;
     /// Begins the shutdown, as the signals do. A harder mode overrides a softer one.

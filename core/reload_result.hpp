@@ -25,6 +25,13 @@ struct reload_result {
     std::string detail() const;
 };
 
+/// Why changed secrets are not in effect. Each text is empty if nothing has failed.
+struct secret_failures {
+    std::string certificates{};
+    std::string passwords{};
+    std::string command{};  ///< secret_refresh_command
+};
+
 inline constexpr const char* reload_rejected_message = "configuration was not reloaded";
 
 /// Returns the name of the enumerator.

@@ -5,7 +5,7 @@
 #include "core/base/scope_exit.hpp"
 #include "core/login_files.hpp"
 #include "core/runtime/log.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls_loading.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -54,11 +54,14 @@ config::settings completed_settings(config::settings values, const command_line&
 
 reloader::reloader(runtime::executor home, startup_files first, const settings_ptr& settings,
                    const login_rules_ptr& login, installer install)
-    : call_(std::move(first.call)),
+    : home_(home),
+      call_(std::move(first.call)),
       applied_(std::move(first.file)),
       settings_(settings),
       login_(login),
       install_(std::move(install)),
+      certificates_(std::move(first.secrets.certificates)),
+      passwords_(std::move(first.secrets.passwords)),
       ended_(home, runtime::timer::time_point::max())
 {
 }
@@ -68,6 +71,8 @@ reloader::candidate reloader::read() const
     candidate fresh{.file = config::read_config_file(call_.config_file)};
     config::check_reload(fresh.file, applied_, *settings_);
     if (fresh.file.loaded.has_errors()) return fresh;
+    fresh.secrets = digest_secret_files(
+        fresh.file, config::reload(*settings_, fresh.file.loaded.values).values, call_);
     fresh.wanted = completed_settings(fresh.file.loaded.values, call_, settings_.get());
     fresh.merged = config::reload(*settings_, fresh.wanted);
     if (login_) fresh.login = load_login_rules(fresh.merged.values, login_files_of(call_), login_);
@@ -83,19 +88,33 @@ config::load_outcome reloader::preview() const
     return std::move(file);
 }
 
-awaitable<reload_result> reloader::run()
+awaitable<> reloader::lock()
 {
     while (is_running_) (void)co_await ended_.async_wait(runtime::tuple_token);
     is_running_ = true;
-    const scope_exit release{[this] {
-        is_running_ = false;
-        ended_.cancel();
-    }};
+}
+
+void reloader::unlock()
+{
+    is_running_ = false;
+    ended_.cancel();
+}
+
+awaitable<reload_result> reloader::run()
+{
+    co_await lock();
+    const scope_exit release{[this] { unlock(); }};
     log_reload(message_level::log, "reload config files.");
+    co_await run_refresh_command();
     auto fresh = read();
     auto result = report(fresh);
+    if (!command_failure_.empty()) {
+        result.warnings.push_back("secret_refresh_command failed: " + command_failure_);
+        log_reload(message_level::warning, result.warnings.back());
+    }
     if (result.reasons.empty()) {
-        if (const auto refused = co_await install(fresh)) {
+        const auto settings = std::make_shared<const config::settings>(fresh.merged.values);
+        if (const auto refused = co_await install(settings, fresh.login.rules)) {
             auto& reason = result.reasons.emplace_back(refused->message);
             if (!refused->detail.empty()) reason += "; hint: " + refused->detail;
             log_reload(message_level::warning, reason);
@@ -106,6 +125,9 @@ awaitable<reload_result> reloader::run()
         for (const auto& name : fresh.merged.kept) result.reasons.push_back(restart_reason(name));
         if (!result.reasons.empty()) result.status = reload_status::restart_required;
         applied_ = std::move(fresh.file);
+        certificates_ = secret_watch{std::move(fresh.secrets.certificates)};
+        passwords_ = secret_watch{std::move(fresh.secrets.passwords)};
+        if (settings_->secret_refresh_command.empty()) command_failure_.clear();
     } else {
         result.status = reload_status::rejected;
         log_rejection(fresh);
@@ -118,11 +140,13 @@ awaitable<reload_result> reloader::run()
     co_return result;
 }
 
-awaitable<ha::outcome> reloader::install(const candidate& fresh)
+/// Loads the certificates, and puts them into effect together with the configuration.
+awaitable<ha::outcome> reloader::install(settings_ptr settings, login_rules_ptr login)
 {
-    const auto settings = std::make_shared<const config::settings>(fresh.merged.values);
+    const auto for_tls = call_.is_witness ? with_watchdog_tls_only(*settings) : settings;
     try {
-        co_return co_await install_(settings, fresh.login.rules);
+        const std::optional tls = co_await runtime::load_tls(home_, for_tls);
+        co_return co_await install_(settings, login, tls);
     } catch (const runtime::tls_failure& wrong) {
         co_return ha::refusal{
             .message = fmt::format("SSL configuration was not reloaded: {}", wrong.what()),

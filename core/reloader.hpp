@@ -6,10 +6,14 @@
 #include "core/login/login_rules.hpp"
 #include "core/reload_result.hpp"
 #include "core/runtime/executor.hpp"
+#include "core/runtime/tls_context.hpp"
+#include "core/secret_files.hpp"
 #include "ha/view/refusal.hpp"
 
 #include <functional>
 #include <memory>
+#include <optional>
+#include <string>
 
 namespace pgtorii::core {
 
@@ -17,6 +21,7 @@ namespace pgtorii::core {
 struct startup_files {
     command_line call;
     config::config_file file;
+    secret_digests secrets;
 };
 
 /// Runs the reloads of a process one at a time, and logs them. All files are read and checked
@@ -24,9 +29,10 @@ struct startup_files {
 class reloader {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
-    /// Loads the certificates and puts the configuration into effect. If it returns a refusal or
-    /// throws tls_failure, it has changed nothing.
-    using installer = std::function<runtime::awaitable<ha::outcome>(settings_ptr, login_rules_ptr)>;
+    /// Puts the configuration into effect, and keeps the TLS contexts unless it gets new ones. If
+    /// it returns a refusal, it has changed nothing.
+    using installer = std::function<runtime::awaitable<ha::outcome>(
+        settings_ptr, login_rules_ptr, std::optional<runtime::tls_contexts>)>;
 
     /// `settings` and `login` are the variables that `install` replaces, and must outlive this
     /// object. If `login` is null, the authentication files are not read.
@@ -38,6 +44,10 @@ public:
     const reload_result& last() const { return last_; }
     config::load_outcome preview() const;
 
+    /// Reloads changed certificates and passwords every secret_check_period, until it is cancelled.
+    runtime::awaitable<> watch_secrets();
+    secret_failures failures() const;
+
 private:
     /// What the files contain now. Reading stops at the first file with an error.
     struct candidate {
@@ -45,20 +55,37 @@ private:
         config::settings wanted{};  // with the passwords of pool_passwd
         config::reload_outcome merged{};
         login_rules_outcome login{};
+        secret_digests secrets{};
     };
 
+    /// Loads a group of files that had these digests. Returns why it has failed, or an empty
+    /// string.
+    using partial_reload = runtime::awaitable<std::string> (reloader::*)(const file_digests&);
+
+    runtime::awaitable<> lock();
+    void unlock();
     candidate read() const;
     reload_result report(const candidate& fresh) const;
-    runtime::awaitable<ha::outcome> install(const candidate& fresh);
+    runtime::awaitable<ha::outcome> install(settings_ptr settings, login_rules_ptr login);
     void log_rejection(const candidate& fresh) const;
     void log_changes(const candidate& fresh) const;
 
+    runtime::awaitable<> check_secrets();
+    runtime::awaitable<> run_refresh_command();
+    runtime::awaitable<> check_files(secret_watch& watch, partial_reload reload);
+    runtime::awaitable<std::string> reload_certificates(const file_digests& expected);
+    runtime::awaitable<std::string> reload_passwords(const file_digests& expected);
+
+    runtime::executor home_;
     command_line call_;
     config::config_file applied_;
     const settings_ptr& settings_;
     const login_rules_ptr& login_;
     installer install_;
     reload_result last_;
+    secret_watch certificates_;
+    secret_watch passwords_;
+    std::string command_failure_;
     bool is_running_ = false;
     runtime::timer ended_;  // never expires: cancelled at the end of each reload
 };

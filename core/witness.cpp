@@ -36,25 +36,16 @@ operations::settings_ptr without_address(const config::settings& of)
     return made;
 }
 
-/// The host of a witness needs no certificate but that of wd_ssl.
-operations::settings_ptr with_watchdog_tls_only(const config::settings& of)
-{
-    auto made = std::make_shared<config::settings>(of);
-    made->ssl = false;
-    made->backend_ssl_mode = config::server_tls::disable;
-    made->patroni_urls = {};
-    return made;
-}
-
 }  // namespace
 
 witness::witness(settings_ptr settings, const ha::watchdog_config& config,
                  ha::watchdog_board& board, startup_files files)
     : settings_(std::move(settings)),
       board_(board),
-      reloader_(
-          control_.get_executor(), std::move(files), settings_, login_,
-          [this](settings_ptr fresh, const login_rules_ptr&) { return install(std::move(fresh)); }),
+      reloader_(control_.get_executor(), std::move(files), settings_, login_,
+                [this](settings_ptr fresh, const login_rules_ptr&, auto tls) {
+                    return install(std::move(fresh), std::move(tls));
+                }),
       signals_(control_,
                [this](signal_request request, int number) { on_signal(request, number); }),
       tasks_(control_.get_executor()),
@@ -76,6 +67,7 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
 void witness::run(const std::function<void()>& ready)
 {
     tasks_.spawn([this] { return tell_repeats(); });
+    admin_tasks_.spawn([this] { return reloader_.watch_secrets(); });
     watchdog_acceptor_.open();
     ready();
     control_.run();
@@ -107,9 +99,10 @@ void witness::on_signal(signal_request request, int signal_number)
     stop(request == signal_request::stop_immediate ? stop_mode::immediate : stop_mode::fast);
 }
 
-awaitable<ha::outcome> witness::install(settings_ptr settings)
+awaitable<ha::outcome> witness::install(settings_ptr settings,
+                                        std::optional<runtime::tls_contexts> tls)
 {
-    tls_ = co_await runtime::load_tls(control_.get_executor(), with_watchdog_tls_only(*settings));
+    if (tls) tls_ = std::move(*tls);
     watchdog_.use_tls(tls_);
     settings_ = std::move(settings);
     runtime::log::configure(*settings_);

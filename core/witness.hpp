@@ -35,6 +35,7 @@ public:
     ha::watchdog_report watchdog() const override { return board_.get(); }
     runtime::awaitable<reload_result> reload() override { return reloader_.run(); }
     const reload_result& last_reload() const override { return reloader_.last(); }
+    secret_failures last_secret_check() const override { return reloader_.failures(); }
     config::load_outcome preview_reload() const override { return reloader_.preview(); }
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
@@ -43,7 +44,8 @@ public:
 
 private:
     void on_signal(signal_request request, int signal_number);
-    runtime::awaitable<ha::outcome> install(settings_ptr settings);
+    runtime::awaitable<ha::outcome> install(settings_ptr settings,
+                                            std::optional<runtime::tls_contexts> tls);
     runtime::awaitable<> tell_repeats();
     runtime::awaitable<> shut_down();
 

@@ -6,6 +6,7 @@
 #include "admin/check/check_logins.hpp"
 #include "admin/check/check_probes.hpp"
 #include "admin/check/check_rejoin.hpp"
+#include "admin/check/check_running.hpp"
 #include "admin/check/check_slots.hpp"
 #include "admin/check/check_start.hpp"
 #include "admin/check/check_state.hpp"
@@ -73,6 +74,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         const auto who = check::find_runner(pid_file);
         const bool is_here = scope == check_scope::everything;
         if (is_here) add(check::check_start(of, call, who));
+        if (is_here && who.is_running) add(check::check_running_process(call.config_file));
         add_risks(check::check_commands(of, who));
         if (is_here && !call.is_witness) add(check::check_watchdog(of, who));
         add(check::check_secrets(of, facts));

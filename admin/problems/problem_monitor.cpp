@@ -3,11 +3,13 @@
 #include "admin/problems/certificate_problems.hpp"
 #include "admin/problems/cluster_problems.hpp"
 #include "admin/problems/lookup_probe.hpp"
+#include "admin/problems/secret_problems.hpp"
 #include "admin/problems/server_problems.hpp"
 #include "admin/problems/watchdog_problems.hpp"
 #include "admin/problems/wording.hpp"
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
+#include "core/runtime/errand.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/client/password_source_io.hpp"
 #include "ha/orders/sql_action_io.hpp"
@@ -71,15 +73,17 @@ void log_changes(const problem_list::changes& changed)
 
 }  // namespace
 
-problem_monitor::problem_monitor(core::operations& process, std::string config_file)
-    : process_(process)
+problem_monitor::problem_monitor(core::operations& process, const core::command_line& call)
+    : process_(process),
+      pcp_file_(call.pcp_file)
 {
-    configuration_.file = std::move(config_file);
+    configuration_.file = call.config_file;
 }
 
 void problem_monitor::start()
 {
     process_.admin_tasks().spawn([this] { return refresh_periodically(); });
+    process_.admin_tasks().spawn([this] { return test_pcp_conf(); });
     if (!process_.cluster()) return;
     process_.admin_tasks().spawn([this] { return test_lookups(); });
     process_.admin_tasks().spawn([this] { return test_server_files(); });
@@ -121,6 +125,8 @@ const std::vector<problem>& problem_monitor::refresh()
     }
     append(found, find_expiring_certificates(certificates_of(process_.tls()), when.wall));
     append(found, find_reload_problem(process_.last_reload()));
+    append(found, find_secret_problems(process_.last_secret_check()));
+    append(found, pcp_file_error_);
     log_changes(list_.update(std::move(found), when));
     return list_.current();
 }
@@ -159,6 +165,22 @@ void problem_monitor::report_impairment()
     const auto delay = 3 * refresh_period + settings_->sr_check_period;
     process_.set_impaired(is_impaired &&
                           (report.leader != report.self || clock::now() > unimpaired_at_ + delay));
+}
+
+runtime::awaitable<> problem_monitor::test_pcp_conf()
+{
+    constexpr std::chrono::seconds period{10};
+    const auto home = process_.admin_tasks().home();
+    runtime::timer pause{home};
+    for (;;) {
+        runtime::errand<std::optional<problem>> reading{
+            home, [path = pcp_file_] { return find_unreadable_pcp_conf(path); }};
+        co_await reading.wait(clock::time_point::max());
+        if (auto found = reading.take()) pcp_file_error_ = std::move(*found);
+        pause.expires_after(pcp_file_error_ ? refresh_period : period);
+        const auto woken = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(woken)) co_return;
+    }
 }
 
 /// The server parses its files for this query, so it is not part of each replication check.

@@ -14,7 +14,7 @@ namespace pgtorii::admin::problems {
 class problem_monitor {
 public:
     /// `process` must outlive this object.
-    problem_monitor(core::operations& process, std::string config_file);
+    problem_monitor(core::operations& process, const core::command_line& call);
 
     /// Runs until the admin tasks of the process are stopped.
     void start();
@@ -29,6 +29,7 @@ private:
     runtime::awaitable<> refresh_periodically();
     runtime::awaitable<> test_lookups();
     runtime::awaitable<> test_server_files();
+    runtime::awaitable<> test_pcp_conf();
     void adopt_settings();
     void report_impairment();
 
@@ -39,6 +40,8 @@ private:
     clock::time_point lookup_due_{};
     clock::time_point unimpaired_at_{};
     std::vector<problem> server_file_errors_;
+    std::string pcp_file_;
+    std::optional<problem> pcp_file_error_;
     problem_list list_;
 };
 

@@ -22,7 +22,7 @@ struct web_house {
     core::operations& gate;
     core::command_line command_line;  ///< Locates the configuration files.
     std::uint64_t scrape_count = 0;   ///< With format=pgpool2.
-    problems::problem_monitor problem_monitor{gate, command_line.config_file};
+    problems::problem_monitor problem_monitor{gate, command_line};
     sample_ring samples{};
 };
 

@@ -106,7 +106,7 @@ public:
                                   "Write trust, reject, md5, scram-sha-256, password, cert, pam or "
                                   "ldap."));
         if (made.method == hba_method::cert) made.certificate = client_certificate::verify_full;
-        if (made.method == hba_method::ldap) made.ldap = std::make_unique<ldap_options>();
+        if (made.method == hba_method::ldap) made.ldap = std::make_shared<ldap_options>();
         options(made);
         return made;
     }

@@ -95,7 +95,7 @@ struct hba_record {
     bool pam_uses_host_name = false;
     /// The password that the client has typed is for the server too.
     bool passes_password_on = false;
-    std::unique_ptr<ldap_options> ldap;  ///< Of the method ldap, never null there.
+    std::shared_ptr<ldap_options> ldap;  ///< Of the method ldap, never null there.
 
     std::string file;
     std::size_t line = 0;

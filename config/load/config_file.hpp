@@ -3,6 +3,7 @@
 #include "config/load/load.hpp"
 
 #include <map>
+#include <set>
 #include <string>
 #include <string_view>
 
@@ -16,9 +17,13 @@ struct config_file {
     std::string path;
     load_outcome loaded;
     std::map<std::string, std::string> texts;  ///< The file and its includes, by path.
+    std::set<std::string> secret_files{};      ///< The paths that include_secrets names.
 };
 
 /// Like load_file(), but keeps the texts.
 config_file read_config_file(const std::string& path);
+
+/// Reads the files of include_secrets again, and takes all other texts from `earlier`.
+config_file reread_secret_files(const config_file& earlier);
 
 }  // namespace pgtorii::config

@@ -26,9 +26,23 @@ constexpr std::size_t entries_max = 100'000;
 constexpr int includes_max = 1'000;
 constexpr int depth_max = 10;  // Pgpool-II's; the main file is 0
 
+bool is_include_directive(std::string_view name)
+{
+    return name == "include" || name == "include_secrets";
+}
+
+/// The files of include_secrets take effect without a reload, so they hold only credentials.
+bool is_allowed_among_secrets(std::string_view name)
+{
+    const auto* const row = find_named(name).row;
+    if (row == nullptr) return !is_include_directive(name) && !is_former_name(name);
+    return row->name.ends_with("_user") || row->name.ends_with("_password") ||
+           row->name.ends_with("_token") || row->name.ends_with("_authkey");
+}
+
 bool is_known(std::string_view name)
 {
-    return name == "include" || find_named(name).row != nullptr || is_former_name(name);
+    return is_include_directive(name) || find_named(name).row != nullptr || is_former_name(name);
 }
 
 /// Where a comment begins in `line`, or its length. Counts both kinds of quotes, since a value may
@@ -289,6 +303,12 @@ bool file_reader::is_line_plain(const lexer& input, const std::string& file, con
 
 void file_reader::read_setting(lexer& input, const std::string& file, const token& name, int depth)
 {
+    if (secret_files_.contains(file) && !is_allowed_among_secrets(name.text)) {
+        report({severity::error, file, name.line,
+                fmt::format("{} is not allowed in a file of include_secrets", in_quotes(name.text)),
+                "Such a file can set only users, passwords, tokens and authentication keys."});
+        return input.skip_line();
+    }
     setting read{input, file, name, input.next()};
     read.has_equals = read.given.kind == token_kind::equals;
     if (read.has_equals) read.given = input.next();
@@ -305,7 +325,8 @@ void file_reader::read_setting(lexer& input, const std::string& file, const toke
         if (const auto meant = judge(read, *wrong)) add_entry(read, *meant);
         return input.skip_line();
     }
-    if (name.text == "include") return include(file, read.given, depth);
+    if (is_include_directive(name.text))
+        return include(file, read.given, depth, name.text != "include");
     add_entry(read, read.given.text);
 }
 
@@ -395,7 +416,7 @@ std::optional<std::string> file_reader::judge(setting& read, const std::string& 
     return is_taken ? meant : std::nullopt;
 }
 
-void file_reader::include(const std::string& file, const token& given, int depth)
+void file_reader::include(const std::string& file, const token& given, int depth, bool has_secrets)
 {
     if (depth >= depth_max)
         return stop(file, given.line,
@@ -408,6 +429,7 @@ void file_reader::include(const std::string& file, const token& given, int depth
     if (path.is_relative()) path = std::filesystem::path(file).parent_path() / path;
     std::string bytes;
     const int failure = load_bytes(path.string(), bytes);
+    if (failure == 0 && has_secrets) secret_files_.insert(path.string());
     if (failure == 0) return read_text(path.string(), bytes, depth + 1);
     report({severity::error, file, given.line,
             fmt::format("could not open included file {}: {}", in_quotes(path.string()),
@@ -419,6 +441,10 @@ void file_reader::include(const std::string& file, const token& given, int depth
 /// Appends a file to `bytes`. Gives 0 or an errno value.
 int file_reader::load_bytes(const std::string& path, std::string& bytes)
 {
+    if (const auto kept = kept_.find(path); kept != kept_.end()) {
+        bytes += kept->second;
+        return 0;
+    }
     const std::unique_ptr<std::FILE, int (*)(std::FILE*)> file(std::fopen(path.c_str(), "rbe"),
                                                                &std::fclose);
     if (!file) return errno;

@@ -312,7 +312,17 @@ config_file read_config_file(const std::string& path)
 {
     file_reader reader;
     reader.read_main(path);
-    return {path, finish_load(path, reader), std::move(reader.texts())};
+    return {path, finish_load(path, reader), std::move(reader.texts()), reader.secret_files()};
+}
+
+config_file reread_secret_files(const config_file& earlier)
+{
+    auto kept = earlier.texts;
+    for (const auto& path : earlier.secret_files) kept.erase(path);
+    file_reader reader{std::move(kept)};
+    reader.read_main(earlier.path);
+    return {earlier.path, finish_load(earlier.path, reader), std::move(reader.texts()),
+            reader.secret_files()};
 }
 
 load_outcome load_file(const std::string& path)

@@ -783,6 +783,12 @@ constexpr parameter pgtorii_rows[] = {
         .range(0, 86400)
         .at_reload()
         .ours(),
+    row<&settings::secret_refresh_command>(
+        "secret_refresh_command", "",
+        "Command that updates certificates and password files. It runs before each reload, and "
+        "before each check for changes.")
+        .at_reload()
+        .ours(),
 };
 
 constexpr section misc_sections[] = {

@@ -512,6 +512,7 @@ struct settings {
     string_list server_password_user_list;
     std::chrono::seconds server_password_lifetime{};
     std::chrono::seconds secret_check_period{};  ///< Zero: files are read only at a reload.
+    std::string secret_refresh_command;
 };
 
 /// The pool mode of this user's sessions in this database.

@@ -111,6 +111,9 @@ secret_file read_secret_file(const std::string& path, std::size_t bytes_max)
     const auto mode = status.st_mode;
     made.is_open_to_others = (mode & S_IRWXO) != 0;
     made.is_open_to_group = (mode & (status.st_uid == 0 ? S_IWGRP : S_IRWXG)) != 0;
+    // Clearing the largest allowed size would take milliseconds. The margin allows for growth.
+    if (S_ISREG(mode))
+        bytes_max = std::min(bytes_max, static_cast<std::size_t>(status.st_size) + 64 * 1024);
     // In one piece from the beginning: a text that grows would leave copies behind.
     std::string bytes(bytes_max + 1, '\0');
     std::size_t size = 0;

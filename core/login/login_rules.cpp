@@ -214,6 +214,40 @@ std::uint32_t usual_iteration_count(const login_rules& rules)
     return most == counts.end() ? protocol::scram_iteration_count : most->first;
 }
 
+/// Returns false if a file has an error.
+bool add_pool_passwd(login_rules& rules, const config::settings& settings, const login_files& files,
+                     const login_rules_ptr& running, login_rules_outcome& outcome)
+{
+    const auto passwords = read_passwords(settings, files, outcome.diagnostics);
+    if (running && !running->credentials.empty() && !settings.pool_passwd.empty() &&
+        passwords.is_sound && passwords.entries.all().empty()) {
+        outcome.diagnostics.push_back({severity::warning, path_in(files, settings.pool_passwd), 0,
+                                       "the password file is missing or empty",
+                                       "Clients that rely on its passwords cannot log in."});
+    }
+    for (const auto& [user, entry] : passwords.entries.all()) {
+        if (auto known = credential_of(entry, passwords.key)) {
+            add_entry(rules, running.get(), user, std::move(known));
+            continue;
+        }
+        std::string_view name = user;
+        if (name.starts_with(config::server_user_prefix))
+            name.remove_prefix(config::server_user_prefix.size());
+        if (entry.kind == password_kind::aes && running && running->find_for_servers(name))
+            outcome.has_lost_key = true;
+        const bool lacks_key = entry.kind == password_kind::aes && !passwords.key;
+        outcome.diagnostics.push_back(
+            {severity::warning, path_in(files, settings.pool_passwd), 0,
+             fmt::format("unable to decrypt password of user {} from pool_passwd",
+                         config::in_quotes(user)),
+             lacks_key ? "Verify that the pool key exists: -k, PGPOOLKEYFILE, pool_key beside "
+                         "pgpool.conf, or ~/.pgpoolkey."
+                       : "The password was not encrypted with this pool key."});
+    }
+    rules.iteration_count = usual_iteration_count(rules);
+    return passwords.is_sound;
+}
+
 }  // namespace
 
 bool needs_key(const config::settings& settings, const config::pool_passwd& entries)
@@ -274,29 +308,19 @@ login_rules_outcome load_login_rules(const config::settings& settings, const log
         }
         made->names_roles = names_roles(*made);
     }
-    const auto passwords = read_passwords(settings, files, outcome.diagnostics);
-    if (running && !running->credentials.empty() && !settings.pool_passwd.empty() &&
-        passwords.is_sound && passwords.entries.all().empty()) {
-        outcome.diagnostics.push_back({severity::warning, path_in(files, settings.pool_passwd), 0,
-                                       "the password file is missing or empty",
-                                       "Clients that rely on its passwords cannot log in."});
-    }
-    for (const auto& [user, entry] : passwords.entries.all()) {
-        if (auto known = credential_of(entry, passwords.key)) {
-            add_entry(*made, running.get(), user, std::move(known));
-            continue;
-        }
-        const bool lacks_key = entry.kind == password_kind::aes && !passwords.key;
-        outcome.diagnostics.push_back(
-            {severity::warning, path_in(files, settings.pool_passwd), 0,
-             fmt::format("unable to decrypt password of user {} from pool_passwd",
-                         config::in_quotes(user)),
-             lacks_key ? "Verify that the pool key exists: -k, PGPOOLKEYFILE, pool_key beside "
-                         "pgpool.conf, or ~/.pgpoolkey."
-                       : "The password was not encrypted with this pool key."});
-    }
-    made->iteration_count = usual_iteration_count(*made);
-    if (is_sound && passwords.is_sound) outcome.rules = std::move(made);
+    if (add_pool_passwd(*made, settings, files, running, outcome) && is_sound)
+        outcome.rules = std::move(made);
+    return outcome;
+}
+
+login_rules_outcome reload_pool_passwd(const config::settings& settings, const login_files& files,
+                                       const login_rules_ptr& running)
+{
+    login_rules_outcome outcome;
+    auto made = std::make_shared<login_rules>(*running);
+    made->credentials.clear();
+    made->server_credentials.clear();
+    if (add_pool_passwd(*made, settings, files, running, outcome)) outcome.rules = std::move(made);
     return outcome;
 }
 

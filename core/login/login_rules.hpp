@@ -57,12 +57,17 @@ using login_rules_ptr = std::shared_ptr<const login_rules>;
 struct login_rules_outcome {
     login_rules_ptr rules;  ///< Null: there are errors.
     std::vector<config::diagnostic> diagnostics;
+    bool has_lost_key = false;  ///< The entry of a user of the running rules cannot be decrypted.
 };
 
 /// Reads pool_hba.conf (if enable_pool_hba is on), pool_ident.conf and pool_passwd. `running`: the
 /// rules until now; secrets that are the same keep what has been derived and learned for them.
 login_rules_outcome load_login_rules(const config::settings& settings, const login_files& files,
                                      const login_rules_ptr& running = nullptr);
+
+/// Reads only pool_passwd and its key, and keeps the rest of `running`.
+login_rules_outcome reload_pool_passwd(const config::settings& settings, const login_files& files,
+                                       const login_rules_ptr& running);
 
 /// Makes open sessions use the changed passwords of `next`, which no worker may have yet. `retire`
 /// gets the entries of `running` that have no successor.

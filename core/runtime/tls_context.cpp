@@ -289,9 +289,14 @@ tls_context_ptr make_for_members(const config::settings& values, const std::stri
     return std::make_shared<const tls_context>(context);
 }
 
+bool uses_https_to_patroni(const config::settings& values)
+{
+    return values.patroni_urls.text.find("https://") != std::string::npos;
+}
+
 tls_context_ptr make_for_patroni(const config::settings& values)
 {
-    if (values.patroni_urls.text.find("https://") == std::string::npos) return nullptr;
+    if (!uses_https_to_patroni(values)) return nullptr;
     const auto made = make_context(TLS_client_method(), values);
     auto* const context = made.get();
     if (values.patroni_ssl_ca_cert.empty())
@@ -337,6 +342,26 @@ tls_contexts make_tls_contexts(const config::settings& values, const std::string
 {
     return {make_for_clients(values, passphrase), make_for_servers(values, passphrase),
             make_for_members(values, passphrase), make_for_patroni(values)};
+}
+
+std::vector<std::string> tls_files_of(const config::settings& values)
+{
+    std::vector<std::string> paths;
+    const auto add = [&](std::initializer_list<std::string> names) {
+        for (const auto& name : names) {
+            if (!name.empty()) paths.push_back(path_of(values, name));
+        }
+    };
+    if (values.ssl || (values.use_watchdog && values.wd_ssl))
+        add({values.ssl_cert, values.ssl_key, values.ssl_ca_cert, values.ssl_crl_file});
+    if (values.ssl) add({values.ssl_ca_cert_dir, values.ssl_dh_params_file});
+    if (mode_towards_servers(values) != server_tls::disable) {
+        add({values.backend_ssl_cert, values.backend_ssl_key, values.backend_ssl_crl_file});
+        if (values.backend_ssl_ca_cert.empty()) add({values.ssl_ca_cert, values.ssl_ca_cert_dir});
+        if (values.backend_ssl_ca_cert != "system") add({values.backend_ssl_ca_cert});
+    }
+    if (uses_https_to_patroni(values)) add({values.patroni_ssl_ca_cert});
+    return paths;
 }
 
 std::string find_encrypted_key(const config::settings& values)

@@ -11,6 +11,7 @@
 #include <stdexcept>
 #include <string>
 #include <utility>
+#include <vector>
 
 struct ssl_ctx_st;  // OpenSSL's SSL_CTX
 
@@ -67,6 +68,9 @@ struct tls_contexts {
 
 /// What the settings ask for. `passphrase`: of encrypted keys. Throws tls_failure.
 tls_contexts make_tls_contexts(const config::settings& values, const std::string& passphrase = {});
+
+/// Returns the paths of the files and directories that make_tls_contexts() reads.
+std::vector<std::string> tls_files_of(const config::settings& values);
 
 /// The path of a key file that `values` name and that needs a passphrase; empty if there is none.
 std::string find_encrypted_key(const config::settings& values);

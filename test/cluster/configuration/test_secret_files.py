@@ -1,0 +1,166 @@
+"""secret_check_period: changed certificates and passwords take effect without a reload, and nothing else does."""
+
+import contextlib
+import os
+import shutil
+import ssl
+import subprocess
+
+import psycopg2
+
+import harness
+from certificates import Authority
+from gate import Gate
+from secret_volume import served_certificate
+from test_witness import Duo
+from web import Web
+
+STANDBYS = 1
+RELOADED = "reloaded changed files: "
+HBA = "host all postgres all trust\nhost all all all scram-sha-256\n"
+
+
+def prepare(cluster):
+    cluster.authority = Authority()
+    cluster.run("CREATE ROLE ann LOGIN; CREATE ROLE checker LOGIN PASSWORD 'right' IN ROLE pg_monitor")
+    for server in cluster.servers:
+        server.write_hba("host all checker 127.0.0.1/32 scram-sha-256")
+
+
+@contextlib.contextmanager
+def logging(gate: Gate, *patterns: str):
+    """Waits until the block has caused these log entries."""
+    mark = gate.log.mark()
+    yield
+    for pattern in patterns:
+        gate.log.wait_for(pattern, mark, alive=gate.process)
+
+
+def logs_in(gate: Gate, **parameters) -> bool:
+    try:
+        return gate.one("SELECT 1", user="ann", **parameters) == 1
+    except psycopg2.OperationalError:
+        return False
+
+
+def output_of(*arguments) -> str:
+    return subprocess.run([Gate.program, *arguments], capture_output=True, text=True, timeout=harness.WAIT_LIMIT).stdout
+
+
+def test_a_certificate_waits_for_its_key_and_holds_up_no_password(cluster):
+    first, second = cluster.authority.issue("first"), cluster.authority.issue("second")
+    old, new = first.certificate.read_text(), second.certificate.read_text()
+    runs = harness.make_directory() / "runs"
+    key = subprocess.check_output(["openssl", "pkey", "-in", first.key, "-aes128", "-passout", "pass:word"], text=True)
+    first.key.write_text(key)
+    with Gate(cluster, secret_check_period=1, ssl="on", rest_ssl="on", ssl_cert=first.certificate, ssl_key=first.key,
+              ssl_passphrase_command=f"echo >>{runs}; echo word") as gate, gate.session(sslmode="require") as own:
+        with logging(gate, "problem secret_rejected: changed TLS files"):
+            second.certificate.rename(first.certificate)
+        with logging(gate, RELOADED + ".*pool_passwd"):
+            gate.write_files({"pool_passwd": "ann:TEXTa\n"})
+        assert served_certificate(gate.port) == old
+        assert runs.read_text() == "\n\n", "at the start, and for the changed certificate"
+        with logging(gate, RELOADED + ".*first.crt", "secret_rejected .* is resolved"):
+            second.key.rename(first.key)
+        assert served_certificate(gate.port) == ssl.get_server_certificate(("127.0.0.1", gate.rest_port)) == new
+        assert own.one("SELECT 1") == 1
+        assert gate.log.since().count("could not load private key") == 1
+
+
+def test_a_revocation_takes_effect_once_a_reload_has_enabled_the_checks(cluster):
+    authority = Authority()
+    own, ann = authority.issue("own"), authority.issue("ann")
+    os.chown(ann.key, os.geteuid(), -1)
+    client = {"sslmode": "require", "sslcert": ann.certificate, "sslkey": ann.key}
+    with Gate(cluster, ssl="on", ssl_cert=own.certificate, ssl_key=own.key, ssl_ca_cert=authority.root,
+              ssl_crl_file=authority.revocations) as gate:
+        gate.reload(secret_check_period=1)
+        assert logs_in(gate, **client)
+        with logging(gate, RELOADED + ".*root.crl"):
+            authority.revoke(ann)
+        assert not logs_in(gate, **client)
+
+
+def test_the_checks_follow_the_ca_of_the_servers():
+    authority, other = Authority(), Authority("Another Root")
+    issued = authority.issue("db")
+    with harness.Cluster(0) as cluster:
+        for name, value in (("ssl_cert_file", issued.certificate), ("ssl_key_file", issued.key), ("ssl", "on")):
+            cluster.primary.set(name, str(value))
+        with Gate(cluster, waits=False, secret_check_period=1, backend_ssl_mode="verify-ca",
+                  backend_ssl_ca_cert=other.root, backend_flag0="DISALLOW_TO_FAILOVER") as gate:
+            with logging(gate, RELOADED, "primary node is 0"):
+                shutil.copyfile(authority.root, other.root)
+            assert gate.one("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()")
+
+
+def test_passwords_change_without_the_edits_of_other_files(cluster):
+    files = {"pool_hba.conf": HBA, "pool_passwd": "ann:TEXTa\nchecker:TEXTwrong\n", "tokens": "rest_read_token = a\n"}
+    with Gate(cluster, waits=False, secret_check_period=1, enable_pool_hba="on", sr_check_user="checker",
+              include_secrets="tokens", files=files) as gate:
+        path = gate.directory / "pool_passwd"
+        before = path.stat()
+        gate.write_conf(client_idle_limit=777, rest_act_token="staged")
+        with logging(gate, RELOADED + ".*pool_passwd", RELOADED + ".*tokens", "primary node is 0"):
+            gate.write_files({"pool_hba.conf": "host all all all reject\n", "tokens": "rest_read_token = b\n",
+                              "pool_passwd": "ann:TEXTb\nchecker:TEXTright\n"})
+            os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))  # the inode and the size are the same, too
+        assert logs_in(gate, password="b") and not logs_in(gate, password="a")
+        assert gate.one("PGPOOL SHOW client_idle_limit") == "0"
+        for token, status in (("b", 200), ("a", 401), ("staged", 401)):
+            assert Web(gate, f"Bearer {token}").get("/api/problems").status == status
+
+        with logging(gate, "(?s)secret_rejected.*tokens"):
+            gate.write_files({"tokens": "rest_read_token = c\nenable_pool_hba = off\n"})
+        assert "not allowed in a file of include_secrets" in output_of("--check-config", "-f", gate.conf)
+
+
+def test_incomplete_password_files_leave_the_old_passwords(cluster):
+    old, new = (f"ann:{output_of('passwd', '-u', 'ann', '-K', word, word).split()[-1]}\n" for word in ("old", "new"))
+    with Gate(cluster, secret_check_period=1, enable_pool_hba="on", rest_read_token="t",
+              files={"pool_hba.conf": HBA, "pool_passwd": old, "key": "old\n"}) as gate:
+        rest = Web(gate, "Bearer t")
+
+        def is_rejected(reason: str) -> None:
+            harness.wait_until(lambda: reason in rest.get("/api/problems").text, f"a problem says {reason}")
+            assert logs_in(gate, password="old")
+
+        (gate.directory / "pool_passwd").unlink()
+        is_rejected("No such file")
+        for text, reason in (("", "is empty"), ("ann:AE", "truncated"), (new, "could not decrypt")):
+            gate.write_files({"pool_passwd": text})
+            is_rejected(reason)
+        assert "changed password files were rejected" in output_of("check", "-f", gate.conf, *gate.arguments)
+        with logging(gate, RELOADED, "secret_rejected .* is resolved"):
+            gate.write_files({"key": "new\n"})
+        assert logs_in(gate, password="new")
+        assert gate.log.since().count("problem secret_rejected:") == 1
+
+
+def test_a_refresh_command_that_hangs_holds_up_neither_rest_nor_a_stop(cluster):
+    started = harness.make_directory() / "started"
+    with Gate(cluster, secret_check_period=1, secret_refresh_command=f"touch {started}; sleep 600") as gate:
+        harness.wait_until(started.exists, "the command runs")
+        assert Web(gate, None).get("/livez").status == 200
+    assert "secret_refresh_failed" not in gate.log.since()
+
+
+def test_a_witness_joins_with_its_renewed_certificate(cluster):
+    good = cluster.authority.issue("member", "IP:127.0.0.1")
+    expired = cluster.authority.issue("witness", "IP:127.0.0.1", expired=True)
+    own = tuple({"ssl_cert": each.certificate, "ssl_key": each.key} for each in (good, good, expired))
+    with Duo(cluster, secret_check_period=1, wd_ssl="on", ssl_ca_cert=cluster.authority.root, own=own) as duo:
+        with logging(duo.witness, RELOADED):
+            cluster.authority.issue("witness", "IP:127.0.0.1")
+        duo.wait_for_leader()
+
+
+def test_an_unreadable_pcp_conf_is_a_problem(cluster):
+    with Gate(cluster) as gate:
+        gate.stop()
+        (gate.directory / "pcp.conf").mkdir()  # not even root can read that
+        with logging(gate, "(?s)problem pcp_conf_unreadable.*Is a directory"):
+            gate.start()
+        with logging(gate, "pcp_conf_unreadable is resolved"):
+            (gate.directory / "pcp.conf").rmdir()
