@@ -1,5 +1,6 @@
 #include "core/command_line.hpp"
 
+#include "config/text/text.hpp"
 #include "core/base/absent_file.hpp"
 #include "core/usage.hpp"
 
@@ -11,6 +12,7 @@
 #include <optional>
 #include <string_view>
 #include <system_error>
+#include <unistd.h>
 #include <vector>
 
 namespace pgtorii::core {
@@ -175,6 +177,7 @@ void fill_in_files(command_line& asked, const surroundings& around)
 /// directory that exists.
 std::filesystem::path find_configuration()
 {
+    if (const auto file = find_in_config_path(); !file.empty()) return file.parent_path();
     const std::array<std::filesystem::path, 3> directories{own_directory, configuration_directory,
                                                            rpm_directory};
     for (const auto& each : directories) {
@@ -191,6 +194,18 @@ std::filesystem::path default_key_file(const std::filesystem::path& config_file,
     if (!around.key_file.empty()) return around.current_directory / around.key_file;
     const std::filesystem::path home = around.home;
     return beside_or(config_file, key_file_name, home.empty() ? home : home / ".pgpoolkey");
+}
+
+std::filesystem::path find_in_config_path()
+{
+    const auto search_path = variable("PGTORII_CONFIG_PATH");
+    for (const auto each : config::split_list(search_path, ':')) {
+        auto file = std::string{each} + "/pgpool.conf";
+        if (const auto at = file.find("%u"); at != file.npos)
+            file.replace(at, 2, std::to_string(::geteuid()));
+        if (each.starts_with('/') && !is_absent_file(file)) return file;
+    }
+    return {};
 }
 
 surroundings read_surroundings()

@@ -81,6 +81,9 @@ struct surroundings {
     std::filesystem::path configuration = configuration_directory;
 };
 
+/// Returns the first pgpool.conf in the directories of $PGTORII_CONFIG_PATH, or an empty path.
+std::filesystem::path find_in_config_path();
+
 /// Those of this process.
 surroundings read_surroundings();
 

@@ -1,6 +1,7 @@
 #include "admin/route/route_options.hpp"
 
 #include "admin/cli/verb_options.hpp"
+#include "core/command_line.hpp"
 
 #include <fmt/format.h>
 
@@ -125,6 +126,7 @@ options parse_options(std::span<const std::string> arguments)
                                        : fmt::format("invalid option \"{}\"", word)};
         });
     if (asked.inputs.empty()) asked.inputs.emplace_back("-");
+    if (asked.config.empty()) asked.config = core::find_in_config_path();
     if (asked.config.empty() && !asked.wants_help)
         throw unusable{"no configuration file specified: use --config"};
     return asked;

@@ -22,6 +22,7 @@ from gate import Gate
 from kubernetes_fields import find_unknown
 from relay import Relay
 from run import Skip
+from secret_volume import SecretVolume, served_certificate
 
 BUILDS_IMAGE = os.environ.get("PGTORII_IMAGE") == "1"
 TEST_LIMIT = 3000 if BUILDS_IMAGE else 180  # seconds
@@ -56,6 +57,15 @@ class Entry:
         """The exit code and what it says."""
         done = subprocess.run([ENTRY_POINT, *arguments], env=self.environment, stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_LIMIT)
+        return done.returncode, done.stdout
+
+    def execute(self, *arguments: str) -> tuple[int, str]:
+        """Runs pgtorii as `kubectl exec` does: with the variables of the image, and without the entry script."""
+        (path,) = re.findall(r"PGTORII_CONFIG_PATH=(\S+)", (PACKAGING / "container/Containerfile").read_text())
+        path = ":".join(f"{self.home}{each}" for each in path.split(":"))
+        done = subprocess.run([Gate.program, *arguments], env={**self.environment, "PGTORII_CONFIG_PATH": path},
+                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
+                              timeout=harness.WAIT_LIMIT)
         return done.returncode, done.stdout
 
     def settings(self) -> dict[str, str]:
@@ -408,6 +418,78 @@ def test_what_the_images_refuse_or_run_is_not_passed_over():
     (entry.home / "docker-entrypoint-initdb.d").mkdir()
     (entry.home / "docker-entrypoint-initdb.d/rules.sh").touch()
     assert "are not run" in entry.call("--check-config")[1]
+
+
+# Changes while it runs ------------------------------------------------------------------------------------------------
+
+def test_commands_in_the_container_need_no_options():
+    with cluster_with_passwords() as cluster:
+        for writable in ("run/pgtorii", "tmp"):
+            conf = "enable_pool_hba = on\nnum_init_children = 4\n"
+            volume = SecretVolume({"pgpool.conf": conf, "pool_hba.conf": "host all ann all scram-sha-256\n",
+                                   "pool_passwd": "checker:TEXTchecker-secret\n"})
+            entry = Entry(**official(cluster, PGPOOL_SR_CHECK_USER="checker", PGPOOL_AES_KEY="key"),
+                          RUNTIME_DIRECTORY="", PGPOOL_CONF_VOLUME=volume.directory)
+            (entry.home / writable).mkdir()
+            with entry.started():
+                assert entry.call("check")[0] == 0  # which must leave the files of the running process
+                for command in ("check", "status", "route"):
+                    code, told = entry.execute(command)
+                    assert code == 0 and "already in use" not in told, told
+                assert "pool_hba.conf" in refusal(entry, "bob")
+                encrypted = entry.execute("passwd", "-u", "bob", "bob-secret")[1].split()[-1]
+                volume.update({"pgpool.conf": f"{conf}client_idle_limit = 777\n",
+                               "pool_hba.conf": "host all all all scram-sha-256\n",
+                               "pool_passwd": f"checker:TEXTchecker-secret\nbob:{encrypted}\n"})
+                assert entry.execute("reload") == (0, "")
+                with log_in(entry, "bob") as own:
+                    assert own.one("PGPOOL SHOW client_idle_limit") == "777"
+
+                assert entry.execute("passwd", "-m", "-u", "postgres", "postgres-secret")[0] == 0
+                assert entry.execute("reload") == (0, "")
+                log_in(entry, "postgres").close()
+
+
+def test_changed_secrets_take_effect_in_the_container():
+    authority = Authority()
+    first, second = authority.issue("first"), authority.issue("second")
+    volume = SecretVolume({"ann": "ann-secret", "checker": "checker-secret", "admin": "a", "token": "old",
+                           "tls.crt": first.certificate.read_text(), "tls.key": first.key.read_text()}, mode=0o644)
+    files = {f"PGPOOL_{variable}_FILE": volume.directory / name for variable, name in (
+        ("POSTGRES_PASSWORD", "ann"), ("SR_CHECK_PASSWORD", "checker"), ("ADMIN_PASSWORD", "admin"),
+        ("PARAMS_REST_ACT_TOKEN", "token"), ("TLS_CERT", "tls.crt"), ("TLS_KEY", "tls.key"))}
+    with cluster_with_passwords() as cluster:
+        entry = Entry(**chart(cluster, PGPOOL_ENABLE_TLS="yes", PGPOOL_PARAMS_SECRET_CHECK_PERIOD=1,
+                              PGPOOL_SR_CHECK_PERIOD=1, **files))
+        with entry.started(), log_in(entry, "ann") as own:
+            volume.update({"ann": ""})
+            entry.log.wait_for("(?s)problem secret_refresh_failed.*ann is empty")
+            log_in(entry, "ann").close()
+
+            quoted = ODD.replace("'", "''")
+            cluster.run(f"ALTER ROLE ann PASSWORD 'new'; ALTER ROLE checker PASSWORD '{quoted}'")
+            cluster.primary.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'checker'")
+            entry.log.wait_for("problem sr_check_login_failed on node 0")
+            volume.update({"ann": "new", "checker": ODD, "admin": "b", "token": "new",
+                           "tls.crt": second.certificate.read_text(), "tls.key": second.key.read_text()})
+            for line in ("reloaded changed files: .*pool_passwd", "reloaded changed files: .*tls.key",
+                         "sr_check_login_failed on node 0.* is resolved", "secret_refresh_failed is resolved"):
+                entry.log.wait_for(line)
+            log_in(entry, "ann", password="new").close()
+            assert "password" in refusal(entry, "ann")
+            assert served_certificate(int(entry.environment["PGPOOL_PARAMS_PORT"])) == second.certificate.read_text()
+            assert (entry.home / "run/pcp.conf").read_text() == f"admin:{hashlib.md5(b'b').hexdigest()}\n"
+            assert "rest_act_token = 'new'" in (entry.home / "run/.secrets.conf").read_text()
+            assert entry.call("drain", "0") == (0, "")
+            assert own.one("SELECT 1") == 1
+        assert entry.log.since().count("ann is empty") == 1
+
+
+def test_discovery_needs_no_configured_backend():
+    entry = Entry(PGPOOL_PARAMS_BACKEND_DISCOVERY="patroni", PGPOOL_PARAMS_CLUSTER_MANAGER="patroni",
+                  PGPOOL_PARAMS_PATRONI_URLS=f"http://127.0.0.1:{harness.hold_port()}", **OFFICIAL_USER)
+    code, told = entry.call("--check-config")
+    assert code == 0 and "sr_check_period" not in entry.settings(), told
 
 
 # Kubernetes and Aurora ------------------------------------------------------------------------------------------------
