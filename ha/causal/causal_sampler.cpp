@@ -199,7 +199,8 @@ void causal_sampler::publish(int node)
 {
     auto& at = nodes_[static_cast<std::size_t>(node)];
     causal_board::progress made;
-    if (at.has_failed && !at.is_primary) made.lag = causal_board::unknown_lag;
+    if (!at.is_primary && (at.has_failed || (is_cluster_wide_ && !at.is_valid)))
+        made.lag = causal_board::unknown_lag;
     if (at.position.timeline != 0) {
         made = {.replayed = history_.ticket_at(at.position),
                 .sampled = at.answered.covers,

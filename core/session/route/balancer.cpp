@@ -143,6 +143,30 @@ void choose_balanced_node(route_parts session)
     if (nearer >= 0) displace(session, nearer);
 }
 
+bool has_replay_lsn(const ha::node_view& node)
+{
+    return node.is_valid() && !node.may_be_several && node.replay_lsn != 0;
+}
+
+/// With causal_reads = cluster, every standby lacks a new commit for a moment. The first to report
+/// it must not take the reads of all others.
+bool awaits_own_standby(route_parts session)
+{
+    const auto& cluster = session.cluster();
+    const auto& way = session.work().way;
+    if (!session.causal().is_cluster_wide() || way.has_waited ||
+        !cluster.view->is_valid(way.reader_node) ||
+        !has_replay_lsn(cluster.view->nodes[static_cast<std::size_t>(way.reader_node)]))
+        return false;
+    const auto& settings = *session.client().settings;
+    const auto* const wish = redirect_of(session.client());
+    const auto limit = wish && wish->target == config::redirect_target::node
+                           ? settings.causal_reads_timeout
+                           : std::min(settings.causal_reads_timeout, settings.causal_reads_poll);
+    const auto made = cluster.causal.progress_of(way.reader_node);
+    return std::max(made.lag, made.previous_lag) < limit;
+}
+
 /// Returns the least lag of the standbys that could serve the read, or nullopt if there is none.
 std::optional<clock::duration> least_lag(route_parts session, bool counts_previous)
 {
@@ -152,7 +176,7 @@ std::optional<clock::duration> least_lag(route_parts session, bool counts_previo
     for (const auto& node : cluster.view->nodes) {
         const bool may_serve = node.id == session.work().way.reader_node ||
                                (may_change && may_substitute(session, node));
-        if (!may_serve || !node.is_valid() || node.may_be_several || node.replay_lsn == 0) continue;
+        if (!may_serve || !has_replay_lsn(node)) continue;
         const auto made = cluster.causal.progress_of(node.id);
         const auto lag = counts_previous ? std::max(made.lag, made.previous_lag) : made.lag;
         least = std::min(lag, least.value_or(lag));
@@ -208,7 +232,7 @@ bool choose_reader(route_parts session)
     way.reader_node = joined >= 0 ? joined : session.lease().balanced_node;
     if (way.needed_ticket == 0 || cluster.has_replayed(way.reader_node, way.needed_ticket))
         return true;
-    if (joined >= 0) return false;
+    if (joined >= 0 || awaits_own_standby(session)) return false;
     const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
         return !may_substitute(session, node) || !cluster.has_replayed(node.id, way.needed_ticket);
     });
