@@ -56,7 +56,7 @@ public:
             set(fmt::format("backend_application_name{}", i), setup_.node_names[i]);
         }
         if (cluster.servers.size() > 1) {
-            set("causal_reads", "global", "reads see all earlier commits");
+            set("causal_reads", "global", "reads see all earlier commits through this pgtorii");
             set("causal_reads_by_table", "on", "tables that are not written stay on the standbys");
             set("load_balance_read_write_transactions", "off",
                 "only READ ONLY transactions and single statements use standbys");

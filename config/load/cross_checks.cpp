@@ -173,14 +173,42 @@ void check_watchdog_cache(const settings& values, findings& found)
     const auto node_count =
         std::ranges::count(values.watchdog_nodes, true, &watchdog_node::configured);
     if (!values.use_watchdog || node_count < 2 || !values.memory_cache_enabled ||
-        values.memqcache_method != cache_store::shmem || values.memqcache_expire.count() != 0)
+        values.memqcache_method != cache_store::shmem || values.memqcache_expire.count() != 0 ||
+        values.causal_reads == causality::cluster)
         return;
     found.push_back({severity::warning,
                      "memory_cache_enabled",
                      {"each watchdog node has its own query cache, and memqcache_expire is 0: "
                       "after a write through one node, the others return old results indefinitely",
                       "Unless all clients connect to delegate_ip, set memqcache_method to "
-                      "memcached, or set memqcache_expire."}});
+                      "memcached, set causal_reads to cluster, or set memqcache_expire."}});
+}
+
+void check_causal_reads(const settings& values, findings& found)
+{
+    const auto warn_of_no_standby = [&found](const char* setting, const char* hint) {
+        found.push_back({severity::warning,
+                         "causal_reads",
+                         {fmt::format("with causal_reads = cluster and {}, neither standbys nor "
+                                      "the query cache serve reads",
+                                      setting),
+                          hint}});
+    };
+    if (values.causal_reads == causality::cluster) {
+        if (values.backend_clustering_mode != clustering_mode::streaming_replication)
+            warn_of_no_standby("this backend_clustering_mode",
+                               "WAL positions are compared only in streaming_replication mode.");
+        else if (values.causal_reads_timeout.count() == 0)
+            warn_of_no_standby("causal_reads_timeout = 0",
+                               "Each read must wait for a round trip to the primary. Increase "
+                               "causal_reads_timeout.");
+    } else if (values.causal_reads == causality::global && !values.peer_hosts.items.empty()) {
+        found.push_back(
+            {severity::warning,
+             "causal_reads",
+             {"causal_reads = global does not cover writes through the instances in peer_hosts",
+              "Set causal_reads to cluster."}});
+    }
 }
 
 void check_sizes(const settings& values, findings& found)
@@ -210,6 +238,7 @@ std::vector<finding> cross_check(const settings& values)
     check_database_names(values, found);
     check_watchdog(values, found);
     check_watchdog_cache(values, found);
+    check_causal_reads(values, found);
     check_sizes(values, found);
     return found;
 }

@@ -467,6 +467,10 @@ std::vector<rule_verdict> explain(const query_facts& facts, const session_traits
         const bool objects = why != reason::read_balanced;
         verdicts.push_back(
             {each.name, objects ? text_of(why) : each.no_objection, why, objects && !is_decided});
+        if (each.judge == replayed_writes && !objects &&
+            rules.parameters().causal_reads == config::causality::cluster)
+            verdicts.back().finding = "a standby serves only after it has replayed all earlier "
+                                      "commits (causal_reads = cluster)";
         is_decided = is_decided || objects;
     }
     if (!is_decided) verdicts.back().decides = true;
