@@ -14,7 +14,8 @@ def stack(top, names):
 
 
 CONFIG = stack("config", "text parameters load auth pgbouncer")
-HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni orders failover")
+HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni discovery "
+                 "orders failover")
 SESSION = [*stack("core/session", "request worker parts startup read analyze route cache replies failure "
                                   "checkout local send relay finish"), "core/session"]
 CORE = [*stack("core", "settings prepared commit statistics login links notify catalog cache"), *SESSION,

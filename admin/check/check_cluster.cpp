@@ -214,7 +214,7 @@ private:
                                      &ha::replication_row::application_name) !=
                    told_by(each).receivers.end();
         });
-        if (name.empty() || is_there) return;
+        if (name.empty() || is_there || of_.node(standby.node).is_discovered) return;
         constexpr std::size_t told_max = 10;
         std::vector<std::string> there;
         std::vector<std::string> free;  // of no node's configuration

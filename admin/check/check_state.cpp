@@ -198,6 +198,8 @@ stored_state read_stored_state(const configuration& of)
     if (statuses.is_useless) statuses.nodes.clear();
     stored_state stored{ha::record_of(memory.state), memory.memory == ha::recall::lost};
     ha::take_statuses(stored.record, statuses.nodes, of.cluster);
+    ha::reset_discovered_nodes(stored.record, of.cluster);
+    stored.record.has_history = stored.record.has_history && stored.record.primary >= 0;
     if (of.cluster.compares_histories()) ha::renumber_nodes(stored.record, of.cluster);
     return stored;
 }

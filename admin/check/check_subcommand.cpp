@@ -2,6 +2,7 @@
 
 #include "admin/check/check_cluster.hpp"
 #include "admin/check/check_commands.hpp"
+#include "admin/check/check_discovery.hpp"
 #include "admin/check/check_failover.hpp"
 #include "admin/check/check_logins.hpp"
 #include "admin/check/check_probes.hpp"
@@ -68,8 +69,10 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
               "servers were not checked, because the configuration files contain errors",
               {}}});
     } else {
-        const auto of = configuration_of(call, outcome.values);
-        const auto facts = check::probe_servers(of, read.login, read.tls);
+        auto of = configuration_of(call, outcome.values);
+        add(check::discover_servers(of, read.tls));
+        auto facts = check::probe_servers(of, read.login, read.tls);
+        add(check::verify_discovered(of, facts));
         const auto pid_file = runtime::pid_file_path(of.values.pid_file_name, call.config_file);
         const auto who = check::find_runner(pid_file);
         const bool is_here = scope == check_scope::everything;

@@ -85,7 +85,8 @@ runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, h
     if (!addresses || !nonce) co_return server_challenge{};
     const auto with = std::make_shared<runtime::control_connection>(home);
     challenge_conversation conversation{node.login, std::move(*nonce)};
-    if (!co_await ha::connect(*with, *addresses, node.hostname, tls, node.connect_timeout, until))
+    if (!co_await ha::connect(*with, *addresses, node.certificate_name(), tls, node.connect_timeout,
+                              until))
         (void)co_await ha::converse(*with, conversation);
     if (conversation.found.wants_password)
         with->drop();  // a Terminate would be logged as a wrong answer

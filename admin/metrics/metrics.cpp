@@ -2,6 +2,7 @@
 
 #include "admin/metrics/metrics_page.hpp"
 #include "admin/metrics/pool_metrics.hpp"
+#include "admin/show/node_names.hpp"
 #include "core/command_line.hpp"
 #include "ha/view/cluster_config.hpp"
 
@@ -168,8 +169,13 @@ void add_states(metrics_page& page, const core::operations& gate,
 {
     page.begin("pgtorii_server_info", "gauge", "Host and port of a server, as labels.");
     for (const auto& [node, id] : nodes) {
-        page.add({{"server", id}, {"host", node->hostname}, {"port", std::to_string(node->port)}},
-                 std::uint64_t{1});
+        const auto port = std::to_string(node->port);
+        const auto name = node_name_of(*gate.cluster()->view(), node->id);
+        if (node->is_discovered)
+            page.add({{"server", id}, {"host", node->hostname}, {"port", port}, {"name", name}},
+                     std::uint64_t{1});
+        else
+            page.add({{"server", id}, {"host", node->hostname}, {"port", port}}, std::uint64_t{1});
     }
     page.begin("pgtorii_server_up", "gauge", "Whether the server is available to sessions.");
     for (const auto& [node, id] : nodes)

@@ -1,5 +1,6 @@
 #include "admin/problems/cluster_problems.hpp"
 
+#include "admin/problems/discovery_problems.hpp"
 #include "admin/problems/login_problems.hpp"
 #include "admin/problems/server_problems.hpp"
 #include "admin/problems/wording.hpp"
@@ -155,12 +156,24 @@ private:
         append(found_, find_extra_primaries(members, record_));
     }
 
+    problem down_discovered(const ha::node_view& node, const ha::server_evidence& server) const
+    {
+        auto found = down_node(node, server);
+        if (server.is_detached) return found;
+        if (server.answers && node.id != record_.primary)
+            found = find_unverified(server, seen_.find(record_.primary)).value_or(found);
+        // A server that is removed on purpose may stop before its source reports that.
+        found.grace = std::chrono::seconds{1} + 4 * of_.cluster.discovery_period;
+        return found;
+    }
+
     void inspect_server(const ha::node_view& node, const ha::server_evidence& server)
     {
         const bool is_explained = std::ranges::count(found_, node.id, &problem::node) > 0;
         if (!is_explained &&
             (node.status == ha::node_status::down || node.is_failing || server.stays_closed))
-            found_.push_back(down_node(node, server));
+            found_.push_back(node.is_discovered ? down_discovered(node, server)
+                                                : down_node(node, server));
         else if (server.is_absent && server.is_unverified)
             found_.push_back(
                 {.code = "sr_check_failed",

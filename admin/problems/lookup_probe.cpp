@@ -67,8 +67,8 @@ runtime::awaitable<lookup_test> test_lookup(runtime::executor home,
     for (const auto& server : servers) {
         const auto connection = std::make_shared<runtime::control_connection>(home);
         lookup_talk talk{as};
-        const ha::login_target target{server.addresses, server.hostname, server.port, tls,
-                                      server.connect_timeout};
+        const ha::login_target target{server.addresses,       server.hostname, server.port, tls,
+                                      server.connect_timeout, server.ssl_name};
         const auto failure = co_await ha::connect_and_log_in(*connection, talk, target,
                                                              clock::now() + lookup_test_limit);
         if (!failure && !talk.failure() && !auth_query.empty()) {

@@ -2,6 +2,7 @@
 
 #include "admin/problems/certificate_problems.hpp"
 #include "admin/problems/cluster_problems.hpp"
+#include "admin/problems/discovery_problems.hpp"
 #include "admin/problems/lookup_probe.hpp"
 #include "admin/problems/secret_problems.hpp"
 #include "admin/problems/server_problems.hpp"
@@ -112,6 +113,7 @@ const std::vector<problem>& problem_monitor::refresh()
         const auto details = cluster->details();
         append(found, find_cluster_problems(configuration_, *cluster->view(), details.seen,
                                             details.record));
+        append(found, find_failed_discovery(configuration_, details.discovery_failure));
         for (const auto& each : server_file_errors_) {
             if (details.seen.find(each.node)) found.push_back(each);
         }

@@ -42,6 +42,8 @@ inline std::string_view word_of(ha::down_reason why)
     case ha::down_reason::replaced: return "replaced";
     case ha::down_reason::remembered: return "remembered";
     case ha::down_reason::failover: return "lost";
+    case ha::down_reason::unverified: return "unverified";
+    case ha::down_reason::duplicate: return "duplicate";
     }
     return "";
 }

@@ -58,7 +58,10 @@ std::string_view role_of(const ha::node_view& node, const admin_source& source)
 std::string_view pg_status_of(const ha::node_view& node, const config::settings& settings)
 {
     const auto* const backend = find_backend(node, settings);
-    if (!backend || backend->health_check_period.count() == 0) return "unknown";
+    const bool is_checked = node.is_discovered
+                                ? settings.health_check_period.count() > 0
+                                : backend && backend->health_check_period.count() > 0;
+    if (!is_checked) return "unknown";
     return node.answers ? "up" : "down";
 }
 

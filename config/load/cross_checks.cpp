@@ -55,6 +55,44 @@ void check_backends(const settings& values, findings& found)
     }
 }
 
+void check_discovery(const settings& values, findings& found)
+{
+    using enum discovery_source;
+    const auto source = values.backend_discovery;
+    if (source == off) return;
+    const auto require = [&found](bool is_met, const char* message, const char* hint) {
+        if (!is_met) found.push_back({severity::error, "backend_discovery", {message, hint}});
+    };
+    require(values.cluster_manager != failover_manager::builtin,
+            "backend_discovery cannot be used with cluster_manager = builtin",
+            "pgtorii promotes only configured backends. If an operator, Patroni or the cloud "
+            "performs the failover, set cluster_manager to none or patroni.");
+    require(!values.use_watchdog, "backend_discovery cannot be used with use_watchdog",
+            "Watchdog nodes need identical node IDs. Run independent instances behind a load "
+            "balancer, and set peer_hosts.");
+    require(values.backend_clustering_mode == clustering_mode::streaming_replication,
+            "backend_discovery requires backend_clustering_mode = streaming_replication",
+            "Only physical standbys can be verified against the primary.");
+    if (source == patroni)
+        return require(
+            values.cluster_manager == failover_manager::patroni && !values.patroni_urls.empty(),
+            "backend_discovery = patroni requires cluster_manager = patroni and patroni_urls",
+            "Set both.");
+    const auto is_primary = [](const backend& each) {
+        return each.configured && each.backend_flag.always_primary;
+    };
+    require(std::ranges::any_of(values.backends, is_primary),
+            "backend_discovery by dns or query requires a backend with the flag ALWAYS_PRIMARY",
+            "Configure the address that always leads to the primary as backend 0, with "
+            "backend_flag0 = 'ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER'.");
+    require(source != dns || !values.backend_discovery_hostname.empty(),
+            "backend_discovery = dns requires backend_discovery_hostname",
+            "Set it to a name that resolves to the addresses of all standbys.");
+    require(source != query || !values.backend_discovery_query.empty(),
+            "backend_discovery = query requires backend_discovery_query",
+            "Set it to a query with a column named host.");
+}
+
 void check_node_limits(const settings& values, findings& found)
 {
     for (const auto& [node, count] : connection_limits(values.node_connection_limit_list)) {
@@ -231,6 +269,7 @@ std::vector<finding> cross_check(const settings& values)
     findings found;
     check_modes(values, found);
     check_backends(values, found);
+    check_discovery(values, found);
     check_node_limits(values, found);
     check_reserve(values, found);
     check_logins(values, found);
@@ -245,7 +284,9 @@ std::vector<finding> cross_check(const settings& values)
 
 std::vector<diagnostic> warn_if_no_backend(const settings& values, const std::string& file)
 {
-    if (std::ranges::any_of(values.backends, &backend::configured)) return {};
+    if (std::ranges::any_of(values.backends, &backend::configured) ||
+        values.backend_discovery != discovery_source::off)
+        return {};
     return {{severity::warning, file, 0, "no backend is configured: clients will be refused",
              "Set backend_hostname0 and backend_port0."}};
 }

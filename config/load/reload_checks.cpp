@@ -203,8 +203,10 @@ void check_reload(config_file& fresh, const config_file& applied, const settings
     const bool is_readable = !fresh.loaded.has_errors();
     checker.check_names();
     if (!is_readable) return;
-    if (fresh.loaded.values.backends.empty() &&
-        (!running.backends.empty() || is_absent_file(fresh.path))) {
+    const auto has_servers = [](const settings& of) {
+        return !of.backends.empty() || of.backend_discovery != discovery_source::off;
+    };
+    if (!has_servers(fresh.loaded.values) && (has_servers(running) || is_absent_file(fresh.path))) {
         return checker.refuse(fresh.path, "the file is missing or configures no backend",
                               "If the configuration has moved, restart pgtorii.");
     }

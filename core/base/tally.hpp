@@ -77,6 +77,11 @@ public:
         of_class_[duration_counts::class_of(whole)].add();
         sum_.add(static_cast<std::uint64_t>(whole.count()));
     }
+    void clear()
+    {
+        for (auto& each : of_class_) each.take(each.get());
+        sum_.take(sum_.get());
+    }
     duration_counts get() const
     {
         duration_counts copy;

@@ -6,6 +6,7 @@
 #include "core/runtime/log.hpp"
 #include "core/session/worker/unfinished_writes.hpp"
 #include "ha/consensus/agreed_record.hpp"
+#include "ha/discovery/discovery_io.hpp"
 
 #include <algorithm>
 #include <unordered_map>
@@ -95,6 +96,12 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
     failover_ =
         std::make_unique<ha::failover>(control.get_executor(), *settings_, *monitor_,
                                        status.failovers, clients, watchdog, discards_status);
+    discovery_ = std::make_unique<ha::discovery>(
+        control.get_executor(), settings_, *monitor_,
+        ha::discovery::node_tests{
+            .may_be_primary = std::bind_front(&ha::failover::may_be_primary, failover_.get()),
+            .has_connections = std::bind_front(&cluster::has_connections, this)});
+    failover_->share_members(std::bind_front(&ha::discovery::on_members, discovery_.get()));
     recovery_ = std::make_unique<ha::recovery>(control, status.recovery,
                                                [this](int node) { return attach(node); });
     causal_watch_ = std::make_unique<ha::causal_watch>(control, settings_, causal_, [this] {
@@ -108,6 +115,8 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
     users_.on_view(view_);
     roles_.on_view(view_);
 }
+
+cluster::~cluster() = default;
 
 std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
 {
@@ -139,6 +148,7 @@ void cluster::start()
 {
     failover_->start();
     monitor_->start();
+    discovery_->start();
     users_.start();
     roles_.start();
     if (cache_ && cache_->shared) cache_->shared->start();
@@ -154,6 +164,7 @@ awaitable<> cluster::stop_failover()
 
 awaitable<> cluster::stop_monitoring()
 {
+    co_await discovery_->stop();
     monitor_->stop();
     co_await monitor_->join();
     causal_watch_->stop();
@@ -178,7 +189,7 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
         *running, *login_,
         [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); });
     roles_.reconfigure(settings_);
-    monitor_->reconfigure(settings_);
+    discovery_->reconfigure(settings_);  // and the monitor
     failover_->reconfigure(*settings_);
     causal_watch_->reconfigure(settings_);
     tables_.set_limits(table_limits_of(*settings_));
@@ -193,6 +204,7 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
 void cluster::use_tls(const runtime::tls_contexts& tls)
 {
     monitor_->use_tls(tls.servers);
+    discovery_->use_tls(tls.servers);
     recovery_->use_tls(tls.servers);
     failover_->use_tls(tls);
     causal_watch_->use_tls(tls.servers);
@@ -221,6 +233,9 @@ void cluster::publish_view()
         // A server that is shutting down waits for its connections to close.
         if (!node.is_valid() || node.is_closed || node.generation != before.generation)
             pool_.drop_node(node.id);
+        const bool is_new =
+            &before == &node || before.hostname != node.hostname || before.port != node.port;
+        if (is_new && node.port != 0) clear_statistics(node.id);
         check_budget(node);
     }
     for (auto removed = view->nodes.size(); removed < view_->nodes.size(); ++removed)

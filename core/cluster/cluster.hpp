@@ -20,6 +20,10 @@
 #include <string>
 #include <vector>
 
+namespace pgtorii::ha {
+class discovery;
+}
+
 namespace pgtorii::core {
 
 /// What a cluster publishes for the SHOW commands, which read it on any thread.
@@ -50,6 +54,7 @@ public:
     /// `discards_status` is the option -D.
     cluster(process_parts process, cluster_status& status, settings_ptr settings,
             login_rules_ptr login, const runtime::tls_contexts& tls, bool discards_status);
+    ~cluster() override;
 
     /// Creates a worker's part, before start(). The caller keeps it until all workers have stopped.
     std::unique_ptr<cluster_context> make_context(session_home& home);
@@ -126,6 +131,8 @@ public:
 private:
     ha::cluster_view_ptr allowed_view();
     void check_budget(const ha::node_view& node);
+    void clear_statistics(int node);
+    bool has_connections(int node);
     void log_outage(clock::time_point now);
     void open_missing_links();
     void recall_idle();
@@ -181,6 +188,7 @@ private:
     std::unique_ptr<switchover_sessions> switchover_;
     std::unique_ptr<ha::monitor> monitor_;
     std::unique_ptr<ha::failover> failover_;
+    std::unique_ptr<ha::discovery> discovery_;
     std::unique_ptr<ha::recovery> recovery_;
     std::unique_ptr<ha::causal_watch> causal_watch_;
     std::vector<int> checked_counts_;  // by node: its connection_count_max, as last checked

@@ -33,6 +33,7 @@ struct cluster_details {
     login_rules_ptr login{};
     std::vector<int> lookup_nodes{};  ///< Where users are looked up, in the order of the attempts.
     bool has_lookup_connection = false;
+    std::string discovery_failure{};  ///< Empty if backend_discovery works, or is off.
 };
 
 struct promotion_request {

@@ -1,8 +1,9 @@
-// Prepares the removal of backends at a reload.
+// The removal of nodes, at a reload or by backend_discovery.
 
 #include "core/cluster/cluster.hpp"
 
 #include "core/base/scope_exit.hpp"
+#include "ha/discovery/discovery_io.hpp"
 
 #include <algorithm>
 
@@ -18,6 +19,23 @@ constexpr std::chrono::milliseconds removal_poll_period{10};
 
 }  // namespace
 
+bool cluster::has_connections(int node)
+{
+    pool_.drop_node(node);  // connections released since the last pass
+    return pool_.link_count(node) > 0;
+}
+
+/// A new node does not inherit the counts of a removed one with the same ID.
+void cluster::clear_statistics(int node)
+{
+    status_.counters.clear(node);
+    for (int worker = 0; auto* const each : contexts_) {
+        each->loop.post([&figures = process_.services.figures.of_worker(worker++), node] {
+            for (auto& lengths : figures.units[static_cast<std::size_t>(node)]) lengths.clear();
+        });
+    }
+}
+
 ha::outcome cluster::refuses_removal(const std::vector<int>& nodes) const
 {
     const auto& record = monitor_->state().decided();
@@ -27,6 +45,11 @@ ha::outcome cluster::refuses_removal(const std::vector<int>& nodes) const
             return ha::refusal{.message = fmt::format("cannot remove node {}: {}", node, cause),
                                .detail = hint};
         };
+        const auto& config = monitor_->state().config().nodes[static_cast<std::size_t>(node)];
+        if (node == record.primary && config.is_discovered)
+            return refuse("it is the discovered primary",
+                          "Configure it with its present node ID, host and port, or use none of "
+                          "them for a backend and keep backend_discovery.");
         if (node == record.primary)
             return refuse("it is the primary", "Switch over to another node first.");
         if (record.plan.is_active())
@@ -41,10 +64,13 @@ awaitable<ha::outcome> cluster::drain_removed_nodes(const config::settings& next
                                                     const std::function<void()>& remove)
 {
     using enum ha::local_restriction;
-    std::vector<int> removed;
+    discovery_->set_paused(true);
+    const scope_exit resume{[this] { discovery_->set_paused(false); }};
+    auto removed = discovery_->displaced_by(next);
     for (const auto& node : monitor_->state().config().nodes) {
         const auto id = static_cast<std::size_t>(node.id);
-        if (node.is_configured && (id >= next.backends.size() || !next.backends[id].configured))
+        if (node.is_configured && !node.is_discovered &&
+            (id >= next.backends.size() || !next.backends[id].configured))
             removed.push_back(node.id);
     }
     if (auto refused = refuses_removal(removed)) co_return refused;
@@ -59,10 +85,7 @@ awaitable<ha::outcome> cluster::drain_removed_nodes(const config::settings& next
         }
     }};
     if (!removed.empty()) co_await process_.synchronize_workers();
-    const auto is_used = [this](int node) {
-        pool_.drop_node(node);  // connections released since the last pass
-        return pool_.link_count(node) > 0;
-    };
+    const auto is_used = std::bind_front(&cluster::has_connections, this);
     const auto until = clock::now() + removal_limit;
     runtime::timer pause{process_.control.get_executor()};
     while (std::ranges::any_of(removed, is_used) && clock::now() < until) {

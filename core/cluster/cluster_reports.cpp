@@ -4,6 +4,7 @@
 
 #include "core/runtime/log.hpp"
 #include "core/session/worker/session_census.hpp"
+#include "ha/discovery/discovery_io.hpp"
 
 namespace pgtorii::core {
 
@@ -46,7 +47,8 @@ cluster_details cluster::details() const
             .record = monitor_->state().decided(),
             .login = login_,
             .lookup_nodes = users_.servers_to_ask(),
-            .has_lookup_connection = users_.is_connected()};
+            .has_lookup_connection = users_.is_connected(),
+            .discovery_failure = discovery_->failure()};
 }
 
 void cluster::reset_queries()

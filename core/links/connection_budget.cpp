@@ -24,6 +24,14 @@ std::optional<std::int64_t> listed_limit_of(const config::settings& settings, in
     return std::nullopt;
 }
 
+/// The limits are set before any server is discovered.
+int expected_node_count(const config::settings& settings)
+{
+    constexpr int discovered_count = 3;
+    const bool discovers = settings.backend_discovery != config::discovery_source::off;
+    return static_cast<int>(settings.backends.size()) + (discovers ? discovered_count : 0);
+}
+
 }  // namespace
 
 int own_connection_count(const config::settings& settings)
@@ -31,7 +39,7 @@ int own_connection_count(const config::settings& settings)
     constexpr int check_count = 2;  // the health check and the replication check
     // Moves of sessions and the query cache need WAL positions, too.
     const bool samples_positions =
-        settings.causal_reads != config::causality::off || settings.backends.size() > 1;
+        settings.causal_reads != config::causality::off || expected_node_count(settings) > 1;
     const std::array features{samples_positions, settings.role_check_period.count() > 0,
                               !settings.auth_query.empty()};
     static_assert(look_up_count + check_count + features.size() == own_connection_count_max);
@@ -48,7 +56,7 @@ client_limits client_limits_of(const config::settings& settings, std::size_t des
         std::int64_t{settings.num_init_children} * std::max(settings.max_pool, 1);
     std::int64_t to_servers = 0;
     std::int64_t cancel_count = 0;  // all active sessions may cancel a statement at once
-    for (int node = 0; node < std::ssize(settings.backends); ++node) {
+    for (int node = 0; node < expected_node_count(settings); ++node) {
         const auto count =
             std::min(slot_count, listed_limit_of(settings, node).value_or(slot_count));
         to_servers += count + own_connection_count(settings);

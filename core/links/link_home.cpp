@@ -21,7 +21,7 @@ server_place link_home::place_of(int node) const
 {
     if (node < 0 || static_cast<std::size_t>(node) >= view->nodes.size()) return {};
     const auto& there = view->nodes[static_cast<std::size_t>(node)];
-    return {there.addresses, there.hostname, tls.servers};
+    return {there.addresses, there.certificate_name(), tls.servers};
 }
 
 server_place link_home::place_of(const server_link& link) const

@@ -259,6 +259,8 @@ bool needs_key(const config::settings& settings, const config::pool_passwd& entr
                                [&](const auto& each) { return is_sealed(each.second); }) ||
            is_sealed(config::password_entry_of(settings.sr_check_password)) ||
            is_sealed(config::password_entry_of(settings.auth_password)) ||
+           (settings.backend_discovery != config::discovery_source::off &&
+            is_sealed(config::password_entry_of(settings.health_check_password))) ||
            is_sealed(config::password_entry_of(settings.recovery_password)) ||
            is_sealed(config::password_entry_of(settings.wd_lifecheck_password)) ||
            std::ranges::any_of(settings.backends, [&](const config::backend& each) {
@@ -394,6 +396,8 @@ void fill_in_check_passwords(config::settings& settings, const login_files& file
     fill(settings, running, &all::auth_user, &all::auth_password);
     fill(settings, running, &all::recovery_user, &all::recovery_password);
     fill(settings, running, &all::wd_lifecheck_user, &all::wd_lifecheck_password);
+    if (settings.backend_discovery != config::discovery_source::off)
+        fill(settings, running, &all::health_check_user, &all::health_check_password);
     for (std::size_t id = 0; id < settings.backends.size(); ++id) {
         const bool is_running = running && id < running->backends.size();
         fill(settings.backends[id], is_running ? &running->backends[id] : nullptr,

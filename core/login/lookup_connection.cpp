@@ -20,8 +20,9 @@ lookup_connection::lookup_connection(runtime::executor home, ha::check_login log
 runtime::awaitable<bool> lookup_connection::connect(runtime::tls_context_ptr tls)
 {
     tls_ = tls;
-    const auto error = co_await ha::connect(*connection_, node_.addresses, node_.hostname, tls,
-                                            node_.connect_timeout, clock::now() + answer_limit);
+    const auto error =
+        co_await ha::connect(*connection_, node_.addresses, node_.certificate_name(), tls,
+                             node_.connect_timeout, clock::now() + answer_limit);
     if (error) failure_ = fmt::format("Server {}: {}", node_.id, error.message());
     co_return !error;
 }
@@ -34,8 +35,8 @@ runtime::awaitable<bool> lookup_connection::exchange()
     if (std::exchange(has_begun_login_, true)) {
         error = co_await ha::converse(*connection_, talk_);
     } else {
-        const ha::login_target target{node_.addresses, node_.hostname, node_.port, tls_,
-                                      node_.connect_timeout};
+        const ha::login_target target{node_.addresses,       node_.hostname, node_.port, tls_,
+                                      node_.connect_timeout, node_.ssl_name};
         error = co_await ha::complete_login(*connection_, talk_, target, deadline);
     }
     connection_->limit_to(clock::time_point::max());

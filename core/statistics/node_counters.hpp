@@ -73,6 +73,13 @@ public:
         if (const auto which = error_severity_of(severity)) count_error(node, *which);
     }
 
+    /// Another server takes this node id.
+    void clear(int id)
+    {
+        for (auto& each : nodes_.at(index(id)).statements) each = 0;
+        for (auto& each : nodes_.at(index(id)).errors) each = 0;
+    }
+
     /// Counts one round trip of internal queries.
     void count_internal(query_purpose why, std::chrono::nanoseconds length)
     {

@@ -37,6 +37,7 @@ struct causal_watch::server {
     runtime::timer wake;
     check_login login;
     std::string hostname;
+    std::string ssl_name;
     int port = 0;
     std::vector<socket_address> addresses;
     std::chrono::milliseconds connect_timeout{};
@@ -63,6 +64,7 @@ causal_watch::~causal_watch() = default;
 void causal_watch::configure(const settings_ptr& settings)
 {
     sampler_.configure(*settings);
+    settings_ = settings;
     configs_ = cluster_config_of(*settings).nodes;
     mode_ = settings->backend_clustering_mode == config::clustering_mode::streaming_replication
                 ? settings->causal_reads
@@ -113,13 +115,21 @@ void causal_watch::add_servers()
     for (const auto& at : servers_) take_in(*at);
 }
 
+check_login causal_watch::login_at(const node_view& node) const
+{
+    if (!node.is_discovered) return configs_[static_cast<std::size_t>(node.id)].login;
+    return node_config_of(*settings_, {.id = node.id, .host = node.hostname, .port = node.port})
+        .login;
+}
+
 /// The newest view and configuration of the server. A connection that doesn't fit them is closed.
 void causal_watch::take_in(server& at)
 {
     const auto id = static_cast<std::size_t>(at.node);
-    const bool is_there =
-        id < nodes_.size() && id < configs_.size() && sampler_.is_sampled(at.node);
-    const auto login = is_there ? configs_[id].login : check_login{};
+    const bool is_there = id < nodes_.size() &&
+                          (nodes_[id].is_discovered || id < configs_.size()) &&
+                          sampler_.is_sampled(at.node);
+    const auto login = is_there ? login_at(nodes_[id]) : check_login{};
     const auto addresses = is_there ? nodes_[id].addresses : std::vector<socket_address>{};
     const auto generation = is_there ? nodes_[id].generation_min : 0;
     if (at.login != login || at.addresses != addresses || at.generation != generation)
@@ -129,6 +139,7 @@ void causal_watch::take_in(server& at)
     at.addresses = addresses;
     if (!is_there) return;
     at.hostname = nodes_[id].hostname;
+    at.ssl_name = nodes_[id].ssl_name;
     at.port = nodes_[id].port;
     at.connect_timeout = nodes_[id].connect_timeout;
 }
@@ -265,7 +276,8 @@ runtime::awaitable<result<wal_position>> causal_watch::ask(server_ptr at, bool o
     auto& connection = *used->connection;
     error_code failure;
     if (is_new) {
-        const login_target target{at->addresses, at->hostname, at->port, tls_, at->connect_timeout};
+        const login_target target{at->addresses, at->hostname,        at->port,
+                                  tls_,          at->connect_timeout, at->ssl_name};
         const auto deadline = clock::now() + login_limit;
         failure = co_await connect_and_log_in(connection, used->talk, target, deadline);
         if (!failure) failure = used->talk.failure();

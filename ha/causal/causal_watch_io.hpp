@@ -71,6 +71,7 @@ private:
     void cover_earlier_writes();
     void back_off(server& at, const position_question& asked, const std::string& refusal);
     void disconnect(server& at);
+    check_login login_at(const node_view& node) const;
     void take_in(server& at);
     void tell(server& at, error_code failure);
 
@@ -82,6 +83,7 @@ private:
     bool has_seen_primary_ = false;
     config::causality mode_ = config::causality::off;
     config::causality covered_mode_ = config::causality::off;  // see cover_earlier_writes()
+    settings_ptr settings_;
     std::vector<node_config> configs_;
     std::vector<node_view> nodes_;  // as last told
     std::vector<server_ptr> servers_;

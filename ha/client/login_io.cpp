@@ -29,8 +29,8 @@ runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& w
                                                   server_talk& talk, const login_target& target,
                                                   clock::time_point deadline)
 {
-    const auto failure = co_await connect(with, target.addresses, target.host, target.tls,
-                                          target.connect_timeout, deadline);
+    const auto failure = co_await connect(with, target.addresses, target.certificate_name(),
+                                          target.tls, target.connect_timeout, deadline);
     if (failure) co_return failure;
     co_return co_await complete_login(with, talk, target, deadline);
 }
@@ -60,7 +60,7 @@ runtime::awaitable<error_code> complete_login(runtime::control_connection& with,
             co_return error_code{};
         }
         const auto until = deadline == clock::time_point::max() ? deadline : clock::now() + limit;
-        failure = co_await connect(with, target.addresses, target.host, target.tls,
+        failure = co_await connect(with, target.addresses, target.certificate_name(), target.tls,
                                    target.connect_timeout, until);
         if (failure) co_return failure;
     }

@@ -17,6 +17,9 @@ struct login_target {
     int port = 0;
     runtime::tls_context_ptr tls;
     std::chrono::milliseconds connect_timeout{};
+    std::string ssl_name{};  ///< See node_config.
+
+    const std::string& certificate_name() const { return ssl_name.empty() ? host : ssl_name; }
 };
 
 /// Connects, and runs `talk` until it is done. Every internal connection to a server begins here,

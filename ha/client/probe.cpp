@@ -96,7 +96,7 @@ constexpr question_texts questions_before_10 = {
     questions_since_10[4],
 };
 
-constexpr std::array<std::size_t, 5> column_counts{1, 8, 9, 4, 17};
+constexpr std::array<std::size_t, 6> column_counts{1, 8, 9, 4, 17, 1};
 
 // Needs no privilege and no table. The series exceeds work_mem, and so goes to a temporary file.
 // A backend that hangs in I/O cannot be terminated. It keeps the application_name until its commit
@@ -116,6 +116,12 @@ constexpr std::string_view write_test =
 // The commit of a transaction that has only an XID does not wait for the disk.
 constexpr std::string_view wal_write =
     "pg_logical_emit_message(true, 'pgtorii', ''::text) IS NOT NULL";
+
+/// A system identifier is a bigint in SQL, so large ones look negative.
+std::uint64_t identifier_from(std::string_view text)
+{
+    return static_cast<std::uint64_t>(number_from<std::int64_t>(text, 10).value_or(0));
+}
 
 /// A replay_lag in seconds; null counts as none, as in Pgpool-II.
 std::chrono::microseconds lag_from(const reply_column& seconds)
@@ -255,6 +261,10 @@ void probe::on_ready()
     end_question();
     // A promotion has come between the queries, so that their answers don't fit together.
     if (std::exchange(role_has_changed_, false)) return ask();
+    if (needs_identifier_ && question_ == q_identifier && result_.facts.system_identifier == 0) {
+        begin_question().query("SELECT system_identifier FROM pg_catalog.pg_control_system()");
+        return;
+    }
     result_.verdict = verdict::answered;
     result_.facts.is_read_only = login_state().is_read_only();
 }
@@ -311,6 +321,7 @@ void probe::take_columns(std::span<const reply_column> row)
         break;
     case q_position: take_position(row); break;
     case q_history: take_history(row); break;
+    case q_identifier: facts.system_identifier = identifier_from(row[0].text); break;
     case q_receivers: take_receiver(row); break;
     case q_limits: return std::exchange(has_limits_, true) ? take_activity(row) : take_limits(row);
     default: fail(errc::reply_unexpected);
@@ -357,9 +368,7 @@ void probe::take_history(std::span<const reply_column> row)
 {
     auto& facts = result_.facts;
     facts.is_receiver_unknown = false;
-    // A bigint there: large identifiers look negative.
-    facts.system_identifier =
-        static_cast<std::uint64_t>(number_from<std::int64_t>(row[0].text, 10).value_or(0));
+    facts.system_identifier = identifier_from(row[0].text);
     facts.timeline = number_from<std::uint32_t>(row[1].text, 10).value_or(0);
     if (!row[2].is_null) facts.timeline = timeline_from(row[2].text).value_or(facts.timeline);
     if (!facts.in_recovery) return;

@@ -42,6 +42,8 @@ public:
     bool is_writing() const { return is_writing_; }
     /// Repeats the questions on the same connection. Only after an answer.
     void ask_again();
+    /// Reads the system identifier separately if the server lacks the WAL functions.
+    void require_identifier() { needs_identifier_ = true; }
 
     static constexpr std::size_t message_bytes_max = reply_frames::message_bytes_max;
     static constexpr std::size_t input_bytes_max = 1024 * 1024;
@@ -54,7 +56,8 @@ private:
         q_history,
         q_receivers,
         q_limits,
-        question_count
+        question_count,
+        q_identifier = question_count,  // follows only if q_history has failed
     };
 
     void on_login_end(server_login::outcome reached) override;
@@ -82,6 +85,7 @@ private:
     bool role_has_changed_ = false;
     bool is_writing_ = false;
     bool has_limits_ = false;
+    bool needs_identifier_ = false;
     observation result_;
 };
 

@@ -59,8 +59,9 @@ runtime::awaitable<probe_outcome> probe_addresses(runtime::executor home, const 
     outcome.talk = std::make_shared<probe>(what == look_for::role ? node.login : node.health_login,
                                            what, skipped, node.check_timeout);
     auto& talk = *outcome.talk;
-    const login_target target{addresses, node.hostname, node.port, std::move(tls),
-                              node.connect_timeout};
+    if (node.needs_identifier) talk.require_identifier();
+    const login_target target{addresses,      node.hostname,        node.port,
+                              std::move(tls), node.connect_timeout, node.ssl_name};
     auto failure = co_await connect_and_log_in(*connection, talk, target, deadline);
     if (connection->is_late()) failure = errc::check_late;
     outcome.seen.has_write_failed = connection->is_late() && talk.is_writing();

@@ -37,7 +37,8 @@ runtime::awaitable<error_code> sql_connection::arrive()
     address_source names(home_, node_.hostname, node_.port);
     const auto addresses = co_await names.resolve(deadline_);
     if (!addresses) co_return addresses.error();
-    const login_target target{*addresses, node_.hostname, node_.port, tls_, node_.connect_timeout};
+    const login_target target{*addresses, node_.hostname,        node_.port,
+                              tls_,       node_.connect_timeout, node_.ssl_name};
     co_return co_await connect_and_log_in(*connection_, talk_, target, deadline_);
 }
 

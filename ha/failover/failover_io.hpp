@@ -48,6 +48,7 @@ public:
     /// Before start(), and after a reload.
     void use_tls(const runtime::tls_contexts& tls);
     void reconfigure(const config::settings& settings) { patroni_.configure(settings); }
+    void share_members(patroni::listener with) { patroni_.share_members(std::move(with)); }
 
     /// A failover or switchover is making progress, or about to begin.
     bool is_at_work() const { return has_news_ || is_storing_ || machine_.is_at_work(); }

@@ -23,6 +23,7 @@ decision failover_machine::step(cluster_evidence seen, const cluster_config& con
         if (each.progress.answered_at < shared_.since) each.answers = each.has_facts = false;
     }
     machine_part step{shared_, seen, config, when, out};
+    reset_discovered_nodes(shared_.record, config);
     if (config.compares_histories() && renumber_nodes(shared_.record, config)) {
         step.say(config::message_level::log, "the backends have been renumbered",
                  "The entries of the state file now apply to the new node IDs.");

@@ -248,6 +248,10 @@ void plan_runner::follow_manager()
     if (is_recorded && condition() != primary_condition::other_history) return;
     poll(*leader, own_.plan_begun);
     if (!leader->is_writable() || leader->is_lost) return;
+    // Patroni lists a dead leader until its lease ends, and the address may be reused before.
+    const auto reported = seen_.manager->system_identifier;
+    const auto expected = reported != 0 ? reported : record_.system_identifier;
+    if (leader->config.is_discovered && leader->facts.system_identifier != expected) return;
     if (!record_.has_history) return tracking_.start_history(*leader);
     // A member that is cut off from the others may report a leader of the past. The report is
     // current if Patroni has rewound the recorded primary to that leader.

@@ -73,6 +73,8 @@ bool primary_tracking::accepts_restore() const
 void primary_tracking::forget_other_cluster(const std::function<void()>& end_plan)
 {
     if (!record_.has_history || is_observer_ || (primary() && !seen_.is_complete)) return;
+    // Another cluster may have taken the addresses. Only Patroni can tell: see follow_manager().
+    if (primary() && primary()->config.is_discovered) return;
     int count = 0;
     int foreign_count = 0;
     bool has_own = false;
@@ -95,7 +97,9 @@ void primary_tracking::forget_other_cluster(const std::function<void()>& end_pla
     if (primary() && !is_remade && !is_alone) return;
     if (record_.plan.is_active()) end_plan();
     say(message_level::log, "the recorded primary is discarded",
-        "The configured servers do not match the state file pgtorii_ha.");
+        config_.discovers() && !primary()
+            ? "The servers are discovered again."
+            : "The configured servers do not match the state file pgtorii_ha.");
     record_.has_history = record_.is_fenced = record_.is_restored = false;
     record_.primary = -1;
     record_.system_identifier = record_.lsn = record_.timeline = 0;
@@ -107,7 +111,8 @@ void primary_tracking::forget_other_cluster(const std::function<void()>& end_pla
         // That the primary was removed from the configuration is no reason to trust these.
         const bool was_primary =
             node.state == node_state::former_primary || node.state == node_state::false_primary;
-        if (was_primary && !is_remade && count > 1) state = node_state::former_primary;
+        if (was_primary && !is_remade && (count > 1 || config_.discovers()))
+            state = node_state::former_primary;
         node = {.state = state, .identity = std::move(node.identity)};
     }
 }
@@ -125,6 +130,8 @@ void primary_tracking::find_first_primary()
     auto found = choose_first_primary(record_, seen_);
     if (waits_for_manager)
         found = {.reason = "Patroni's leader is not a backend, or does not respond as a primary."};
+    else if (found.node >= 0 && seen_.find(found.node)->config.is_discovered)
+        found = {.reason = "Patroni reports no leader."};
     if (found.node >= 0) return start_history(*seen_.find(found.node));
     if (is_observer_ || !has_passed(since_ + probe_timeout)) return;
     raise_alert("no primary", "no server can be used as the primary", found.reason,

@@ -37,7 +37,7 @@ outcome cluster_state::refuses_detach(int node) const
     if (node < 0 || static_cast<std::size_t>(node) >= records_.size())
         return out_of_range("degenerate backend", node, records_.size());
     const auto* const at = find(node);
-    if (!at) return not_detachable(node, node_status::unused);
+    if (!at || is_duplicate(*at)) return not_detachable(node, node_status::unused);
     if (at->config.disallow_failover) {
         return refusal{.message = fmt::format("degenerate backend request for node_id: {} from pid "
                                               "[{}] is canceled because failover is disallowed on "
@@ -53,7 +53,7 @@ outcome cluster_state::refuses_attach(int node) const
     if (node < 0 || static_cast<std::size_t>(node) >= records_.size())
         return out_of_range("failback", node, records_.size());
     const auto* const at = find(node);
-    if (!at) return not_attachable(node, node_status::unused);
+    if (!at || is_duplicate(*at)) return not_attachable(node, node_status::unused);
     const auto status = status_of(*at);
     if (is_raw() && status != node_status::down && at->restriction == local_restriction::none)
         return not_attachable(node, status);

@@ -78,7 +78,8 @@ void cluster_state::close_old_connections(record& node, std::optional<std::uint3
     if (!node.config.always_primary) return;
     // Connections through a reader endpoint may lead to the new primary, or to the former one.
     for (auto& other : records_) {
-        if (&other != &node) other.generation_min = other.generation = ++other.generation_max;
+        if (&other != &node && !other.config.is_discovered)
+            other.generation_min = other.generation = ++other.generation_max;
     }
 }
 
@@ -122,7 +123,7 @@ bool cluster_state::wants_second_look(const record& node) const
 {
     if (!compares_histories() || node.config.id != primary_) return false;
     return std::ranges::any_of(records_, [&node](const record& other) {
-        return &other != &node && other.look.found == verdict::answered &&
+        return &other != &node && !is_duplicate(other) && other.look.found == verdict::answered &&
                !other.facts.in_recovery && other.progress.writable_since >= node.look.begun;
     });
 }
@@ -136,7 +137,13 @@ cluster_evidence cluster_state::evidence() const
                           .manager = manager_responds_ ? manager_ : std::nullopt};
     seen.is_complete =
         had_primary_ || is_seen_by_all() || (first_claim_ && now_ >= *first_claim_ + settle_time);
+    if (seen.manager) seen.manager->leader = visible_id(seen.manager->leader);
     for (const auto& node : records_) {
+        if (is_duplicate(node)) {
+            seen.servers.push_back({.config = node.config});
+            seen.servers.back().config.is_configured = false;
+            continue;
+        }
         server_evidence out{.config = node.config, .facts = node.facts, .progress = node.progress};
         out.looked_at = node.look.begun;
         out.has_facts = node.has_facts;

@@ -85,6 +85,11 @@ void cluster_state::tell_fitness()
         case down_reason::stale_timeline: tell(stale_timeline, node); break;
         case down_reason::foreign_system: tell(foreign_system, node); break;
         case down_reason::replaced: tell(main_replaced, node); break;
+        case down_reason::duplicate:
+            tell(duplicate_found, node);
+            events_.back().other_node = original_of(node);
+            break;
+        case down_reason::unverified:  // normal for a moment, and a listed problem if it lasts
         // These have been told when they began.
         case down_reason::administrator:
         case down_reason::failover:
@@ -134,12 +139,13 @@ node_view cluster_state::describe(const record& node, double weight_sum) const
 {
     node_view out;
     out.id = node.config.id;
+    if (is_duplicate(node)) return out;
     out.hostname = node.config.hostname;
     out.port = node.config.port;
     out.addresses = node.addresses;
     out.connect_timeout = node.config.connect_timeout;
-    out.weight = node.config.weight;
-    out.weight_normalized = weight_sum > 0 ? node.config.weight / weight_sum : 0;
+    out.weight = weight_of(node);
+    out.weight_normalized = weight_sum > 0 ? out.weight / weight_sum : 0;
     out.status = status_of(node);
     if (out.status == node_status::down) out.why_down = why_down(node);
     out.role = role_of(node);
@@ -166,6 +172,7 @@ node_view cluster_state::describe(const record& node, double weight_sum) const
     out.data_directory = node.config.data_directory;
     out.application_name = node.config.application_name;
     describe_replication(out, node);
+    if (node.config.is_discovered) describe_discovered(out, node);
     return out;
 }
 
@@ -177,9 +184,7 @@ void cluster_state::describe_replication(node_view& out, const record& node) con
     out.is_read_only = node.facts.is_read_only;
     out.has_strict_isolation = node.facts.has_strict_isolation;
     out.is_several = node.is_several;
-    out.may_be_several =
-        node.is_several || (config_.failover.has_manager && config_.flagged_primary() >= 0 &&
-                            !node.config.always_primary);
+    out.may_be_several = may_be_several(node);
     out.is_astray = is_astray(node);
     if (is_raw() || primary_ < 0 || node.config.id == primary_) return;
     // A former primary replays nothing, so it has no lag.
@@ -236,7 +241,7 @@ cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::ti
 {
     double weight_sum = 0;
     for (const auto& node : records_) {
-        if (node.config.is_configured) weight_sum += node.config.weight;
+        if (node.config.is_configured) weight_sum += weight_of(node);
     }
     auto next = std::make_shared<cluster_view>();
     next->epoch = view_ ? view_->epoch + 1 : 1;

@@ -35,13 +35,20 @@ bool cluster_state::may_be_in_recovery(const record& node) const
     return node.config.always_primary && !node.was_writable && !config_.failover.has_manager;
 }
 
+/// Beside the writer endpoint of a managed cluster, a backend may be its reader endpoint.
+bool cluster_state::may_be_several(const record& node) const
+{
+    return node.is_several || (config_.failover.has_manager && config_.flagged_primary() >= 0 &&
+                               !node.config.always_primary && !node.config.is_discovered);
+}
+
 bool cluster_state::is_astray(const record& node) const
 {
     const int id = node.config.id;
     if (id == primary_) return false;
     // The promotion takes it out of service until it streams, which would end its transactions.
     if (id == decided_.primary && decided_.plan.restarts) return true;
-    if (manager_ && std::ranges::count(manager_->no_load_balance, id) > 0) return true;
+    if (is_excluded(node)) return true;
     if (node.look.number == 0) return true;  // not even its address is known
     if (!compares_histories()) return false;
     const auto& facts = node.facts;
@@ -71,6 +78,10 @@ down_reason cluster_state::unfitness_of(const record& node) const
 {
     if (is_detached(node)) return down_reason::administrator;
     if (const auto flaw = flaw_of(node); flaw != down_reason::none) return flaw;
+    if (node.config.is_discovered && !node.discovered.is_admitted && !node.is_down) {
+        const auto objection = node.discovered.objection;
+        return objection == down_reason::none ? down_reason::unverified : objection;
+    }
     switch (decided_.node(node.config.id).state) {
     case node_state::down: return down_reason::failover;
     case node_state::rejoining: return node.is_down ? down_reason::none : down_reason::remembered;

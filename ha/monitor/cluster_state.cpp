@@ -120,6 +120,7 @@ cluster_view_ptr cluster_state::on(observation seen, moment when)
     auto& node = records_[static_cast<std::size_t>(seen.node)];
     now_ = when.now;
     note_addresses(node, seen);
+    if (node.config.is_discovered) note_discovered(node, seen);
     note_life(node, seen, seen.begun);
     const auto before = std::exchange(node.look, sight{++look_count_, seen.verdict, seen.sqlstate,
                                                        seen.begun, rejection_in(seen)});
@@ -248,6 +249,7 @@ cluster_view_ptr cluster_state::on_configuration(cluster_config config, moment w
         if (id < before.size() && is_same_server(before[id].config, config_.nodes[id])) {
             records_.push_back(std::move(before[id]));
             records_.back().config = config_.nodes[id];
+            if (!config_.nodes[id].is_discovered) records_.back().discovered = {};
         } else {
             // One that joins while sessions are served gets none before it has answered.
             records_.push_back(record{.config = config_.nodes[id], .is_down = true});
@@ -320,6 +322,7 @@ std::optional<clock::duration> cluster_state::pause_until_next_look(int node) co
         at.facts.fenced_timeline != 0 || (at.facts.in_recovery && !may_be_in_recovery(at));
     if (node == primary_ && refuses_writes) at_most(pause_while_starting);
     if (at.look.found == verdict::answered && at.writes.is_wal_pending()) at_most(pause_while_down);
+    if (helps_verification(at)) at_most(pause_while_down);
     if (wants_second_look(at)) at_most(clock::duration::zero());
     return pause;
 }
@@ -542,6 +545,9 @@ void cluster_state::tell_delay(int node, clock::time_point now)
 void cluster_state::settle(moment when)
 {
     now_ = when.now;
+    for (auto& node : records_) {
+        if (node.config.is_discovered) verify(node);
+    }
     const int before = std::exchange(primary_, usable_primary());
     had_primary_ = had_primary_ || primary_ >= 0;
     if (primary_ != before) delays_.on_primary_changed();

@@ -15,6 +15,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <vector>
@@ -27,6 +28,9 @@ enum class local_restriction : std::uint8_t {
     draining,  ///< No new session uses the node.
     detached,  ///< The watchdog has not agreed yet.
 };
+
+/// The replication lag of discovered nodes, by ID. Nullopt: the source reports none.
+using lag_reports = std::map<int, std::optional<std::chrono::microseconds>>;
 
 /// What the cluster looks like, from looks at its servers. Knows no socket, timer or clock: the
 /// same events at the same moments always give the same views. Moments never go back.
@@ -62,6 +66,10 @@ public:
     /// replication_delay_source_cmd says how far each of these nodes is behind.
     cluster_view_ptr on_delays(const std::vector<int>& nodes,
                                const std::vector<std::chrono::microseconds>& delays, moment when);
+    /// The source of backend_discovery has listed these nodes.
+    cluster_view_ptr on_lags(const lag_reports& lags, moment when);
+    /// The connection of the last probe has ended, so another server may take the address.
+    cluster_view_ptr on_disconnected(int node, moment when);
     /// A session has opened the first link to the node since it became valid.
     cluster_view_ptr on_connected(int node, moment when);
     /// Another configuration: known nodes keep their state while host and port stay the same.
@@ -111,6 +119,17 @@ private:
         std::optional<login_rejection> rejection{};
     };
 
+    /// See cluster_verification.cpp.
+    struct discovered_state {
+        down_reason objection = down_reason::none;
+        clock::time_point objected_at{};
+        bool is_admitted = false;      // sessions may have connections to it
+        bool may_be_replaced = false;  // since its last answer
+        std::string standby_name{};
+        std::optional<std::chrono::microseconds> lag{};
+        clock::time_point lag_reported_at{};
+    };
+
     /// All that is remembered of a node.
     struct record {
         node_config config;
@@ -141,6 +160,7 @@ private:
         down_reason told = down_reason::none;  // what the log knows of its fitness
         check_tally tally{};
         write_health writes{};
+        discovered_state discovered{};
     };
 
     bool is_raw() const { return config_.is_raw(); }
@@ -178,6 +198,18 @@ private:
     down_reason unfitness_of(const record& node) const;
     down_reason why_down(const record& node) const;
     bool wants_second_look(const record& node) const;
+    bool may_be_several(const record& node) const;
+
+    static void note_discovered(record& node, const observation& seen);
+    int original_of(const record& node) const;
+    down_reason objection_to(const record& node) const;
+    void verify(record& node);
+    static bool is_duplicate(const record& node);
+    bool helps_verification(const record& node) const;
+    double weight_of(const record& node) const;
+    bool is_excluded(const record& node) const;
+    int visible_id(int node) const;
+    void describe_discovered(node_view& out, const record& node) const;
 
     void measure(const record& node, clock::time_point now);
     void tell_delay(int node, clock::time_point now);

@@ -139,9 +139,8 @@ runtime::awaitable<void> monitor::join()
     co_await status_.finish();
 }
 
-void monitor::reconfigure(const settings_ptr& settings)
+void monitor::reconfigure(cluster_config config)
 {
-    auto config = cluster_config_of(*settings);
     always_assert(config.nodes.size() <= node_count_max);
     for (const auto& node : state_.config().nodes) {
         const auto id = static_cast<std::size_t>(node.id);
@@ -149,6 +148,7 @@ void monitor::reconfigure(const settings_ptr& settings)
         auto& look = watches_[id]->look;
         if (const auto kept = std::exchange(look.kept, nullptr)) disconnect(*kept);
         look.unsupported = 0;
+        look.schedule = {};
         checks_.put(node.id, {});
     }
     publish(state_.on_configuration(std::move(config), present()));
@@ -179,6 +179,11 @@ void monitor::take_report(std::optional<manager_report> report)
 {
     publish(state_.on_manager(std::move(report), present()));
     news_();
+}
+
+void monitor::take_lags(const lag_reports& lags)
+{
+    publish(state_.on_lags(lags, present()));
 }
 
 void monitor::restrict(int node, local_restriction how)
@@ -376,6 +381,7 @@ void monitor::keep_open(watcher& at)
         auto& present_one = (*self)->watches_[static_cast<std::size_t>(node)]->look.kept;
         if (present_one != kept) return;  // the next look has begun
         disconnect(*std::exchange(present_one, nullptr));
+        (*self)->publish((*self)->state_.on_disconnected(node, present()));
         (*self)->on_kick(node, trouble::unspecified);
     };
     at.kept->stream.async_wait(runtime::control_connection::socket::wait_read, on_news);

@@ -71,8 +71,8 @@ public:
     void stop();
     runtime::awaitable<void> join();
 
-    /// Another configuration, after a reload.
-    void reconfigure(const settings_ptr& settings);
+    /// Another configuration, after a reload or a change of the discovered nodes.
+    void reconfigure(cluster_config config);
 
     /// For the looks to come; null: plain text.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
@@ -81,6 +81,7 @@ public:
     /// See cluster_state. view() shows the effect when these return.
     void apply(cluster_record decided);
     void take_report(std::optional<manager_report> report);
+    void take_lags(const lag_reports& lags);
     void restrict(int node, local_restriction how);
     /// Makes sure of a probe of the server's role that begins at `from` or later.
     void probe_from(int node, clock::time_point from);

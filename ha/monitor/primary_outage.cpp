@@ -37,6 +37,8 @@ outage explain_server(const node_view& node, const server_evidence& server)
         node.why_down == down_reason::second_primary)
         return state("is a former or false primary", "Make it a standby with pgtorii rejoin.");
     if (node.is_failing) return state("is in recovery", "Promote it, or correct its address.");
+    if (node.why_down == down_reason::unverified || (node.is_discovered && node.is_closed))
+        return state("is being verified or drained");
     if (node.is_closed) return state("is being detached by an administrator");
     if (!node.is_valid() && node.why_down != down_reason::unreachable)
         return state("is marked down", attach);

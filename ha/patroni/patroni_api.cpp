@@ -51,19 +51,28 @@ std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_vie
     const auto cluster = boost::json::parse(body, malformed);
     const auto* const list = value_at(cluster, "/members").if_array();
     if (!list || list->empty()) return std::nullopt;
+    constexpr int default_port = 5432;  // connect_address may lack one
     std::vector<patroni_member> members;
     for (const auto& each : *list) {
         // Patroni takes any value but false, zero and the empty text for true.
         const auto& tag = value_at(each, "/tags/noloadbalance");
+        const auto& port = value_at(each, "/port");
         const auto role = text_at(each, "/role");
         members.push_back(
             {.name = text_at(each, "/name"),
              .host = text_at(each, "/host"),
-             .port = value_at(each, "/port").to_number<int>(malformed),
+             .port = port.is_null() ? default_port : port.to_number<int>(malformed),
              .is_leader = role == "leader" || role == "standby_leader",
              .has_no_load_balance = !tag.is_null() && tag != false && tag != 0 && tag != ""});
     }
     return members;
+}
+
+std::uint64_t parse_patroni_identifier(std::string_view body)
+{
+    error_code malformed;
+    const auto text = text_at(boost::json::parse(body, malformed), "/database_system_identifier");
+    return number_from<std::uint64_t>(text, 10).value_or(0);
 }
 
 manager_report match_members(std::vector<patroni_member>& members,
@@ -76,8 +85,11 @@ manager_report match_members(std::vector<patroni_member>& members,
                    (lower_case(node.hostname) == lower_case(member.host) ||
                     has_address(node.id, member));
         });
+        // A discovered node with this name has the member's previous address.
         if (found == nodes.end() && !member.name.empty())
-            found = std::ranges::find(nodes, member.name, &node_config::application_name);
+            found = std::ranges::find_if(nodes, [&](const node_config& node) {
+                return !node.is_discovered && node.application_name == member.name;
+            });
         member.node = found == nodes.end() ? -1 : found->id;
         if (member.is_leader) {
             report.has_leader = true;

@@ -32,6 +32,9 @@ struct patroni_member {
 /// Parses the answer to GET /cluster. Returns nullopt if it is malformed or lists no member.
 std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_view body);
 
+/// Reads the answer to GET /patroni. Returns zero if it has no system identifier.
+std::uint64_t parse_patroni_identifier(std::string_view body);
+
 /// Whether a backend's host name resolves to the member's address.
 using address_test = std::function<bool(int node, const patroni_member& member)>;
 

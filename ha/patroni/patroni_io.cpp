@@ -99,6 +99,18 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
                                config::printable(response.body().substr(0, 200))));
 }
 
+/// At the start, a member cannot yet be matched to a backend by its address.
+bool is_resolving_backends(const cluster_evidence& seen)
+{
+    return clock::now() < seen.started + cluster_limit &&
+           std::ranges::any_of(
+               seen.servers,
+               [](const server_evidence& each) {
+                   return each.config.is_configured && !each.config.is_discovered &&
+                          !each.was_probed();
+               });
+}
+
 }  // namespace
 
 awaitable<patroni_answer> ask_patroni(runtime::executor home, std::string url,
@@ -150,6 +162,12 @@ awaitable<void> patroni::refresh()
         if (answer.failure.empty() || urls_.empty()) break;
         std::ranges::rotate(urls_, urls_.begin() + 1);
     }
+    if (servers_.state().config().discovers() &&
+        !is_resolving_backends(servers_.state().evidence())) {
+        if (!answer.members.empty()) co_await refresh_identifier();
+        match(answer.members);
+        listener_(answer);
+    }
     members_ = std::move(answer.members);
     if (members_.empty()) {
         if (!urls_.empty())
@@ -157,16 +175,13 @@ awaitable<void> patroni::refresh()
                  "Check patroni_urls. Meanwhile pgtorii acts as with cluster_manager = none.");
         co_return servers_.take_report(std::nullopt);
     }
-    const auto has_address = [this](int node, const patroni_member& member) {
-        const auto address = literal_address(member.host, member.port);
-        return address &&
-               std::ranges::count(servers_.view()->nodes[static_cast<std::size_t>(node)].addresses,
-                                  *address) > 0;
-    };
-    auto report = match_members(members_, servers_.state().config().nodes, has_address);
+    auto report = match(members_);
+    report.system_identifier = system_identifier_;
+    const auto seen = servers_.state().evidence();
+    std::erase_if(no_load_balance_, [&seen](int node) { return !seen.find(node); });
     keep_tags(report, members_, no_load_balance_);
     no_load_balance_ = report.no_load_balance;
-    if (report.has_leader && report.leader < 0 && servers_.state().evidence().is_complete) {
+    if (report.has_leader && report.leader < 0 && seen.is_complete) {
         const auto& leader = *std::ranges::find_if(members_, &patroni_member::is_leader);
         warn(
             fmt::format("Patroni's leader \"{}\" is not a backend", config::printable(leader.name)),
@@ -176,6 +191,30 @@ awaitable<void> patroni::refresh()
         warning_.clear();
     }
     servers_.take_report(report);
+}
+
+/// Asks once, and again while the server at the leader's address has another identifier.
+awaitable<void> patroni::refresh_identifier()
+{
+    const auto seen = servers_.state().evidence();
+    const auto* const leader = seen.managers_leader();
+    const bool differs =
+        leader && leader->answers && leader->facts.system_identifier != system_identifier_;
+    if (system_identifier_ != 0 && !differs) co_return;
+    const http_request request{http::verb::get, "/patroni", 11};
+    const auto got = co_await send_request(home_, answering_url_, tls_, request, cluster_limit);
+    if (const auto reported = parse_patroni_identifier(got.body)) system_identifier_ = reported;
+}
+
+manager_report patroni::match(std::vector<patroni_member>& members) const
+{
+    const auto has_address = [this](int node, const patroni_member& member) {
+        const auto address = literal_address(member.host, member.port);
+        return address &&
+               std::ranges::count(servers_.view()->nodes[static_cast<std::size_t>(node)].addresses,
+                                  *address) > 0;
+    };
+    return match_members(members, servers_.state().config().nodes, has_address);
 }
 
 void patroni::warn(const std::string& message, const std::string& detail, const std::string& hint)

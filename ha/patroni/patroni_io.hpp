@@ -6,6 +6,7 @@
 #include "ha/monitor/monitor_io.hpp"
 #include "ha/patroni/patroni_api.hpp"
 
+#include <functional>
 #include <string>
 #include <vector>
 
@@ -24,12 +25,16 @@ runtime::awaitable<patroni_answer> ask_patroni(runtime::executor home, std::stri
 /// only.
 class patroni {
 public:
+    using listener = std::function<void(const patroni_answer&)>;
+
     patroni(runtime::executor home, monitor& servers) : home_(home), servers_(servers), wake_(home)
     {
     }
 
     void configure(const config::settings& settings);
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
+    /// The listener gets each answer before the monitor does, and may add the members as nodes.
+    void share_members(listener with) { listener_ = std::move(with); }
 
     /// Runs until it is cancelled.
     runtime::awaitable<void> watch();
@@ -38,6 +43,8 @@ public:
 
 private:
     runtime::awaitable<void> refresh();
+    runtime::awaitable<void> refresh_identifier();
+    manager_report match(std::vector<patroni_member>& members) const;
     void warn(const std::string& message, const std::string& detail, const std::string& hint);
 
     runtime::executor home_;
@@ -49,6 +56,8 @@ private:
     std::vector<patroni_member> members_;
     std::vector<int> no_load_balance_;  // of the last report
     std::string warning_;               // the last one in the log
+    std::uint64_t system_identifier_ = 0;
+    listener listener_ = [](const patroni_answer&) {};
     runtime::timer wake_;
 };
 

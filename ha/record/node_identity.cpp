@@ -76,4 +76,26 @@ bool renumber_nodes(cluster_record& record, const cluster_config& config)
     return ids != same;
 }
 
+void reset_discovered_nodes(cluster_record& record, const cluster_config& config)
+{
+    constexpr auto prefix = discovered_node::identity_prefix;
+    for (std::size_t i = 0; i < std::max(record.nodes.size(), config.nodes.size()); ++i) {
+        const auto id = static_cast<int>(i);
+        const std::string_view recorded = record.node(id).identity;
+        const auto present =
+            i < config.nodes.size() ? std::string_view{config.nodes[i].identity} : "";
+        if (recorded == present || (!recorded.starts_with(prefix) && !present.starts_with(prefix)))
+            continue;
+        const bool is_configured_now =
+            recorded.starts_with(prefix) && recorded.substr(prefix.size()) == present;
+        if (!is_configured_now) {
+            record.edit(id) = {.state = node_state::rejoining};
+            if (record.primary == id) record.primary = -1;
+            if (record.previous_primary == id) record.previous_primary = -1;
+        }
+        // The entry of a backend may yet come from another ID.
+        if (is_configured_now || present.starts_with(prefix)) record.edit(id).identity = present;
+    }
+}
+
 }  // namespace pgtorii::ha

@@ -10,4 +10,8 @@ namespace pgtorii::ha {
 /// removed move behind the configured ones. Returns whether an id has changed.
 bool renumber_nodes(cluster_record& record, const cluster_config& config);
 
+/// Clears the entry of each ID that a discovered server has left or taken. Call it before
+/// renumber_nodes(). If the entry was that of the primary, cluster_record::primary becomes -1.
+void reset_discovered_nodes(cluster_record& record, const cluster_config& config);
+
 }  // namespace pgtorii::ha

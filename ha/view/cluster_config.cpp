@@ -58,7 +58,22 @@ node_config node_of(const config::settings& settings, const config::backend& bac
     node.failure_count_max = backend.health_check_max_retries;
     node.retry_delay = backend.health_check_retry_delay;
     node.checks_writes = settings.health_check_write;
+    node.needs_identifier = settings.backend_discovery != config::discovery_source::off;
     return node;
+}
+
+config::backend default_backend(const config::settings& settings)
+{
+    config::backend backend;
+    backend.health_check_period = settings.health_check_period;
+    backend.health_check_timeout = settings.health_check_timeout;
+    backend.health_check_user = settings.health_check_user;
+    backend.health_check_password = settings.health_check_password;
+    backend.health_check_database = settings.health_check_database;
+    backend.health_check_max_retries = settings.health_check_max_retries;
+    backend.health_check_retry_delay = settings.health_check_retry_delay;
+    backend.connect_timeout = settings.connect_timeout;
+    return backend;
 }
 
 delay_config delay_of(const config::settings& settings)
@@ -138,7 +153,32 @@ bool measures_delay_by_time(const config::settings& settings)
            !settings.replication_delay_source_cmd.empty();
 }
 
-cluster_config cluster_config_of(const config::settings& settings)
+node_config node_config_of(const config::settings& settings, const discovered_node& found)
+{
+    auto backend = default_backend(settings);
+    backend.configured = true;
+    backend.backend_hostname = found.host;
+    backend.backend_port = found.port;
+    backend.backend_weight = settings.backend_discovery_weight;
+    backend.backend_application_name = found.name;
+    auto node = node_of(settings, backend, found.id);
+    node.identity.insert(0, discovered_node::identity_prefix);
+    node.is_discovered = true;
+    node.is_draining = found.is_draining;
+    node.ssl_name = settings.backend_discovery_ssl_name;
+    if (node.ssl_name.empty() && settings.backend_discovery == config::discovery_source::dns)
+        node.ssl_name = settings.backend_discovery_hostname;
+    if (node.ssl_name.ends_with('.')) node.ssl_name.pop_back();
+    // Only this check notices another server at the address.
+    const auto period_max =
+        std::max(settings.backend_discovery_period, std::chrono::milliseconds{1'000});
+    if (node.look_period.count() == 0 || node.look_period > period_max)
+        node.look_period = period_max;
+    return node;
+}
+
+cluster_config cluster_config_of(const config::settings& settings,
+                                 const std::vector<discovered_node>& discovered)
 {
     cluster_config cluster;
     cluster.mode = settings.backend_clustering_mode;
@@ -155,6 +195,15 @@ cluster_config cluster_config_of(const config::settings& settings)
         const auto id = static_cast<int>(cluster.nodes.size());
         cluster.nodes.push_back(node_of(settings, backend, id));
     }
+    if (settings.backend_discovery == config::discovery_source::off) return cluster;
+    cluster.discovery_period = settings.backend_discovery_period;
+    // With a single node ID, sessions would not track what they need to use a standby later.
+    int last_id = 1;
+    for (const auto& each : discovered) last_id = std::max(last_id, each.id);
+    for (auto id = static_cast<int>(cluster.nodes.size()); id <= last_id; ++id)
+        cluster.nodes.push_back(node_of(settings, default_backend(settings), id));
+    for (const auto& each : discovered)
+        cluster.nodes[static_cast<std::size_t>(each.id)] = node_config_of(settings, each);
     return cluster;
 }
 

@@ -48,7 +48,28 @@ struct node_config {
     int failure_count_max = 0;                     ///< Failures in a row that are tolerated.
     std::chrono::milliseconds retry_delay{1'000};  ///< Between failures.
     bool checks_writes = false;                    ///< health_check_write
+    bool is_discovered = false;  ///< By backend_discovery. `is_configured` is true as well.
+    bool is_draining = false;    ///< It is discovered, and no longer listed.
+    bool needs_identifier =
+        false;  ///< Probes read the system identifier also without WAL functions.
+    std::string ssl_name{};
+
+    /// The name that verify-full requires in the server's certificate.
+    const std::string& certificate_name() const { return ssl_name.empty() ? hostname : ssl_name; }
     friend bool operator==(const node_config&, const node_config&) = default;
+};
+
+/// A server that backend_discovery has found.
+struct discovered_node {
+    /// node_config::identity is this prefix and the address.
+    static constexpr std::string_view identity_prefix = "discovered ";
+
+    int id = 0;
+    std::string host{};
+    int port = 0;
+    std::string name{};
+    bool is_draining = false;
+    friend bool operator==(const discovered_node&, const discovered_node&) = default;
 };
 
 /// How the delay of standbys is measured, and when it is logged.
@@ -125,7 +146,9 @@ struct cluster_config {
     /// How long a search goes on before it warns (search_primary_node_timeout); zero: it never
     /// does.
     std::chrono::milliseconds search_warning_after{300'000};
+    std::chrono::milliseconds discovery_period{};  ///< Zero: backend_discovery is off.
 
+    bool discovers() const { return discovery_period.count() > 0; }
     bool is_raw() const { return mode == config::clustering_mode::raw; }
     /// The lowest node with ALWAYS_PRIMARY, or -1.
     int flagged_primary() const;
@@ -141,7 +164,11 @@ struct cluster_config {
 ///
 /// Looks at roles log in as sr_check_user, health checks as the node's health_check_user. Where
 /// only one is set it serves for both, and "postgres" where neither is.
-cluster_config cluster_config_of(const config::settings& settings);
+cluster_config cluster_config_of(const config::settings& settings,
+                                 const std::vector<discovered_node>& discovered = {});
+
+/// A discovered node is checked according to the parameters without a node ID.
+node_config node_config_of(const config::settings& settings, const discovered_node& found);
 
 /// Whether "host:port" names another machine on each host.
 bool is_local_address(std::string_view address);

@@ -169,6 +169,11 @@ log_text text_of(const cluster_event& event)
         return {
             message_level::log, fmt::format("{} was attached by an administrator", name), {}, {}};
     case node_remembered: return text_of_remembered(event);
+    case duplicate_found:
+        return {message_level::log,
+                fmt::format("{} is the same server as node {}", name, event.other_node),
+                "It is not used or shown under this ID.",
+                {}};
     }
     return {message_level::warning, "unrecognized cluster event", {}, {}};
 }

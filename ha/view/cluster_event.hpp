@@ -34,6 +34,7 @@ struct cluster_event {
         node_attached,    ///< By an administrator.
         several_found,    ///< Several servers answer at its address.
         node_remembered,  ///< The status file calls it down.
+        duplicate_found,  ///< A discovered node leads to the server of other_node.
     };
     kind what;
     int node = -1;

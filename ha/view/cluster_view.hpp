@@ -32,6 +32,8 @@ enum class down_reason : std::uint8_t {
     remembered,      ///< It serves when it streams from the primary: the status file calls it down,
                      ///< or another server has taken its place.
     failover,        ///< It was lost, and stays away until it is attached.
+    unverified,      ///< It is discovered, and not known to be a standby of the primary.
+    duplicate,       ///< It is discovered, and another node leads to the same server.
 };
 
 /// A resolved socket address (a sockaddr and its length). Names are resolved by the control plane:
@@ -95,7 +97,12 @@ struct node_view {
     bool is_read_only = false;         ///< Its default_transaction_read_only.
     /// Its default_transaction_isolation is above READ COMMITTED.
     bool has_strict_isolation = false;
+    bool is_discovered = false;  ///< By backend_discovery.
     std::chrono::system_clock::time_point last_status_change{};
+    std::string ssl_name{};
+
+    /// The name that verify-full requires in the server's certificate.
+    const std::string& certificate_name() const { return ssl_name.empty() ? hostname : ssl_name; }
 
     /// Pgpool-II's "valid": a session may open links to it.
     bool is_valid() const { return status == node_status::waiting || status == node_status::up; }

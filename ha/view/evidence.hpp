@@ -69,8 +69,9 @@ struct server_evidence {
 /// What Patroni's REST API reports.
 struct manager_report {
     bool has_leader = false;
-    int leader = -1;                     ///< Node id; -1 also if the leader is no backend.
-    std::vector<int> no_load_balance{};  ///< Nodes with the tag noloadbalance.
+    int leader = -1;                      ///< Node id; -1 also if the leader is no backend.
+    std::vector<int> no_load_balance{};   ///< Nodes with the tag noloadbalance.
+    std::uint64_t system_identifier = 0;  ///< Zero: not asked for, or not reported.
     friend bool operator==(const manager_report&, const manager_report&) = default;
 };
 

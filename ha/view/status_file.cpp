@@ -49,6 +49,7 @@ std::string_view line_of(const node_view& node)
 {
     if (node.status == node_status::unused) return "unused\n";
     if (node.is_valid()) return "up\n";
+    if (node.is_discovered) return "unused\n";  // after a restart, its ID is that of another server
     switch (node.why_down) {
     case down_reason::unreachable: return "down u\n";
     case down_reason::administrator: return "down a\n";

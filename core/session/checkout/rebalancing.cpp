@@ -33,9 +33,11 @@ bool is_far_behind(const cluster_context& cluster, int to, int from)
     return cluster.causal.progress_of(to).lag - own_lag > move_wait_max * 3 / 4;
 }
 
+/// Aurora's discovered readers report no position, and take the place of its reader endpoint.
 bool is_reader_endpoint(const ha::cluster_view& view, int node)
 {
-    return view.nodes[static_cast<std::size_t>(node)].may_be_several;
+    const auto& server = view.nodes[static_cast<std::size_t>(node)];
+    return server.may_be_several || (server.is_discovered && server.replay_lsn == 0);
 }
 
 /// Returns the best node that the session could move to, which may be its current one.
@@ -51,7 +53,7 @@ int choose_destination(connection_parts session, int assigned)
         if (!is_fit(cluster, session.lease(), node.id) || node.is_closed) return true;
         if (node.id == from || node.id == view.primary) return false;
         return !has_positions || client.rules()->is_late(node) ||
-               (!node.may_be_several && is_far_behind(cluster, node.id, from));
+               (!is_reader_endpoint(view, node.id) && is_far_behind(cluster, node.id, from));
     });
     const int to = assigned_node(client, excluded);
     const auto index = static_cast<std::size_t>(to);

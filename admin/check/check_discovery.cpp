@@ -1,0 +1,96 @@
+#include "admin/check/check_discovery.hpp"
+
+#include "admin/cli/blocking.hpp"
+#include "admin/problems/discovery_problems.hpp"
+#include "core/base/counted.hpp"
+#include "ha/discovery/reconciler.hpp"
+#include "ha/discovery/sources_io.hpp"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <algorithm>
+
+namespace pgtorii::admin::check {
+namespace {
+
+runtime::awaitable<ha::discovery_answer> ask_source(runtime::executor home, const configuration& of,
+                                                    const runtime::tls_contexts& tls)
+{
+    const auto& values = of.values;
+    const int port = values.backend_discovery_port;
+    if (values.backend_discovery == config::discovery_source::dns) {
+        ha::dns_source names{home};
+        co_return co_await names.ask(values.backend_discovery_hostname, port);
+    }
+    if (values.backend_discovery == config::discovery_source::query) {
+        ha::query_source rows{home};
+        auto answer = co_await rows.ask(of.node(of.cluster.flagged_primary()), tls.servers,
+                                        values.backend_discovery_query, port);
+        rows.close();
+        co_return answer;
+    }
+    ha::patroni_answer answer;
+    for (const auto& url : values.patroni_urls) {
+        answer = co_await ha::ask_patroni(home, url, tls.patroni);
+        if (answer.failure.empty()) break;
+    }
+    ha::match_members(answer.members, of.cluster.nodes, [](int, const auto&) { return false; });
+    co_return ha::list_members(answer, of.cluster.nodes);
+}
+
+bool repeats_a_node(const ha::server_evidence& server, const ha::cluster_evidence& seen)
+{
+    return std::ranges::any_of(seen.servers, [&server](const ha::server_evidence& other) {
+        return other.answers && (!other.config.is_discovered || other.id() < server.id()) &&
+               other.facts.start_time == server.facts.start_time &&
+               other.facts.system_identifier == server.facts.system_identifier;
+    });
+}
+
+}  // namespace
+
+std::vector<config::diagnostic> discover_servers(configuration& of,
+                                                 const runtime::tls_contexts& tls)
+{
+    if (!of.cluster.discovers()) return {};
+    const auto answer = run_blocking<ha::discovery_answer>(
+        [&](runtime::executor home) { return ask_source(home, of, tls); });
+    ha::reconciler found;
+    found.configure(of.values);
+    const auto failure = found.on_answer(answer, {});
+    of.cluster = ha::cluster_config_of(of.values, found.nodes());
+    if (const auto problem = problems::find_failed_discovery(of, failure))
+        return {as_finding(of, *problem, of.file)};
+    std::vector<std::string> names;
+    for (const auto& each : answer.servers) {
+        const auto address = fmt::format("{}:{}", each.host, each.port);
+        names.push_back(each.name.empty() ? address : fmt::format("{} ({})", each.name, address));
+    }
+    return {finding(config::severity::notice, of.file,
+                    fmt::format("backend_discovery lists {}: {}", counted(names.size(), "server"),
+                                fmt::join(names, ", ")),
+                    {})};
+}
+
+std::vector<config::diagnostic> verify_discovered(configuration& of, cluster_facts& facts)
+{
+    std::vector<config::diagnostic> found;
+    const auto seen = evidence_of(of, facts);
+    const auto* const primary = seen.find(of.cluster.flagged_primary());
+    for (const auto& each : seen.servers) {
+        if (!each.config.is_discovered || !each.answers) continue;
+        if (!repeats_a_node(each, seen)) {
+            const auto problem = primary ? problems::find_unverified(each, primary) : std::nullopt;
+            if (!problem) continue;
+            found.push_back(as_finding(of, *problem, of.file));
+        }
+        if (each.id() == facts.asked_node) continue;
+        of.cluster.nodes[static_cast<std::size_t>(each.id())].is_configured = false;
+        std::erase_if(facts.servers,
+                      [&](const server_facts& one) { return one.node == each.id(); });
+    }
+    return found;
+}
+
+}  // namespace pgtorii::admin::check

@@ -1,0 +1,19 @@
+#pragma once
+
+#include "admin/problems/configuration.hpp"
+#include "admin/problems/problem.hpp"
+#include "ha/view/evidence.hpp"
+
+#include <optional>
+#include <string>
+
+namespace pgtorii::admin::problems {
+
+/// `failure` is empty if the last answer of the source was applied.
+std::optional<problem> find_failed_discovery(const configuration& of, const std::string& failure);
+
+/// Explains why a discovered server that responds is not used as a standby. `primary` may be null.
+std::optional<problem> find_unverified(const ha::server_evidence& server,
+                                       const ha::server_evidence* primary);
+
+}  // namespace pgtorii::admin::problems

@@ -1,0 +1,65 @@
+#pragma once
+
+#include "core/runtime/task_group.hpp"
+#include "ha/discovery/reconciler.hpp"
+#include "ha/discovery/sources_io.hpp"
+#include "ha/monitor/monitor_io.hpp"
+
+#include <string>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// Polls the source of backend_discovery, and gives the monitor its nodes: the backends of the
+/// settings, and those of the reconciler. The settings never contain the latter. Control thread
+/// only.
+class discovery {
+public:
+    struct node_tests {
+        reconciler::node_test may_be_primary;
+        reconciler::node_test has_connections;
+    };
+
+    discovery(runtime::executor home, monitor::settings_ptr settings, monitor& servers,
+              node_tests tests);
+
+    void start();
+    runtime::awaitable<void> stop();
+    /// Reconfigures the monitor, too. The caller has drained the nodes of displaced_by().
+    void reconfigure(monitor::settings_ptr settings);
+    void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
+    /// Takes each answer that the failover's client of Patroni gets.
+    void on_members(const patroni_answer& answer);
+
+    /// See reconciler.
+    std::vector<int> displaced_by(const config::settings& next) const
+    {
+        return reconciler_.displaced_by(next);
+    }
+    /// No node is added or removed while a reload has paused the discovery.
+    void set_paused(bool is_paused) { is_paused_ = is_paused; }
+    /// Why the last answer was not applied; empty if it was.
+    const std::string& failure() const { return failure_; }
+
+private:
+    runtime::awaitable<void> poll();
+    runtime::awaitable<discovery_answer> run_query();
+    void take(discovery_answer answer);
+    bool adopt_nodes();
+
+    monitor::settings_ptr settings_;
+    monitor& servers_;
+    node_tests tests_;
+    runtime::tls_context_ptr tls_;
+    reconciler reconciler_;
+    std::vector<discovered_node> nodes_;  // as the monitor has them
+    dns_source dns_;
+    query_source query_;
+    std::uint32_t query_generation_ = 0;  // of the primary
+    std::string failure_;
+    bool is_paused_ = false;
+    runtime::timer wake_;
+    runtime::task_group tasks_;
+};
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,54 @@
+#pragma once
+
+#include "core/runtime/errand.hpp"
+#include "ha/client/probe_io.hpp"
+#include "ha/discovery/server_list_talk.hpp"
+#include "ha/patroni/patroni_io.hpp"
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+/// The sources of backend_discovery. Each belongs to the control thread, takes one request at a
+/// time, and answers within a few seconds.
+namespace pgtorii::ha {
+
+/// Lists all addresses of a host name.
+class dns_source {
+public:
+    explicit dns_source(runtime::executor home) : home_(home) {}
+
+    runtime::awaitable<discovery_answer> ask(std::string hostname, int port);
+
+private:
+    runtime::executor home_;
+    std::string hostname_;
+    // A resolver that hangs is awaited again, so that it holds only one thread.
+    std::optional<runtime::errand<result<std::vector<socket_address>>>> lookup_;
+};
+
+/// Lists the rows of a query.
+class query_source {
+public:
+    explicit query_source(runtime::executor home) : home_(home) {}
+
+    /// Keeps its connection, and ignores `server` and `tls`, until close() or a failure.
+    runtime::awaitable<discovery_answer> ask(node_config server, runtime::tls_context_ptr tls,
+                                             std::string sql, int default_port);
+    /// Not during ask().
+    void close();
+
+private:
+    runtime::awaitable<error_code> open(const node_config& server, runtime::tls_context_ptr tls);
+
+    runtime::executor home_;
+    std::optional<address_source> names_;
+    std::shared_ptr<runtime::control_connection> connection_;
+    std::optional<server_list_talk> talk_;
+};
+
+/// Lists Patroni's members, the leader first. patroni_member::node refers to `nodes`.
+discovery_answer list_members(const patroni_answer& answer, const std::vector<node_config>& nodes);
+
+}  // namespace pgtorii::ha

@@ -1,0 +1,169 @@
+// Whether a discovered server belongs to the cluster. Addresses are reused, so a listing proves
+// nothing: the server must answer a probe as a standby on the primary's timeline.
+
+#include "ha/monitor/cluster_state.hpp"
+
+#include <algorithm>
+
+namespace pgtorii::ha {
+namespace {
+
+/// In a failover, the servers reach the new timeline one by one. A verified standby gets no new
+/// reads meanwhile, but keeps its open transactions this long.
+constexpr std::chrono::seconds verification_grace{5};
+
+}  // namespace
+
+cluster_view_ptr cluster_state::on_disconnected(int node, moment when)
+{
+    auto* const at = find(node);
+    if (!at || !at->config.is_discovered) return nullptr;
+    at->discovered.may_be_replaced = true;
+    return publish_if_changed(when.wall);
+}
+
+cluster_view_ptr cluster_state::on_lags(const lag_reports& lags, moment when)
+{
+    for (const auto& [node, lag] : lags) {
+        auto* const at = find(node);
+        if (!at) continue;
+        at->discovered.lag = lag;
+        at->discovered.lag_reported_at = when.now;
+    }
+    settle(when);
+    return publish_if_changed(when.wall);
+}
+
+/// Takes a probe of a discovered server, while the node has the facts of the previous one.
+void cluster_state::note_discovered(record& node, const observation& seen)
+{
+    auto& own = node.discovered;
+    if (seen.verdict != verdict::answered) {
+        own.may_be_replaced =
+            own.may_be_replaced || seen.verdict == verdict::absent || node.has_moved;
+        return;
+    }
+    own.may_be_replaced = false;
+    if (node.has_facts && seen.facts.start_time != node.facts.start_time) {
+        own.is_admitted = false;
+        own.standby_name.clear();
+        node.generation_min = node.generation = ++node.generation_max;
+    }
+    if (!seen.facts.standby_name.empty() && seen.facts.standby_name != "walreceiver")
+        own.standby_name = seen.facts.standby_name;
+}
+
+/// Returns the node that leads to the same server as a discovered one, and takes precedence; or -1.
+int cluster_state::original_of(const record& node) const
+{
+    if (node.config.id == decided_.primary || node.facts.start_time.empty()) return -1;
+    for (const auto& other : records_) {
+        if (&other == &node || other.facts.start_time != node.facts.start_time ||
+            other.facts.system_identifier != node.facts.system_identifier)
+            continue;
+        const bool precedes = other.config.is_discovered
+                                  ? other.config.id < node.config.id && !other.config.is_draining
+                                  : !may_be_several(other);
+        const bool answers = other.look.found == verdict::answered;
+        if (other.config.always_primary ||
+            (answers && (precedes || other.config.id == decided_.primary)))
+            return other.config.id;
+    }
+    return -1;
+}
+
+/// What speaks against a discovered server, by its last answer.
+down_reason cluster_state::objection_to(const record& node) const
+{
+    using enum down_reason;
+    if (original_of(node) >= 0) return duplicate;
+    const auto& facts = node.facts;
+    const auto& recorded = decided_.node(node.config.id);
+    const auto* const flagged = find(config_.flagged_primary());
+    const auto system = flagged ? flagged->facts.system_identifier : decided_.system_identifier;
+    const auto timeline = flagged ? flagged->facts.timeline : decided_.timeline;
+    if (system == 0 || facts.system_identifier == 0) return unverified;
+    if (facts.system_identifier != system) return foreign_system;
+    // The record may still describe the previous server with this ID.
+    if (recorded.identity != node.config.identity) return unverified;
+    if (node.config.id == decided_.primary) return none;
+    if (!facts.in_recovery) return facts.timeline < timeline ? stale_timeline : unverified;
+    if (flagged) return facts.timeline == timeline ? none : unverified;
+    const bool may_be_current =
+        facts.is_timeline_minimum ? facts.timeline <= timeline : facts.timeline == timeline;
+    return may_be_current && recorded.history == node_history::current ? none : unverified;
+}
+
+void cluster_state::verify(record& node)
+{
+    auto& own = node.discovered;
+    if (own.objection == down_reason::none) own.objected_at = now_;
+    own.objection = objection_to(node);
+    if (own.objection == down_reason::none) {
+        own.is_admitted = !node.is_down && (own.is_admitted || !own.may_be_replaced);
+    } else if (own.objection == down_reason::foreign_system ||
+               now_ >= own.objected_at + verification_grace) {
+        own.is_admitted = false;
+    }
+}
+
+/// Whether the node is hidden, because another one stands for its server.
+bool cluster_state::is_duplicate(const record& node)
+{
+    return !node.discovered.is_admitted && node.discovered.objection == down_reason::duplicate;
+}
+
+/// Whether another probe of this node may soon settle the verification of a discovered one.
+bool cluster_state::helps_verification(const record& node) const
+{
+    const auto is_pending = [](const record& each) {
+        const auto& own = each.discovered;
+        return each.look.found == verdict::answered && own.objection != down_reason::none &&
+               (own.is_admitted || own.objection == down_reason::unverified);
+    };
+    return node.config.always_primary ? std::ranges::any_of(records_, is_pending)
+                                      : is_pending(node);
+}
+
+double cluster_state::weight_of(const record& node) const
+{
+    const int id = node.config.id;
+    if (!node.config.is_discovered) return node.config.weight;
+    const bool takes_reads = id != decided_.primary && !is_duplicate(node) && !is_excluded(node);
+    return takes_reads ? node.config.weight : 0;
+}
+
+/// Whether Patroni's tag noloadbalance applies to the node's server.
+bool cluster_state::is_excluded(const record& node) const
+{
+    return manager_ && std::ranges::any_of(manager_->no_load_balance, [&](int tagged) {
+               return visible_id(tagged) == node.config.id;
+           });
+}
+
+int cluster_state::visible_id(int node) const
+{
+    const auto* const at = find(node);
+    return at && is_duplicate(*at) ? original_of(*at) : node;
+}
+
+void cluster_state::describe_discovered(node_view& out, const record& node) const
+{
+    const auto& own = node.discovered;
+    out.is_discovered = true;
+    out.ssl_name = node.config.ssl_name;
+    if (out.application_name.empty()) out.application_name = own.standby_name;
+    out.is_closed = out.is_closed || own.may_be_replaced;
+    if (out.id == primary_) return;
+    const bool is_in_doubt = own.may_be_replaced || own.objection != down_reason::none ||
+                             node.look.found != verdict::answered;
+    out.is_astray = out.is_astray || is_in_doubt;
+    out.is_closed = out.is_closed || is_in_doubt || node.config.is_draining;
+    if (!own.lag || !config_.delay.by_time) return;
+    // When reports cease, replay may have stood still since the last one.
+    const auto age = std::chrono::floor<std::chrono::microseconds>(now_ - own.lag_reported_at);
+    const auto lag = age > 2 * config_.discovery_period ? *own.lag + age : *own.lag;
+    out.replication_delay_time = std::max(out.replication_delay_time, lag);
+}
+
+}  // namespace pgtorii::ha
