@@ -2,6 +2,7 @@
 
 #include "core/base/ascii.hpp"
 #include "protocol/byte_reader.hpp"
+#include "protocol/proxy_header.hpp"
 #include "protocol/writer.hpp"
 
 #include <fmt/format.h>
@@ -32,22 +33,14 @@ startup_result refuse_length(std::string_view what)
     return made;
 }
 
-/// Returns the version of the PROXY protocol whose header begins with these four bytes, or 0.
-int proxy_protocol_version(std::uint32_t first_bytes)
-{
-    if (first_bytes == 0x50524f58) return 1;   // "PROX"
-    return first_bytes == 0x0d0a0d0a ? 2 : 0;  // CR LF CR LF
-}
-
 startup_result refuse_proxy_header(int version)
 {
     auto made = refuse_length("startup packet");
     made.error.message += fmt::format(
-        ": received a PROXY protocol version {} header, which is not supported", version);
-    made.error.hint =
-        "Disable the PROXY protocol in the load balancer (send-proxy or send-proxy-v2 in HAProxy). "
-        "pool_hba.conf then sees the load balancer's address, so restrict client addresses in the "
-        "load balancer.";
+        ": received a PROXY protocol version {} header, which is not expected from this host",
+        version);
+    made.error.hint = "Add the load balancer's address to proxy_protocol_networks, or disable the "
+                      "PROXY protocol there (send-proxy or send-proxy-v2 in HAProxy).";
     return made;
 }
 
@@ -256,7 +249,7 @@ startup_result startup_parser::parse(std::span<const std::byte> input)
     if (input.size() < 4) return made;
     const auto length = read_uint32(input.data());
     if (length < startup_length_min || length > startup_length_max) {
-        if (const int version = proxy_protocol_version(length)) return refuse_proxy_header(version);
+        if (const int version = proxy_protocol_version(input)) return refuse_proxy_header(version);
         return refuse_length("startup packet");
     }
     if (input.size() < length) return made;
@@ -266,6 +259,10 @@ startup_result startup_parser::parse(std::span<const std::byte> input)
     const auto fields = input.subspan(8, length - 8);
     if (code == cancel_request_code) {
         made = parse_cancel_request(fields);
+    } else if (code == peer_cancel_request_code) {
+        if (fields.size() < 4) return refuse_length("query cancel packet");
+        made = parse_cancel_request(fields.subspan(4));
+        made.peer_request_id = read_uint32(fields.data());
     } else if (code == ssl_request_code && may_request_ssl_) {
         if (!fields.empty()) return refuse_length("startup packet");
         may_request_ssl_ = false;

@@ -23,6 +23,11 @@ inline constexpr std::uint32_t protocol_version_3_0 = 196'608;
 inline constexpr std::uint32_t cancel_request_code = 80'877'102;
 inline constexpr std::uint32_t ssl_request_code = 80'877'103;
 inline constexpr std::uint32_t gssenc_request_code = 80'877'104;
+/// 1234.7000, pgtorii's own: a CancelRequest from another instance, with a request ID of four bytes
+/// before the process ID. The answer is one byte.
+inline constexpr std::uint32_t peer_cancel_request_code = 80'878'424;
+inline constexpr std::byte peer_cancel_found{'Y'};
+inline constexpr std::byte peer_cancel_unknown{'N'};
 
 /// The newest minor of protocol 3 that we serve. 3.1 has never been used, and is 3.0 by another
 /// name.
@@ -57,6 +62,7 @@ struct startup_result {
     // Of a cancel_request.
     std::uint32_t cancel_pid = 0;
     std::vector<std::byte> cancel_secret;
+    std::optional<std::uint32_t> peer_request_id;  ///< Set if another instance has forwarded it.
 
     // Of a startup_message.
     std::uint16_t minor = 0;  ///< Of protocol 3, as asked for.

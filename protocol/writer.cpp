@@ -354,6 +354,17 @@ message_buffer& message_buffer::cancel_request(std::uint32_t pid, std::span<cons
     return *this;
 }
 
+message_buffer& message_buffer::peer_cancel_request(std::uint32_t id, std::uint32_t pid,
+                                                    std::span<const std::byte> secret)
+{
+    const frame message(*this, frame::no_type);
+    put_uint32(peer_cancel_request_code);
+    put_uint32(id);
+    put_uint32(pid);
+    put(secret);
+    return *this;
+}
+
 message_buffer& message_buffer::ssl_request()
 {
     const frame message(*this, frame::no_type);

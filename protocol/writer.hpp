@@ -76,6 +76,8 @@ public:
                                     const startup_parameters& parameters,
                                     std::uint32_t version = protocol_version_3_0);
     message_buffer& cancel_request(std::uint32_t pid, std::span<const std::byte> secret);
+    message_buffer& peer_cancel_request(std::uint32_t id, std::uint32_t pid,
+                                        std::span<const std::byte> secret);
     message_buffer& ssl_request();
     message_buffer& gssenc_request();
     /// A password, in clear or as md5 response.
