@@ -3,6 +3,8 @@
 #include "core/abandoned_connections.hpp"
 #include "core/address_clients.hpp"
 #include "core/base/counted.hpp"
+#include "core/peers/cancel_forwarder.hpp"
+#include "core/peers/peer_cancel.hpp"
 #include "core/runtime/keepalive.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
@@ -154,6 +156,7 @@ void gate::open_listeners()
         if (auto made = listening_socket::adopt(std::move(given), settings_->port))
             listeners_.push_back(std::move(*made));
     }
+    is_socket_activated_ = !listeners_.empty();
     connection_hold::release(listeners_);
     // Where a service manager listens for us, the configuration has nothing to add.
     const bool has_unix = std::ranges::any_of(listeners_, &listening_socket::is_unix);
@@ -237,6 +240,26 @@ void gate::join_watchdog(const ha::watchdog_config& config)
                 }});
 }
 
+void gate::start_cancel_forwarding()
+{
+    auto* const channel = watchdog_ ? &watchdog_->cancel_requests() : nullptr;
+    forwarder_ = std::make_unique<cancel_forwarder>(admin_tasks_, channel,
+                                                    watchdog_ ? watchdog_->node_id() : -1);
+    forwarder_->configure(settings_, tls_.peers);
+    services_.peers = forwarder_.get();
+    if (!channel) return;
+    serve_watchdog_cancels(*channel, cancels_, [this](session_key owner) {
+        services_.run_on(owner.worker,
+                         [owner](session_home& home) { home.wake(owner.session, event_cancel); });
+        return synchronize_workers();
+    });
+}
+
+std::vector<std::string> gate::unresolved_peers() const
+{
+    return forwarder_ ? forwarder_->unresolved_names() : std::vector<std::string>{};
+}
+
 void gate::start_workers()
 {
     for (auto& each : lanes_) {
@@ -246,6 +269,7 @@ void gate::start_workers()
 
 void gate::run(const std::function<void()>& ready)
 {
+    start_cancel_forwarding();
     start_workers();
     tasks_.spawn([this] { return sweep(); });
     admin_tasks_.spawn([this] { return reloader_.watch_secrets(); });
@@ -341,10 +365,22 @@ void gate::stop(stop_mode mode)
 }
 
 /// Returns when no worker accepts clients any more, and all that came stand in the counts.
-awaitable<> gate::close_acceptor()
+awaitable<> gate::close_listeners()
 {
+    if (listeners_.empty()) co_return;
     lanes_.front()->loop.post([this] { acceptor_->close(); });
     co_await synchronize_workers();
+    listeners_.clear();
+}
+
+/// With peer_hosts, a shutdown keeps listening for cancel requests while it has clients. With
+/// socket activation it cannot, because new clients are to wait for the next process.
+awaitable<> gate::close_unneeded_listeners()
+{
+    if (settings_->peer_hosts.empty() || is_socket_activated_ || services_.client_count == 0)
+        co_await close_listeners();
+    else
+        services_.refuses_logins = true;
 }
 
 /// Returns when every worker has done what was posted to it before.
@@ -389,6 +425,7 @@ awaitable<> gate::finish_sessions()
                                 clock::now() + leader_handover::grace_period);
     runtime::timer pause{control_.get_executor()};
     while (session_count() > 0 && *stopping_ == stop_mode::draining) {
+        co_await close_unneeded_listeners();
         if (clock::now() >= limit) {
             log(config::message_level::log, fmt::format("terminating {} after shutdown_timeout",
                                                         counted(session_count(), "session")));
@@ -405,13 +442,14 @@ awaitable<> gate::shut_down()
     runtime::timer pause{control_.get_executor()};
     co_await finish_failover();
     if (handover_) co_await handover_->prepare_stop();
-    co_await close_acceptor();
-    listeners_.clear();
+    co_await close_unneeded_listeners();
     while (*stopping_ == stop_mode::smart && session_count() > 0) {
+        co_await close_unneeded_listeners();
         pause.expires_after(smart_look_period);
         (void)co_await pause.async_wait(tuple_token);
     }
     if (*stopping_ == stop_mode::draining) co_await finish_sessions();
+    co_await close_listeners();
     if (*stopping_ != stop_mode::immediate) {
         on_each_home([](session_home& home) { home.end_sessions(); });
         const auto limit = clock::now() + goodbye_limit;

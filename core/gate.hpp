@@ -71,6 +71,7 @@ public:
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
     runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override;
+    std::vector<std::string> unresolved_peers() const override;
     ha::availability availability() const override;
     void set_draining(bool is_draining) override;
     void set_impaired(bool is_impaired) override;
@@ -92,7 +93,9 @@ private:
 
     void open_listeners();
     void start_workers();
-    runtime::awaitable<> close_acceptor();
+    void start_cancel_forwarding();
+    runtime::awaitable<> close_listeners();
+    runtime::awaitable<> close_unneeded_listeners();
     void on_signal(signal_request request, int signal_number);
     runtime::awaitable<> sweep();
     runtime::awaitable<> finish_startup();
@@ -133,6 +136,7 @@ private:
     std::unique_ptr<watchdog_acceptor> watchdog_acceptor_;
     std::unique_ptr<leader_handover> handover_;
     std::unique_ptr<core::cluster> cluster_;  // outlives the lanes, which hold its connections
+    std::unique_ptr<cancel_forwarder> forwarder_;
     console console_;
     std::vector<listening_socket> listeners_;
     std::vector<session_home*> homes_;  // of the lanes
@@ -143,6 +147,7 @@ private:
     runtime::side_threads look_ups_;
     runtime::side_threads names_;
     runtime::side_threads analyses_;
+    bool is_socket_activated_ = false;
     bool is_starting_ = true;
     bool is_draining_ = false;
     std::optional<stop_mode> stopping_;

@@ -2,6 +2,7 @@
 
 #include "core/gate.hpp"
 
+#include "core/peers/cancel_forwarder.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/client/password_source_io.hpp"
 
@@ -56,6 +57,7 @@ void gate::publish_configuration()
     passwords_->reconfigure(*settings_);
     cluster_->use_tls(tls_);
     cluster_->reconfigure(settings_, login_);
+    forwarder_->configure(settings_, tls_.peers);
     if (watchdog_) {
         watchdog_->use_tls(tls_);
         watchdog_->reconfigure(settings_);

@@ -14,6 +14,8 @@
 
 #include <functional>
 #include <memory>
+#include <string>
+#include <vector>
 
 namespace pgtorii::core {
 
@@ -50,6 +52,9 @@ public:
     /// begun to stop; a refusal names those that have not. Call it before running the command here:
     /// after a stop command this node leaves last.
     virtual runtime::awaitable<ha::outcome> tell_members(ha::member_order what) = 0;
+
+    /// The names in peer_hosts whose last lookup has failed.
+    virtual std::vector<std::string> unresolved_peers() const { return {}; }
 
     /// Whether this process takes clients, whatever the state of the servers.
     virtual ha::availability availability() const { return ha::availability::serving; }

@@ -18,7 +18,7 @@ HA = stack("ha", "view record client monitor causal recovery vip consensus peers
                  "orders failover")
 SESSION = [*stack("core/session", "request worker parts startup read analyze route cache replies failure "
                                   "checkout local send relay finish"), "core/session"]
-CORE = [*stack("core", "settings prepared commit statistics login links notify catalog cache"), *SESSION,
+CORE = [*stack("core", "settings prepared commit statistics login links peers notify catalog cache"), *SESSION,
         "core/cluster", "core"]
 ADMIN = [*stack("admin", "server show problems metrics pcp rest control cli commands "
                          "pcp_client route check init rejoin"),

@@ -102,6 +102,7 @@ struct cluster_facts {
     std::string memcached_failure;  ///< Empty: it answers, or the query cache does not use one.
     std::size_t watchdog_node_count = 0;
     std::vector<int> unreachable_watchdog_nodes;
+    std::vector<std::string> unresolved_peers;
 };
 
 /// Returns the results of the probes in the form that the failover logic reads, as of `when`.

@@ -3,6 +3,7 @@
 #include "admin/check/rehearsal_probes.hpp"
 #include "admin/check/replication_probes.hpp"
 #include "admin/cli/server_challenge.hpp"
+#include "config/parameters/address_lists.hpp"
 #include "config/parameters/database_names.hpp"
 #include "config/text/text.hpp"
 #include "core/base/scope_exit.hpp"
@@ -121,6 +122,8 @@ private:
         for (auto& server : facts_.servers) visits_.spawn([this, &server] { return ask(server); });
         for (const auto& each : other_watchdog_nodes())
             visits_.spawn([this, each] { return reach_watchdog_node(each); });
+        for (const auto& each : of_.values.peer_hosts)
+            visits_.spawn([this, each] { return resolve_peer(each); });
         co_await visits_.join();
         for (const auto& url : of_.values.patroni_urls) {
             const auto answer = co_await ha::ask_patroni(home_, url, patroni_tls_);
@@ -213,6 +216,15 @@ private:
         }
         facts_.unreachable_watchdog_nodes.push_back(node.id);
         std::ranges::sort(facts_.unreachable_watchdog_nodes);
+    }
+
+    awaitable<void> resolve_peer(std::string item)
+    {
+        const auto host = config::parse_peer_host(item, of_.values.port);
+        if (!host) co_return;
+        ha::address_source names(home_, host->name, host->port);
+        const auto found = co_await names.resolve(clock::now() + watchdog_limit);
+        if (!found) facts_.unresolved_peers.push_back(host->name);
     }
 
     /// Returns why memcached does not answer a `get`; empty if it does.

@@ -79,8 +79,8 @@ std::vector<config::diagnostic> check_watchdog(const configuration& of, const ru
     return found;
 }
 
-std::vector<config::diagnostic> check_quorum(const configuration& of, const cluster_facts& facts,
-                                             bool is_running)
+std::vector<config::diagnostic> check_peers(const configuration& of, const cluster_facts& facts,
+                                            bool is_running)
 {
     const auto count = facts.watchdog_node_count;
     const auto& missing = facts.unreachable_watchdog_nodes;
@@ -94,6 +94,10 @@ std::vector<config::diagnostic> check_quorum(const configuration& of, const clus
     } else if (is_running) {
         for (const int id : missing)
             found.push_back(problems::lost_watchdog_node(id, "could not connect to it"));
+    }
+    // A headless Service has no address before its first pod starts.
+    for (const auto& name : facts.unresolved_peers) {
+        if (is_running) found.push_back(problems::unresolved_peer(name));
     }
     return as_findings(of, found);
 }

@@ -10,8 +10,9 @@ namespace pgtorii::admin::check {
 /// trusted_servers and work_dir. Runs no command and changes no address.
 std::vector<config::diagnostic> check_watchdog(const configuration& of, const runner& who);
 
-/// Warns if too few watchdog nodes accept connections for this one to serve writes.
-std::vector<config::diagnostic> check_quorum(const configuration& of, const cluster_facts& facts,
-                                             bool is_running);
+/// Warns if too few watchdog nodes accept connections for this one to serve writes, or if a name in
+/// peer_hosts cannot be resolved.
+std::vector<config::diagnostic> check_peers(const configuration& of, const cluster_facts& facts,
+                                            bool is_running);
 
 }  // namespace pgtorii::admin::check

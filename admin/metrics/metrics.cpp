@@ -106,6 +106,13 @@ void add_clients(metrics_page& page, const core::operations& gate)
     for (const auto limit :
          {client_limit::total, client_limit::login, client_limit::user, client_limit::database})
         page.add({{"limit", core::parameter_of(limit)}}, figures.rejected_count(limit));
+    page.begin("pgtorii_cancel_requests_total", "counter",
+               "Cancel requests of clients, by result.");
+    for (std::uint8_t i = 0; const std::string_view name : core::cancel_result_names)
+        page.add({{"result", name}}, figures.count_of(core::cancel_result{i++}));
+    page.begin("pgtorii_proxy_headers_total", "counter", "PROXY protocol headers, by result.");
+    for (std::uint8_t i = 0; const std::string_view name : core::proxy_result_names)
+        page.add({{"result", name}}, figures.count_of(core::proxy_result{i++}));
     const auto links = gate.cluster()->count_links();
     page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
     page.add({}, std::uint64_t{links.waiting_sessions});

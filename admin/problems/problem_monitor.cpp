@@ -109,6 +109,7 @@ const std::vector<problem>& problem_monitor::refresh()
     adopt_settings();
     const ha::moment when{clock::now(), std::chrono::system_clock::now()};
     auto found = find_watchdog_problems(process_.watchdog());
+    for (const auto& name : process_.unresolved_peers()) found.push_back(unresolved_peer(name));
     if (const auto* const cluster = process_.cluster()) {
         const auto details = cluster->details();
         append(found, find_cluster_problems(configuration_, *cluster->view(), details.seen,

@@ -70,6 +70,15 @@ problem lost_watchdog_node(int id, std::string cause)
             "Start pgtorii on that host, or check the network, hostname{0} and wd_port{0}.", id)};
 }
 
+problem unresolved_peer(const std::string& name)
+{
+    return {.code = "peer_unresolved",
+            .subject = name,
+            .message = fmt::format("could not resolve \"{}\" in peer_hosts", name),
+            .detail = "Cancel requests are forwarded only to its last known addresses, if any.",
+            .hint = "Correct peer_hosts, or check the name server."};
+}
+
 problem missing_quorum(std::size_t votes_needed, std::string cause)
 {
     return {.code = "no_quorum",

@@ -1,5 +1,6 @@
 #include "config/load/cross_checks.hpp"
 
+#include "config/parameters/address_lists.hpp"
 #include "config/parameters/database_names.hpp"
 #include "config/text/text.hpp"
 
@@ -205,6 +206,25 @@ void check_watchdog(const settings& values, findings& found)
     }
 }
 
+void check_address_lists(const settings& values, findings& found)
+{
+    for (const auto& each : values.peer_hosts) {
+        if (parse_peer_host(each, values.port)) continue;
+        found.push_back({severity::error,
+                         "peer_hosts",
+                         {fmt::format("invalid host \"{}\" in peer_hosts", each),
+                          "Write host, host:port or [IPv6 address]:port, separated by commas."}});
+    }
+    for (const auto& each : values.proxy_protocol_networks) {
+        if (parse_cidr_block(each)) continue;
+        found.push_back(
+            {severity::error,
+             "proxy_protocol_networks",
+             {fmt::format("invalid network \"{}\" in proxy_protocol_networks", each),
+              "Write IP addresses or networks such as 10.0.0.0/24, separated by commas."}});
+    }
+}
+
 /// Watchdog nodes don't report writes to each other; only memcached carries invalidations.
 void check_watchdog_cache(const settings& values, findings& found)
 {
@@ -275,6 +295,7 @@ std::vector<finding> cross_check(const settings& values)
     check_logins(values, found);
     check_password_command(values, found);
     check_database_names(values, found);
+    check_address_lists(values, found);
     check_watchdog(values, found);
     check_watchdog_cache(values, found);
     check_causal_reads(values, found);

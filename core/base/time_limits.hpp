@@ -28,6 +28,8 @@ struct time_limits {
     /// A synchronous commit that takes this long is checked for a canceled wait. Its request hardly
     /// notices another round trip.
     milliseconds slow_commit = from("PGTORII_TEST_SLOW_COMMIT_MS", 100);
+    /// How long a cancel request waits for other instances.
+    milliseconds peer_cancel = from("PGTORII_TEST_PEER_CANCEL_MS", 3000);
 
 private:
     static milliseconds from(const char* variable, int otherwise) noexcept

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <openssl/crypto.h>
 #include <openssl/rand.h>
+#include <utility>
 
 namespace pgtorii::core {
 
@@ -70,9 +71,18 @@ void cancel_registry::remove(std::uint32_t pid)
 {
     const std::lock_guard guard{mutex_};
     sessions_.erase(pid);
+    last_requests_.erase(pid);
     const auto [first, last] = aliases_by_session_.equal_range(pid);
     for (auto each = first; each != last; ++each) sessions_by_alias_.erase(each->second);
     aliases_by_session_.erase(first, last);
+}
+
+bool cancel_registry::add_request(std::uint32_t pid, std::uint32_t request_id)
+{
+    const std::lock_guard guard{mutex_};
+    if (!sessions_.contains(pid)) return false;
+    const auto [last, is_first] = last_requests_.try_emplace(pid, request_id);
+    return is_first || std::exchange(last->second, request_id) != request_id;
 }
 
 bool cancel_registry::add_alias(std::uint32_t backend_pid, std::uint32_t session_id)

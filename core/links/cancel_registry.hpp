@@ -31,6 +31,9 @@ public:
     /// The session that was given this key. Secrets are compared in constant time.
     std::optional<session_key> find(std::uint32_t pid, std::span<const std::byte> secret) const;
     std::size_t size() const;
+    /// Records a forwarded request. Returns false for a duplicate, which an instance with two
+    /// addresses receives, and which could cancel the next statement.
+    bool add_request(std::uint32_t pid, std::uint32_t request_id);
 
     /// Lets the ID of a server process name a session until that ends. Returns false if it names
     /// another one, which has it from another server.
@@ -62,6 +65,7 @@ private:
     std::unordered_map<std::uint32_t, entry> sessions_;  // by pid
     std::unordered_map<std::uint32_t, std::uint32_t> sessions_by_alias_;
     std::unordered_multimap<std::uint32_t, std::uint32_t> aliases_by_session_;
+    std::unordered_map<std::uint32_t, std::uint32_t> last_requests_;  // by pid
 };
 
 }  // namespace pgtorii::core

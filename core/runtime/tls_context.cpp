@@ -308,6 +308,14 @@ tls_context_ptr make_for_patroni(const config::settings& values)
     return std::make_shared<const tls_context>(context, server_tls::verify_full);
 }
 
+/// Like sslmode=require: certificates name the load balancer, and their CA need not be configured.
+tls_context_ptr make_for_peers(const config::settings& values)
+{
+    if (!values.ssl || (values.peer_hosts.empty() && !values.use_watchdog)) return nullptr;
+    const auto made = make_context(TLS_client_method(), values);
+    return std::make_shared<const tls_context>(made.get(), server_tls::require);
+}
+
 bool is_encrypted(const std::string& path)
 {
     std::ifstream file{path};
@@ -341,7 +349,7 @@ result<encryption> tls_context::judge_answer(std::span<const std::byte> answer) 
 tls_contexts make_tls_contexts(const config::settings& values, const std::string& passphrase)
 {
     return {make_for_clients(values, passphrase), make_for_servers(values, passphrase),
-            make_for_members(values, passphrase), make_for_patroni(values)};
+            make_for_members(values, passphrase), make_for_patroni(values), make_for_peers(values)};
 }
 
 std::vector<std::string> tls_files_of(const config::settings& values)

@@ -64,6 +64,7 @@ struct tls_contexts {
     /// Of the watchdog: for both ends, and both show ssl_cert.
     tls_context_ptr members{};
     tls_context_ptr patroni{};  ///< For https in patroni_urls.
+    tls_context_ptr peers{};    ///< For cancel requests to other instances.
 };
 
 /// What the settings ask for. `passphrase`: of encrypted keys. Throws tls_failure.

@@ -89,6 +89,20 @@ std::uint64_t figures_board::rejected_count(client_limit limit) const
     return sum;
 }
 
+std::uint64_t figures_board::count_of(cancel_result what) const
+{
+    std::uint64_t sum = 0;
+    for (const auto& each : workers_) sum += each->of(what).get();
+    return sum;
+}
+
+std::uint64_t figures_board::count_of(proxy_result what) const
+{
+    std::uint64_t sum = 0;
+    for (const auto& each : workers_) sum += each->of(what).get();
+    return sum;
+}
+
 std::uint64_t figures_board::commit_count(commit_outcome outcome) const
 {
     std::uint64_t sum = 0;

@@ -30,6 +30,16 @@ constexpr std::string_view parameter_of(client_limit limit)
     return names[static_cast<std::size_t>(limit)];
 }
 
+/// What became of a client's cancel request.
+enum class cancel_result : std::uint8_t { local, forwarded, unknown, failed, throttled };
+inline constexpr std::array cancel_result_names{"local", "forwarded", "unknown", "failed",
+                                                "throttled"};
+
+/// What a connection had in the place of a PROXY protocol header.
+enum class proxy_result : std::uint8_t { proxied, local, missing, invalid, unexpected };
+inline constexpr std::array proxy_result_names{"proxied", "local", "missing", "invalid",
+                                               "unexpected"};
+
 /// What the sessions of one worker do and have done. The worker writes, any thread reads.
 struct alignas(64) worker_figures {
     activity_tallies sessions;  ///< Those that have not logged in; see pool_figures.
@@ -41,11 +51,15 @@ struct alignas(64) worker_figures {
     std::array<tally, static_cast<std::size_t>(routing::reason::local_command) + 1> reasons;
     std::array<tally, 3> interrupted_commits;  ///< By commit_outcome.
     std::array<tally, 4> rejected_clients;     ///< By client_limit.
+    std::array<tally, cancel_result_names.size()> cancel_requests;
+    std::array<tally, proxy_result_names.size()> proxy_headers;
 
     tally& rejected_by(client_limit limit)
     {
         return rejected_clients[static_cast<std::size_t>(limit)];
     }
+    tally& of(cancel_result what) { return cancel_requests[static_cast<std::size_t>(what)]; }
+    tally& of(proxy_result what) { return proxy_headers[static_cast<std::size_t>(what)]; }
     tally& of(session_activity what) { return sessions[static_cast<std::size_t>(what)]; }
 };
 
@@ -130,6 +144,8 @@ public:
     /// Returns how many interrupted commits resolve_commits has given this final outcome.
     std::uint64_t commit_count(commit_outcome outcome) const;
     std::uint64_t rejected_count(client_limit limit) const;
+    std::uint64_t count_of(cancel_result what) const;
+    std::uint64_t count_of(proxy_result what) const;
     /// By name.
     std::vector<database_counts> databases() const;
     /// By database and user.

@@ -29,8 +29,9 @@ runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& w
                                                   server_talk& talk, const login_target& target,
                                                   clock::time_point deadline)
 {
-    const auto failure = co_await connect(with, target.addresses, target.certificate_name(),
-                                          target.tls, target.connect_timeout, deadline);
+    const auto failure =
+        co_await connect(with, target.addresses, target.certificate_name(), target.tls,
+                         target.connect_timeout, deadline, target.preamble);
     if (failure) co_return failure;
     co_return co_await complete_login(with, talk, target, deadline);
 }

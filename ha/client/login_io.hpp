@@ -18,6 +18,7 @@ struct login_target {
     runtime::tls_context_ptr tls;
     std::chrono::milliseconds connect_timeout{};
     std::string ssl_name{};  ///< See node_config.
+    std::string preamble{};  ///< See connect().
 
     const std::string& certificate_name() const { return ssl_name.empty() ? host : ssl_name; }
 };

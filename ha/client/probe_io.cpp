@@ -80,7 +80,8 @@ runtime::awaitable<probe_outcome> probe_addresses(runtime::executor home, const 
 runtime::awaitable<error_code> connect(runtime::control_connection& to,
                                        const std::vector<socket_address>& addresses,
                                        const std::string& host, runtime::tls_context_ptr tls,
-                                       std::chrono::milliseconds limit, clock::time_point deadline)
+                                       std::chrono::milliseconds limit, clock::time_point deadline,
+                                       std::string_view preamble)
 {
     error_code failure = errc::name_unresolved;
     for (const auto& address : addresses) {
@@ -89,6 +90,8 @@ runtime::awaitable<error_code> connect(runtime::control_connection& to,
         const auto outcome =
             co_await to.stream.async_connect(endpoint_of(address), runtime::tuple_token);
         failure = std::get<0>(outcome);
+        if (!failure && !preamble.empty())
+            failure = co_await to.send(std::as_bytes(std::span{preamble}));
         // PostgreSQL has no TLS on Unix sockets.
         const bool is_local = endpoint_of(address).protocol().family() == AF_UNIX;
         if (!failure && tls && !is_local) failure = co_await request_tls(to, *tls, host);

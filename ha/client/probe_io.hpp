@@ -23,10 +23,12 @@ namespace pgtorii::ha {
 /// Tries the addresses in order, TLS included (`tls`: null for plain text; `host` as configured);
 /// gives the last one's error. One address never takes longer than `limit` (zero: no limit), all
 /// together not longer than `deadline`, which stays the connection's limit after it.
+/// `preamble` is sent before anything else.
 runtime::awaitable<error_code> connect(runtime::control_connection& to,
                                        const std::vector<socket_address>& addresses,
                                        const std::string& host, runtime::tls_context_ptr tls,
-                                       std::chrono::milliseconds limit, clock::time_point deadline);
+                                       std::chrono::milliseconds limit, clock::time_point deadline,
+                                       std::string_view preamble = {});
 
 /// Sends Terminate if the socket takes it without waiting, and closes the connection.
 void disconnect(runtime::control_connection& from);

@@ -38,7 +38,8 @@ runtime::awaitable<error_code> sql_connection::arrive()
     const auto addresses = co_await names.resolve(deadline_);
     if (!addresses) co_return addresses.error();
     const login_target target{*addresses, node_.hostname,        node_.port,
-                              tls_,       node_.connect_timeout, node_.ssl_name};
+                              tls_,       node_.connect_timeout, node_.ssl_name,
+                              preamble_};
     co_return co_await connect_and_log_in(*connection_, talk_, target, deadline_);
 }
 

@@ -45,6 +45,8 @@ public:
     sql_connection(const sql_connection&) = delete;
     sql_connection& operator=(const sql_connection&) = delete;
 
+    /// Sets the bytes with which the connection begins. Call it before ask().
+    void set_preamble(std::string_view bytes) { preamble_ = bytes; }
     /// The first column of the answer; empty: none. See cause().
     runtime::awaitable<std::string> ask(std::string sql);
     const std::vector<std::string>& row() const { return talk_.row(); }
@@ -67,6 +69,7 @@ private:
     bool has_arrived_ = false;
     error_code failure_;
     std::string cause_;
+    std::string preamble_;
 };
 
 }  // namespace pgtorii::ha

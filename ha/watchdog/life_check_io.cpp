@@ -2,10 +2,12 @@
 
 #include "core/runtime/log.hpp"
 #include "ha/client/sql_connection_io.hpp"
+#include "protocol/proxy_header.hpp"
 
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <ifaddrs.h>
 #include <net/if.h>
@@ -151,10 +153,22 @@ awaitable<void> life_check::ask(const watchdog_place* place)
                    .password = plain_password(settings->wd_lifecheck_password),
                    .allows_password_command = false};  // the peer is pgtorii
     there.connect_timeout = limit;
-    sql_connection visit{home_, std::move(there), settings->ssl ? tls_ : nullptr, limit};
-    const auto answer = co_await visit.ask(settings->wd_lifecheck_query);
-    static_cast<void>(answer);
-    causes_[place->id] = visit.cause();
+    // Only the other node knows whether its proxy_protocol_networks contains this one.
+    auto& needs_header = needs_proxy_header_[place->id];
+    auto& cause = causes_[place->id];
+    const auto until = clock::now() + limit;
+    for (const bool sends_header : std::array{needs_header, !needs_header}) {
+        sql_connection visit{home_, there, settings->ssl ? tls_ : nullptr,
+                             std::chrono::ceil<std::chrono::milliseconds>(until - clock::now())};
+        if (sends_header) visit.set_preamble(protocol::local_proxy_header);
+        const auto answer = co_await visit.ask(settings->wd_lifecheck_query);
+        static_cast<void>(answer);
+        const bool lacks_header =
+            visit.cause().find(protocol::proxy_header_required) != std::string::npos;
+        if (!lacks_header || !needs_header) cause = visit.cause();
+        if (!sends_header) needs_header = lacks_header;
+        if (cause.empty() || !needs_header || clock::now() >= until) break;
+    }
     if (--asked_count_ == 0) wake_.cancel();
 }
 

@@ -56,6 +56,7 @@ private:
     std::map<int, std::string> causes_;  // why no answer came in this round; empty: one did
     std::size_t asked_count_ = 0;        // who has not answered yet
     std::string own_cause_;              // why this member gets no answer from itself
+    std::map<int, bool> needs_proxy_header_;
     std::string interface_flaw_;
     std::string flaw_;  // that was told
     runtime::timer wake_;

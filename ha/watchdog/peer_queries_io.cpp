@@ -10,7 +10,7 @@
 namespace pgtorii::ha {
 namespace {
 
-// A message is one of these prefixes, the number of the request, a space and the body.
+// A message is the topic, one of these prefixes, the number of the request, a space and the body.
 constexpr std::string_view peer_request_prefix = "request ";
 constexpr std::string_view peer_response_prefix = "response ";
 
@@ -21,10 +21,11 @@ constexpr std::size_t peer_request_count_max = 16;
 }  // namespace
 
 peer_queries::peer_queries(const consensus& members, member_network& network,
-                           runtime::task_group& tasks)
+                           runtime::task_group& tasks, topic about)
     : members_(members),
       network_(network),
       tasks_(tasks),
+      topic_(about),
       last_number_(std::random_device{}())
 {
     network_.listen([this](int peer, std::string_view text) { receive(peer, text); });
@@ -48,8 +49,9 @@ runtime::awaitable<std::optional<std::string>> peer_queries::ask(int peer, std::
     runtime::timer pause{tasks_.home()};
     for (clock::time_point send_at{}; !response && clock::now() < until;) {
         if (clock::now() >= send_at) {
-            network_.say(peer, fmt::format("{}{} {}", peer_request_prefix, number, request));
-            send_at = clock::now() + peer_repeat_period;
+            network_.say(peer, fmt::format("{}{}{} {}", topic_.prefix, peer_request_prefix, number,
+                                           request));
+            send_at = topic_.is_idempotent ? clock::now() + peer_repeat_period : until;
         }
         pause.expires_after(peer_poll_period);
         static_cast<void>(co_await pause.async_wait(runtime::tuple_token));
@@ -59,6 +61,8 @@ runtime::awaitable<std::optional<std::string>> peer_queries::ask(int peer, std::
 
 void peer_queries::receive(int peer, std::string_view text)
 {
+    if (!text.starts_with(topic_.prefix)) return;
+    text.remove_prefix(topic_.prefix.size());
     const bool is_request = text.starts_with(peer_request_prefix);
     if (!is_request && !text.starts_with(peer_response_prefix)) return;
     text.remove_prefix(text.find(' ') + 1);
@@ -79,7 +83,8 @@ runtime::awaitable<> peer_queries::respond(int peer, std::uint64_t number, std::
 {
     const auto response = co_await respond_(std::move(request));
     --running_count_;
-    network_.say(peer, fmt::format("{}{} {}", peer_response_prefix, number, response));
+    network_.say(peer,
+                 fmt::format("{}{}{} {}", topic_.prefix, peer_response_prefix, number, response));
 }
 
 }  // namespace pgtorii::ha

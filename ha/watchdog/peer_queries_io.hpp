@@ -14,16 +14,22 @@
 
 namespace pgtorii::ha {
 
-/// Requests to one other watchdog node, outside the consensus. A request is repeated until it is
-/// answered, so it must be idempotent. Older versions ignore requests. Control thread only.
+/// Requests of one topic to one other watchdog node, outside the consensus. Older versions ignore
+/// topics that they do not know. Control thread only.
 class peer_queries {
 public:
     static constexpr std::size_t bytes_max = member_message::bytes_max - 64;
     /// Returns a response of at most bytes_max.
     using handler = std::function<runtime::awaitable<std::string>(std::string request)>;
 
+    struct topic {
+        std::string_view prefix;  ///< Of its messages; a literal.
+        bool is_idempotent;       ///< A request is then repeated until it is answered.
+    };
+
     /// The arguments must outlive this object. The handler runs in `tasks`.
-    peer_queries(const consensus& members, member_network& network, runtime::task_group& tasks);
+    peer_queries(const consensus& members, member_network& network, runtime::task_group& tasks,
+                 topic about = {"", true});
     void serve(handler respond) { respond_ = std::move(respond); }
 
     /// Returns the other nodes that are reachable and can have clients.
@@ -39,6 +45,7 @@ private:
     const consensus& members_;
     member_network& network_;
     runtime::task_group& tasks_;
+    topic topic_;
     handler respond_;
     std::uint64_t last_number_;
     std::map<std::uint64_t, std::optional<std::string>> responses_;  // to pending requests

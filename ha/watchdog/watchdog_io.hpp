@@ -118,6 +118,7 @@ public:
 
     int node_id() const { return config_.consensus.self; }
     peer_queries& queries() { return queries_; }
+    peer_queries& cancel_requests() { return cancel_requests_; }
 
     /// After a reload.
     void reconfigure(const settings_ptr& settings);
@@ -188,6 +189,8 @@ private:
     runtime::timer write_wake_;
     runtime::task_group tasks_;
     peer_queries queries_{consensus_, network_, tasks_};
+    peer_queries cancel_requests_{
+        consensus_, network_, tasks_, {.prefix = "cancel ", .is_idempotent = false}};
 };
 
 }  // namespace pgtorii::ha

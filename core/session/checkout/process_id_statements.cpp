@@ -18,6 +18,10 @@ bool choose_own_id(const client& client, const lease& lease, const server_link& 
     const auto source = client.settings->backend_pid_source;
     if (uses.own_ids.empty() || source == config::pid_source::server) return false;
     if (source == config::pid_source::session) return true;
+    // Another instance would send a standby's process ID to the primary, where it may be in use.
+    if (!client.settings->peer_hosts.empty() && link.node() != client.cluster().view->primary &&
+        uses.has_only_calls)
+        return true;
     const bool names_session = !lease.shares_links() &&
                                client.home.services.cancels.add_alias(link.backend_pid, client.pid);
     return !names_session && uses.has_only_calls;

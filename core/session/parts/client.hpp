@@ -92,9 +92,9 @@ public:
     routing::text_rules text_rules;  ///< How the client's texts are parsed.
     const std::uint64_t id;
     const clock::time_point began = clock::now();
-    const std::string peer_host;
+    std::string peer_host;  ///< A PROXY protocol header replaces it and the port.
     std::unique_ptr<const std::string> known_name;  ///< The host name; if null, peer_host applies.
-    const int peer_port;
+    int peer_port;
     std::uint32_t pid = 0;             ///< Part of the registered cancel key.
     std::shared_ptr<core::pool> pool;  ///< Null before the startup message.
     settings_ptr settings;

@@ -80,7 +80,6 @@ private:
     bool take_place(const protocol::startup_result& asked);
     runtime::task<bool> answer_ssl_request(protocol::startup_parser& parser);
     runtime::task<bool> encrypt(protocol::startup_parser& parser, bool is_direct);
-    void serve_cancel_request(std::span<const std::byte> key, std::uint32_t pid);
 
     bool is_cached(login_question question) const;
     runtime::task<std::optional<opening>> ask_server(login_question question, bool relays);

@@ -5,6 +5,9 @@
 #include "core/base/counted.hpp"
 #include "core/links/connection_budget.hpp"
 #include "core/runtime/tls_stream.hpp"
+#include "core/session/startup/cancel_request.hpp"
+#include "core/session/startup/proxied_client.hpp"
+#include "protocol/proxy_header.hpp"
 
 #include <array>
 
@@ -18,6 +21,24 @@ constexpr std::array refusal{std::byte{'N'}};
 
 constexpr std::array consent{std::byte{'S'}};
 
+void refuse_packet(client& client, const protocol::startup_result& packet)
+{
+    if (protocol::proxy_protocol_version(client.unread()) != 0)
+        client.home.figures.of(proxy_result::unexpected).add();
+    client.log(config::message_level::log,
+               {.message = packet.error.message,
+                .detail = fmt::format("startup packet from host={} port={}", client.peer_name(),
+                                      client.peer_port),
+                .hint = packet.error.hint});
+    if (packet.is_silent) return;
+    if (packet.is_before_v3) {
+        client.home.replies.error_response_before_v3(packet.error);
+        client.send_replies();
+    } else {
+        client.send_fatal(packet.error);
+    }
+}
+
 }  // namespace
 
 /// Reads until the client has said what it wants, and encrypts the connection where it asks for
@@ -28,6 +49,11 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
     // Mostly its first packet has come with it.
     client_.socket.expect_input();
     client_.note(event_client_in);
+    const bool is_shutting_down = home_.services.refuses_logins;
+    auto header = header_status::accepted;
+    if (home_.is_load_balancer(client_.peer_host))
+        header = co_await read_proxy_header(client_, wait_);
+    if (header == header_status::failed) co_return false;
     for (;;) {
         auto packet = parser.parse(client_.input.bytes());
         using kind = protocol::startup_result::kind;
@@ -49,29 +75,28 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
             client_.send(refusal);
             continue;
         case kind::cancel_request:
-            serve_cancel_request(packet.cancel_secret, packet.cancel_pid);
+            if (header == header_status::missing && !packet.peer_request_id)
+                refuse_without_proxy_header(client_);
+            else
+                co_await serve_cancel_request(client_, packet);
             co_return false;
         case kind::direct_tls:
             // A client that wants TLS at once can't read a refusal.
             if (!takes_tls() || !co_await encrypt(parser, true)) co_return false;
             continue;
-        case kind::refused:
-            client_.log(config::message_level::log,
-                        {.message = packet.error.message,
-                         .detail = fmt::format("startup packet from host={} port={}",
-                                               client_.peer_name(), client_.peer_port),
-                         .hint = packet.error.hint});
-            if (packet.is_silent) co_return false;
-            if (packet.is_before_v3) {
-                home_.replies.error_response_before_v3(packet.error);
-                client_.send_replies();
-            } else {
-                client_.send_fatal(packet.error);
-            }
-            co_return false;
+        case kind::refused: refuse_packet(client_, packet); co_return false;
         case kind::startup_message:
             client_.input.consume(packet.consumed);
             asked = std::move(packet);
+            if (header == header_status::missing) {
+                refuse_without_proxy_header(client_);
+                co_return false;
+            }
+            if (is_shutting_down) {
+                client_.send_fatal(
+                    {.sqlstate = "57P03", .message = "the database system is shutting down"});
+                co_return false;
+            }
             if (!take_place(asked)) co_return false;
             if (asked.needs_negotiation()) {
                 home_.replies.negotiate_protocol_version(asked.minor_served(), asked.negotiated);
@@ -176,23 +201,6 @@ task<bool> client_login::encrypt(protocol::startup_parser& parser, bool is_direc
         "received direct SSL connection request without ALPN protocol negotiation extension",
         fmt::format("host={} port={}", client_.peer_name(), client_.peer_port));
     co_return false;
-}
-
-/// A cancel request has no answer: the connection just ends. It reaches the session that was given
-/// this key, if any.
-void client_login::serve_cancel_request(std::span<const std::byte> secret, std::uint32_t pid)
-{
-    if (client_.settings->log_client_messages) {
-        client_.log_asked("Cancel message from frontend.", fmt::format("process id: {}", pid));
-    }
-    const auto place = home_.services.cancels.find(pid, secret);
-    if (!place) {
-        client_.log(config::message_level::log, "invalid cancel key");
-        return;
-    }
-    home_.services.run_on(place->worker, [session = place->session](session_home& there) {
-        there.wake(session, event_cancel);
-    });
 }
 
 }  // namespace pgtorii::core

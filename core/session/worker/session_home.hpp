@@ -1,5 +1,6 @@
 #pragma once
 
+#include "config/auth/ip_address.hpp"
 #include "config/parameters/session_change.hpp"
 #include "config/parameters/settings.hpp"
 #include "core/links/cancel_registry.hpp"
@@ -41,6 +42,7 @@
 
 namespace pgtorii::core {
 
+class cancel_forwarder;
 class cluster_context;
 class query_cache;
 class session_settings;
@@ -105,6 +107,9 @@ struct gate_services {
     std::atomic<std::size_t> client_count{0};
     client_counts clients{};
     login_pressure pressure{};
+    cancel_forwarder* peers = nullptr;
+    /// The process is shutting down, and listens only for cancel requests.
+    std::atomic<bool> refuses_logins{false};
 };
 
 /// The sessions of one worker, and what they share whichever cluster they use. See cluster_context
@@ -153,6 +158,8 @@ public:
     /// Starts a session for an accepted socket.
     void adopt(runtime::descriptor socket, std::string peer_host, int peer_port);
     const client_limits& limits() const { return limits_; }
+    /// Returns true if proxy_protocol_networks contains this address.
+    bool is_load_balancer(std::string_view host) const;
     /// Between these calls, a session holds a client slot without being authenticated.
     void begin_login(std::uint64_t session) { logins_.emplace(session, loop.now()); }
     void end_login(std::uint64_t session) { logins_.erase(session); }
@@ -208,6 +215,7 @@ private:
     client_limits limits_;
     clock::time_point told_of_room_at_{};
     std::map<std::uint64_t, clock::time_point> logins_;  // the oldest first
+    std::vector<config::ip_network> proxy_networks_;
 };
 
 }  // namespace pgtorii::core

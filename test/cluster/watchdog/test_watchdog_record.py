@@ -5,9 +5,12 @@ import signal
 from pathlib import Path
 
 import harness
+import wire
 from gate import Gate
 from run import Skip
 from scenario import DONE, PROMOTES, Operated, cut, is_standby, kill, point, prepared, scenario
+from test_load_balancers import make_tls
+from test_peer_cancel import PATIENT, cancel, watchdog_nodes
 from test_watchdog import Trio, writes
 
 # As 6add227 wrote them after a failover from node 0 to node 1.
@@ -165,3 +168,22 @@ def test_commands_without_a_quorum_change_no_primary_later():
         alone.process.send_signal(signal.SIGCONT)
         alone.log.wait_for("node 1 is no longer detached", alive=alone.process)
         assert {gate.write() for gate in trio.gates} == {cluster.servers[1].port}
+
+
+def test_cancel_requests_are_forwarded_before_the_last_node_is_upgraded():
+    if "PGTORII_PREVIOUS" not in os.environ:
+        raise Skip("PGTORII_PREVIOUS does not name the program of the previous release")
+    tls, context = make_tls()
+    with harness.Cluster(0) as cluster, watchdog_nodes(cluster, **tls, **PATIENT) as trio:
+        cluster.run("CREATE TABLE t (i int)")
+        other = trio.wait_for_leader()
+        owner, old = trio.others(other)
+        old.stop()
+        old.program = Path(os.environ["PGTORII_PREVIOUS"])
+        old.start()
+        trio.wait_for_leader()
+        mark = old.log.mark()
+        with owner.wire() as client:
+            cancel(cluster, client, wire.Wire(other.port))
+            cancel(cluster, client, wire.Wire(other.port).encrypt(context))
+        assert trio.wait_for_leader() is other and "is lost" not in old.log.since(mark)
