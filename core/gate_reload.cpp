@@ -21,7 +21,8 @@ bool has_other_tls_to_servers(const config::settings& before, const config::sett
     const auto wishes = [](const config::settings& of) {
         return std::tie(of.ssl, of.backend_ssl_mode, of.backend_ssl_ca_cert,
                         of.backend_ssl_crl_file, of.backend_ssl_cert, of.backend_ssl_key,
-                        of.ssl_ca_cert, of.ssl_ca_cert_dir, of.ssl_min_protocol_version);
+                        of.ssl_ca_cert, of.ssl_ca_cert_dir, of.ssl_min_protocol_version,
+                        of.backend_discovery_ssl_name);
     };
     return wishes(before) != wishes(after);
 }

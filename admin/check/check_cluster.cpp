@@ -190,6 +190,12 @@ private:
         const auto& facts = told_by(&standby);
         if (!facts.in_recovery) return;
         if (facts.lsn == 0 && standby.look.seen.unsupported != 0) {
+            if (of_.node(standby.node).is_discovered &&
+                of_.values.backend_discovery == config::discovery_source::query)
+                return say(severity::notice, &standby,
+                           "standby reports no WAL position: it is not used for causal reads or "
+                           "the query cache, and only backend_discovery_query can report its lag",
+                           {});
             return say(severity::warning, &standby,
                        "standby reports no WAL position: its replication lag is unknown, and it is "
                        "not used for causal reads or the query cache",

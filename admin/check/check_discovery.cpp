@@ -1,8 +1,9 @@
 #include "admin/check/check_discovery.hpp"
 
-#include "admin/cli/blocking.hpp"
 #include "admin/problems/discovery_problems.hpp"
 #include "core/base/counted.hpp"
+#include "core/runtime/task_group.hpp"
+#include "ha/client/password_source_io.hpp"
 #include "ha/discovery/reconciler.hpp"
 #include "ha/discovery/sources_io.hpp"
 
@@ -39,6 +40,13 @@ runtime::awaitable<ha::discovery_answer> ask_source(runtime::executor home, cons
     co_return ha::list_members(answer, of.cluster.nodes);
 }
 
+runtime::awaitable<> store_answer(runtime::awaitable<ha::discovery_answer> request,
+                                  ha::discovery_answer& answer, ha::password_source& passwords)
+{
+    answer = co_await std::move(request);
+    passwords.stop();
+}
+
 bool repeats_a_node(const ha::server_evidence& server, const ha::cluster_evidence& seen)
 {
     return std::ranges::any_of(seen.servers, [&server](const ha::server_evidence& other) {
@@ -54,8 +62,12 @@ std::vector<config::diagnostic> discover_servers(configuration& of,
                                                  const runtime::tls_contexts& tls)
 {
     if (!of.cluster.discovers()) return {};
-    const auto answer = run_blocking<ha::discovery_answer>(
-        [&](runtime::executor home) { return ask_source(home, of, tls); });
+    boost::asio::io_context loop{1};
+    ha::password_source passwords{loop.get_executor(), of.values};
+    runtime::task_group tasks{loop.get_executor()};
+    ha::discovery_answer answer;
+    tasks.spawn([&] { return store_answer(ask_source(tasks.home(), of, tls), answer, passwords); });
+    loop.run();
     ha::reconciler found;
     found.configure(of.values);
     const auto failure = found.on_answer(answer, {});

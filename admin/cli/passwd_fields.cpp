@@ -169,7 +169,7 @@ secret field_maker::make_verifier(std::string_view user, const secret& password)
         const auto made = protocol::scram_verifier::from_keys(*keys, salt, wanted->iteration_count);
         return made ? secret{made->to_text()} : secret{};
     }
-    if (!values.backends.empty()) {
+    if (!values.backends.empty() || values.backend_discovery != config::discovery_source::off) {
         terminal_ << fmt::format(
             "WARNING: no server requested SCRAM authentication for user {}: the verifier has a new "
             "salt, and will not work with a server that requires SCRAM\n",

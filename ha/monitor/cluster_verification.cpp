@@ -57,10 +57,13 @@ void cluster_state::note_discovered(record& node, const observation& seen)
 int cluster_state::original_of(const record& node) const
 {
     if (node.config.id == decided_.primary || node.facts.start_time.empty()) return -1;
+    const bool is_leader = manager_ && manager_->leader == node.config.id;
     for (const auto& other : records_) {
         if (&other == &node || other.facts.start_time != node.facts.start_time ||
             other.facts.system_identifier != node.facts.system_identifier)
             continue;
+        // The previous address of a leader may go on working.
+        if (is_leader && other.config.is_discovered) continue;
         const bool precedes = other.config.is_discovered
                                   ? other.config.id < node.config.id && !other.config.is_draining
                                   : !may_be_several(other);

@@ -270,6 +270,7 @@ def test_configuration(cluster):
 
 def test_pages_of_settings(cluster):
     machine = Machine(cluster)
+    machine.play(*blocks_of(ROOT / "docs/discovery.md"))
     for name in ("pooling.md", "reading-your-writes.md", "query-cache.md", "patroni.md", "synchronous.md"):
         for block in blocks_of(ROOT / "docs" / name):
             machine.play(block)

@@ -537,7 +537,7 @@ def test_the_configuration_for_aurora_has_no_fault():
 
 def test_sessions_follow_the_addresses_of_an_operator_or_of_aurora():
     """Its address for writes moves to the promoted server, and that for reads to another standby."""
-    texts = [objects()["ConfigMap"]["data"]["pgpool.conf"], (PACKAGING / "aurora/pgpool.conf").read_text()]
+    texts = [objects()["ConfigMap"]["data"]["pgpool.conf"], (PACKAGING / "aurora/reader-endpoint.conf").read_text()]
     for text in texts:
         with harness.Cluster(2) as cluster, Relay() as writer, Relay() as reader:
             first, second, third = (server.port for server in cluster.servers)

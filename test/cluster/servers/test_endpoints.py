@@ -14,7 +14,7 @@ from test_names import hanging_names
 from web import Web
 
 PACKAGING = Path(__file__).resolve().parents[3] / "packaging"
-AURORA, KUBERNETES = "aurora/pgpool.conf", "kubernetes/pgtorii.yaml"
+AURORA, KUBERNETES = "aurora/reader-endpoint.conf", "kubernetes/pgtorii.yaml"
 WRITE = "INSERT INTO t VALUES (1) RETURNING inet_server_port()"
 
 

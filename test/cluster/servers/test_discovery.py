@@ -1,0 +1,331 @@
+"""backend_discovery with dnsmasq, with a simulation of Aurora, and with Patroni."""
+
+import contextlib
+import json
+import re
+import subprocess
+import threading
+from pathlib import Path
+
+import harness
+from certificates import Authority
+from name_server import name_server
+from patroni import Team
+from relay import Relay
+from scenario import DONE, PORT, Operated, kill, point, prepared
+from web import Web
+
+TEST_LIMIT = 180  # seconds
+AURORA = Path(__file__).resolve().parents[3] / "packaging/aurora/pgpool.conf"
+NAME = "pods.test"
+PODS = [f"127.0.1.{number}" for number in range(1, 5)]
+WRITER = {"cluster_manager": "none", "backend_hostname0": "127.0.0.1", "backend_weight0": 0,
+          "backend_flag0": "ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER", "sr_check_user": "monitor"}
+BY_DNS = {**WRITER, "backend_discovery": "dns", "backend_discovery_hostname": NAME}
+READ = "SELECT count(*), inet_server_port() FROM t"
+
+
+class Discovering(Operated):
+    """A pgtorii that has only the backends which the test names."""
+
+    def __init__(self, cluster, **settings):
+        unset = {f"backend_{name}{node}": None for name in ("hostname", "port", "weight", "application_name")
+                 for node in range(len(cluster.servers))}
+        super().__init__(cluster, **{**unset, "waits": False, "auto_promote": None,
+                                     "backend_discovery_period": "200ms", **settings})
+
+    def servers(self) -> dict[str, dict]:
+        return {each["name"]: each for each in Web(self).get("/api/servers").json["servers"]}
+
+    def until_serving(self, *names: str) -> None:
+        """Returns when these are all nodes, and none of them is down."""
+        self.until(lambda: {name: each["reason"] for name, each in self.servers().items()} == dict.fromkeys(names),
+                   f"the nodes are {names}")
+
+    def until_reason(self, host: str, reason: str | None) -> None:
+        self.until(lambda: [each["reason"] for each in self.servers().values() if each["host"] == host] == [reason],
+                   f"{host} is {reason}")
+
+    def until_problem(self, code: str, words: str) -> None:
+        self.until(lambda: any(each["code"] == code and words in each["detail"]
+                               for each in Web(self).get("/api/problems").json["problems"]), f"{code}: {words}")
+
+    def until_reads(self, *servers) -> None:
+        self.until(lambda: self.read_ports() == {each.port for each in servers}, "the reads go to these servers")
+
+    def command(self, name: str) -> subprocess.CompletedProcess:
+        return subprocess.run([self.program, name, "-f", self.conf], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                              text=True)
+
+
+@contextlib.contextmanager
+def pods(cluster: harness.Cluster, port: int = 5432):
+    """Gives each server an address of PODS, and yields the relays."""
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(Relay(address, port, server.port))
+               for address, server in zip(PODS, cluster.servers, strict=False)]
+
+
+@contextlib.contextmanager
+def causal_load(gate: Discovering):
+    """Open sessions write rows and read them. Yields the ports that have served the reads."""
+    ports, stop = set(), threading.Event()
+
+    def work():
+        with contextlib.ExitStack() as stack:
+            sessions = [stack.enter_context(gate.session()) for _ in range(20)]
+            written = 0
+            while not stop.wait(0.02):
+                own = sessions[written % len(sessions)]
+                own.run("INSERT INTO t VALUES (1)")
+                written += 1
+                ((count, port),) = own.rows(READ)
+                assert count == written
+                ports.add(port)
+
+    thread = threading.Thread(target=work)
+    thread.start()
+    try:
+        yield ports
+    finally:
+        stop.set()
+        thread.join()
+
+
+def test_standbys_come_and_go_under_load():
+    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster):
+        primary, first, second = cluster.servers
+        authority = Authority()
+        issued = authority.issue("pods", f"DNS:{NAME}", "DNS:rw.test", "IP:127.0.0.1")
+        for server in cluster.servers:
+            for name, value in (("ssl_cert_file", issued.certificate), ("ssl_key_file", issued.key), ("ssl", "on")):
+                server.set(name, value)
+        names.publish(NAME, *PODS[:2])
+        with Discovering(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="session", num_init_children=30,
+                         backend_ssl_mode="verify-full", backend_ssl_ca_cert=authority.root) as gate:
+            gate.until_serving("127.0.0.1", "standby1")
+            with causal_load(gate) as ports, gate.session() as own:
+                own.run("PGPOOL SET client_idle_limit = 77")
+                gate.until(lambda: first.port in ports, "the first standby serves")
+                own.run("BEGIN")
+                assert own.one(PORT) == first.port
+                names.publish(NAME, *PODS[:3])
+                gate.until(lambda: second.port in ports, "open sessions read from the new standby")
+                assert [(each["hostname"], each["pg_status"]) for each in gate.nodes()] == [
+                    (host, "up") for host in ("127.0.0.1", *PODS[1:3])]
+                assert 'name="standby2"' in Web(gate).get("/metrics").text
+                assert "standby2" in gate.command("status").stdout
+                checked = gate.command("check")
+                assert checked.returncode == 0 and "lists 3 servers" in checked.stdout, checked
+
+                names.publish(NAME, PODS[0], PODS[2])
+                gate.log.wait_for("is being drained", alive=gate.process)
+                names.wait_for_queries(NAME, 4)
+                assert own.one(PORT) == first.port
+                own.run("COMMIT")
+                gate.until_serving("127.0.0.1", "standby2")
+                gate.until(lambda: first.count_backends() == 0, "the removed standby has no connections")
+                assert own.one("PGPOOL SHOW client_idle_limit") == "77"
+            assert "reload" not in gate.log.since()
+
+            gate.reload(backend_discovery_ssl_name="other.test")
+            gate.until_reads(primary)
+            gate.reload(backend_discovery_ssl_name="rw.test")
+            gate.until_reads(second)
+            gate.reload(delay_threshold=1)
+            second.pause_replay()
+            gate.write()
+            gate.until_reads(primary)
+
+
+def test_failures_of_the_name_server_and_reloads_remove_nothing():
+    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster), \
+            Discovering(cluster, **BY_DNS, backend_port0=cluster.primary.port) as gate:
+        primary, first, second = cluster.servers
+        names.publish(NAME, PODS[1])
+        gate.until_reads(first)
+        for name, addresses, words in ((NAME, (), "not known"), ("empty.test", (), "No address"),
+                                       (NAME, [f"127.0.2.{n}" for n in range(1, 200)], "more than 128")):
+            names.publish(NAME, *addresses)
+            gate.reload(backend_discovery_hostname=name)
+            gate.until_problem("discovery_failed", words)
+            names.wait_for_queries(name, 5)
+            assert gate.read_ports() == {first.port} and words in gate.command("check").stdout
+        with harness.stalled(names.process.pid):
+            gate.until_problem("discovery_failed", "Temporary failure")
+            assert gate.read_ports() == {first.port}
+        assert "was removed" not in gate.log.since()
+
+        # A backend takes the ID, without the counts and the detached state of the discovered node.
+        names.publish(NAME, PODS[1])
+        assert gate.ask("D", 1) == DONE
+        gate.reload(backend_hostname1="127.0.0.1", backend_port1=second.port, backend_weight1=1,
+                    backend_application_name1="fixed")
+        gate.until(lambda: gate.servers().get("standby1", {}).get("id") == 2, "the standby has another ID")
+        assert gate.servers()["fixed"]["statements"]["select"] == 0
+        gate.until_reads(first, second)
+
+        assert gate.ask("D", 2) == DONE
+        gate.restart()
+        gate.until_reads(first, second)
+        gate.reload(backend_discovery="off")
+        assert gate.read_ports() == {second.port}
+
+
+def test_another_cluster_at_a_reused_address_gets_no_client():
+    with name_server() as names, prepared(harness.Cluster(1)) as cluster, pods(cluster) as relays, \
+            Discovering(cluster, **BY_DNS, backend_port0=cluster.primary.port, health_check_max_retries=100,
+                        failover_on_backend_error="off") as gate:
+        primary, standby = cluster.servers
+        foreign = cluster.make_server("foreign")
+        cluster.servers.append(foreign)
+        harness.call(cluster.programs / "initdb", "-D", foreign.directory, "-U", "postgres", "--no-sync",
+                     log=foreign.log.path)
+        foreign.start()
+        foreign.run("CREATE ROLE monitor LOGIN")
+        foreign.set("log_connections", "on")
+        foreign.stop()
+        (foreign.directory / "standby.signal").touch()
+        foreign.start()
+        names.publish(NAME, PODS[1])
+        gate.until_reads(standby)
+        kill(standby)
+        gate.log.wait_for("health check failed on node 1", alive=gate.process)
+        relays[1].target = foreign.port
+        assert gate.read_ports() == {primary.port}
+        gate.until_problem("node_unverified", "another cluster")
+        assert gate.read_ports() == {primary.port} and "another cluster" in gate.command("check").stdout
+        assert "user=monitor" in foreign.log.since() and "application_name=test" not in foreign.log.since()
+        standby.start()
+        relays[1].target = standby.port
+        gate.until_reads(standby)
+
+
+def test_a_failover_behind_the_service_of_the_primary():
+    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster), \
+            Relay(target=cluster.primary.port) as service, \
+            Discovering(cluster, **BY_DNS, backend_port0=service.port, causal_reads="session",
+                        memory_cache_enabled="on", causal_reads_timeout="10s") as gate, gate.session() as own:
+        old, new, other = cluster.servers
+        names.publish(NAME, *PODS[:3])
+        gate.until_serving("127.0.0.1", "standby1", "standby2")
+        gate.until_reads(new, other)
+        new.promote()
+        service.target = new.port
+        gate.until_reason(PODS[0], "stale timeline")
+        assert gate.write() == new.port and gate.read_ports() == {new.port}
+        gate.until_problem("node_unverified", "timeline 1")
+        point(other, new.port)
+        old.rejoin(new)
+        gate.until_serving("127.0.0.1", "primary", "standby2")
+        gate.until_reads(old, other)
+        gate.until(lambda: own.one(PORT) != new.port, "the open session returns to a standby")
+        for count in range(2, 5):
+            own.run("INSERT INTO t VALUES (1)")
+            assert own.rows(READ)[0] in ((count, old.port), (count, other.port))
+            assert {own.one("SELECT sum(i) FROM t") for _ in range(20)} == {count}
+        assert not new.statements(0, "sum(i)")
+        assert len(old.statements(0, "sum(i)") + other.statements(0, "sum(i)")) < 30, "the cache serves"
+
+
+def test_the_query_for_aurora():
+    shipped = dict(re.findall(r"^(backend_discovery\w*|\w*delay_\w+|sr_check_period) = '?(.*?)'?(?: +#.*)?$",
+                              AURORA.read_text(), re.MULTILINE))
+    query = re.sub(r"\.\w+\.[\w-]+\.rds\.amazonaws\.com", "", shipped["backend_discovery_query"]).replace("''", "'")
+    port = harness.hold_port()
+    shipped |= {"backend_discovery_query": query, "backend_discovery_period": "200ms", "backend_discovery_port": port}
+    with prepared(harness.Cluster(2)) as cluster, pods(cluster, port):
+        writer, first, second = cluster.servers
+        for name in ("current_wal_lsn", "current_wal_insert_lsn", "last_wal_replay_lsn", "last_wal_receive_lsn",
+                     "stat_get_wal_receiver"):
+            cluster.run(f"REVOKE EXECUTE ON FUNCTION pg_{name} FROM PUBLIC")
+        cluster.run(f"""
+            CREATE TABLE status (server_id text, session_id text, replica_lag_in_msec real,
+                                 last_update_timestamp timestamptz DEFAULT 'infinity');
+            INSERT INTO status VALUES ('{PODS[0]}', 'MASTER_SESSION_ID', NULL, NULL);
+            CREATE FUNCTION aurora_replica_status() RETURNS SETOF status SECURITY DEFINER LANGUAGE sql
+                AS 'TABLE status'""")
+        with Discovering(cluster, **WRITER, **shipped, backend_port0=writer.port, causal_reads="session") as gate, \
+                gate.session() as own:
+            assert own.one(PORT) == writer.port
+            writer.run(f"INSERT INTO status VALUES ('{PODS[1]}', 'a', 12.5), ('{PODS[2]}', 'b', 20)")
+            gate.until_serving("127.0.0.1", *PODS[1:3])
+            gate.until_reads(first, second)
+            gate.until(lambda: gate.servers()[PODS[1]]["delay_seconds"] == 0.0125, "the lag is shown")
+            gate.until(lambda: own.one(PORT) != writer.port, "the open session moves to a reader")
+            own.run("INSERT INTO t VALUES (1)")
+            assert own.rows(READ) == [(1, writer.port)]
+            assert len(set(re.findall(r"(\d+)\|.*FROM aurora_replica_status", writer.log.since()))) == 1
+            checked = gate.command("check")
+            assert checked.returncode == 0 and "lists 3 servers" in checked.stdout, checked
+            assert "lag is unknown" not in checked.stdout
+
+            writer.run("UPDATE status SET replica_lag_in_msec = 60000 WHERE session_id = 'a'")
+            gate.until_reads(second)
+            writer.run("UPDATE status SET last_update_timestamp = now() - interval '2 min' WHERE session_id = 'b'")
+            gate.until_reads(writer)
+            writer.run("UPDATE status SET replica_lag_in_msec = 1, last_update_timestamp = 'infinity'")
+            gate.until_reads(first, second)
+            for wrong, words in (("SELECT 1 / 0", "division by zero"), ("SELECT 1 AS hots", 'column "hots"'),
+                                 ("SELECT 1 AS port", 'no column "host"'), (";", "no result set"),
+                                 ("SELECT 'a b' AS host", "invalid host name"),
+                                 ("SELECT '' AS host, 'x' AS lag", 'invalid number "x"'),
+                                 ("SELECT '' AS host WHERE false", "is empty"),
+                                 ("SELECT '' AS host FROM generate_series(1, 9999)", "more than 128")):
+                gate.reload(backend_discovery_query=wrong)
+                gate.until_problem("discovery_failed", words)
+            gate.until_reads(writer)  # the last lag has become too old
+            gate.until_serving("127.0.0.1", *PODS[1:3])
+            gate.reload(backend_discovery_query=query)
+            gate.until_reads(first, second)
+            writer.run("DELETE FROM status WHERE session_id IN ('a', 'b')")
+            gate.until_serving("127.0.0.1")
+
+            for name, wrong, right, words in (("cluster_manager", "builtin", "none", "cluster_manager = builtin"),
+                                              ("use_watchdog", "on", None, "cannot be used with use_watchdog"),
+                                              ("backend_discovery", "dns", "query", "requires backend_discovery_host"),
+                                              ("backend_discovery", "patroni", "query", "and patroni_urls"),
+                                              ("backend_flag0", None, None, "the flag ALWAYS_PRIMARY")):
+                gate.write_conf(**{name: wrong})
+                checked = gate.command("--check-config")
+                assert checked.returncode == 1 and words in checked.stdout, checked
+                gate.write_conf(**{name: right})
+
+
+def test_patroni_without_any_backend():
+    with Team() as team, Discovering(
+            team, cluster_manager="patroni", backend_discovery="patroni", patroni_user="admin",
+            patroni_password="secret", patroni_urls=",".join(f"127.0.0.1:{each.api_port}" for each in team.servers)
+    ) as gate:
+        old, new = team.servers[team.leader()], team.servers[1 - team.leader()]
+        gate.until_serving("one", "two")
+        with gate.session() as own:
+            own.run("CREATE TABLE t (i int)")
+        gate.until_reads(new)
+        checked = gate.command("check")
+        assert checked.returncode == 0 and "lists 2 servers" in checked.stdout, checked
+        gate.reload(backend_hostname0="127.0.0.1", backend_port0=new.port)
+        assert "it is the discovered primary" in gate.log.since()
+        gate.reload(backend_hostname0=None, backend_port0=None)
+        assert "reload result: applied" in gate.log.since()
+
+        assert gate.ask("J", 1) == DONE
+        assert gate.write() == new.port
+        gate.until_reads(old)
+        assert gate.ask("D", 0) == DONE
+        gate.restart()  # the leader now gets the ID of the detached node
+        gate.until_serving("one", "two")
+        assert gate.primary() == 0 and gate.write() == new.port
+        gate.until_reads(old)
+
+        with Relay(PODS[0], target=new.port) as moved:
+            settings = json.loads(new.file.read_text())
+            settings["postgresql"]["connect_address"] = f"{PODS[0]}:{moved.port}"
+            new.file.write_text(json.dumps(settings))
+            new.set_tags()
+            gate.until_primary(2)
+            gate.until_serving("one", "two")
+            assert gate.write() == new.port
+            gate.until_reads(old)
+            old.set_tags(noloadbalance=True)
+            gate.until_reads(new)
