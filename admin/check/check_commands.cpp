@@ -239,6 +239,7 @@ std::vector<command> commands_of(const config::settings& values)
         {"restart_command", values.restart_command},
         {"replication_delay_source_cmd", values.replication_delay_source_cmd},
         {"ssl_passphrase_command", values.ssl_passphrase_command},
+        {"secret_refresh_command", values.secret_refresh_command},
         {"server_password_command", values.server_password_command},
     };
     std::erase_if(found, [](const command& each) { return config::trimmed(each.text).empty(); });

@@ -5,6 +5,7 @@ import os
 import shutil
 import ssl
 import subprocess
+from pathlib import Path
 
 import psycopg2
 
@@ -47,12 +48,26 @@ def output_of(*arguments) -> str:
     return subprocess.run([Gate.program, *arguments], capture_output=True, text=True, timeout=harness.WAIT_LIMIT).stdout
 
 
+def encrypt(key: Path) -> None:
+    key.write_bytes(subprocess.check_output(["openssl", "pkey", "-in", key, "-aes128", "-passout", "pass:word"]))
+
+
+def test_a_change_during_the_start_is_not_missed(cluster):
+    """ssl_passphrase_command runs after pool_passwd has been read."""
+    own, path = cluster.authority.issue("own"), harness.make_directory() / "pool_passwd"
+    encrypt(own.key)
+    with Gate(cluster, secret_check_period=1, ssl="on", ssl_cert=own.certificate, ssl_key=own.key, pool_passwd=path,
+              ssl_passphrase_command=f"echo ann:TEXTa >{path}; echo word", enable_pool_hba="on",
+              files={"pool_hba.conf": HBA}) as gate:
+        gate.log.wait_for(RELOADED)
+        assert logs_in(gate, password="a")
+
+
 def test_a_certificate_waits_for_its_key_and_holds_up_no_password(cluster):
     first, second = cluster.authority.issue("first"), cluster.authority.issue("second")
     old, new = first.certificate.read_text(), second.certificate.read_text()
     runs = harness.make_directory() / "runs"
-    key = subprocess.check_output(["openssl", "pkey", "-in", first.key, "-aes128", "-passout", "pass:word"], text=True)
-    first.key.write_text(key)
+    encrypt(first.key)
     with Gate(cluster, secret_check_period=1, ssl="on", rest_ssl="on", ssl_cert=first.certificate, ssl_key=first.key,
               ssl_passphrase_command=f"echo >>{runs}; echo word") as gate, gate.session(sslmode="require") as own:
         with logging(gate, "problem secret_rejected: changed TLS files"):

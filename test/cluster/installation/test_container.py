@@ -433,7 +433,7 @@ def test_commands_in_the_container_need_no_options():
             (entry.home / writable).mkdir()
             with entry.started():
                 assert entry.call("check")[0] == 0  # which must leave the files of the running process
-                for command in ("check", "status", "route"):
+                for command in ("status", "check", "route"):
                     code, told = entry.execute(command)
                     assert code == 0 and "already in use" not in told, told
                 assert "pool_hba.conf" in refusal(entry, "bob")
