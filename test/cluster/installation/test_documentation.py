@@ -14,7 +14,7 @@ HERE = Path(__file__).parent
 TEST_LIMIT = 600
 # No block on these pages, or another test has them.
 OTHERS = {"architecture.md", "containers.md", "differences.md", "commits.md", "maintenance.md", "notifications.md",
-          "load-balancers.md", "parameters.md", "rejoin.md", "scripts.md", "testing.md", "three-hosts.md",
+          "load-balancers.md", "kubernetes.md", "parameters.md", "rejoin.md", "scripts.md", "testing.md", "three-hosts.md",
           "troubleshooting.md", "upgrading.md", "commands.md"}
 ENTER = """set -e
 mount -t tmpfs none "$1"
