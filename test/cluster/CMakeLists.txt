@@ -18,12 +18,14 @@ foreach(row IN LISTS rows)
   set(cost_of_test_${module}.py ${seconds})
   list(APPEND labels_of_test_${module}.py ${row})
 endforeach()
+list(REMOVE_ITEM modules test_kubernetes.py test_pods.py)  # only in test/run long
 if(PGTORII_SANITIZE)
   list(REMOVE_ITEM modules test_load.py test_verbs.py test_differential.py test_differences.py test_lag.py
     test_transparency.py test_route.py test_route_agrees.py test_passwd.py test_auth_rules.py test_postgres18.py
     test_quickstart.py test_patroni.py test_failover_commands.py test_status_page.py test_metrics.py test_doctor.py
     test_container.py test_package.py test_documentation.py test_import_pgbouncer.py test_watchdog_hosts.py
-    test_script_calls.py test_watchdog_service.py test_service_files.py test_problems.py test_rejoin.py test_three_hosts.py)
+    test_script_calls.py test_watchdog_service.py test_service_files.py test_problems.py test_rejoin.py test_three_hosts.py
+    test_chart.py)
   if(PGTORII_SANITIZE STREQUAL thread)
     list(REMOVE_ITEM modules test_atomicity.py test_routing_cases.py)
   endif()
@@ -74,6 +76,9 @@ if(NOT PGTORII_SANITIZE)
   pgtorii_long_test(rejoin PGTORII_EVERY_STEP=1)
   pgtorii_long_test(rejoin_archive PGTORII_FAILOVERS=10)
   pgtorii_long_test(container PGTORII_IMAGE=1)
+  pgtorii_long_test(chart "")
+  pgtorii_long_test(kubernetes "")
+  pgtorii_long_test(pods PGTORII_IMAGE=1)
   pgtorii_long_test(package PGTORII_INSTALL=1)
   pgtorii_long_test(watchdog_hosts PGTORII_STOP=60)
   foreach(module deferred_begin dump_and_restore foreign_rows memcached_faults newer_servers older_servers stale_rows)
@@ -95,7 +100,7 @@ if(NOT PGTORII_SANITIZE)
     test_virtual_address.py test_watchdog_hosts.py test_watchdog_members.py test_watchdog_record.py
     test_watchdog_service.py test_witness.py test_watchdog_handover.py
     # Files, the command line, the resolver, the service manager and the browser.
-    test_configuration_files.py test_names.py test_service.py test_status_page.py test_verbs.py
+    test_chart.py test_configuration_files.py test_names.py test_service.py test_status_page.py test_verbs.py
     # They have their own servers in every run.
     test_new_logins.py test_newer_servers.py test_older_servers.py test_postgres18.py)
   foreach(major 13 18)

@@ -6,7 +6,6 @@ The image is built and run only with PGTORII_IMAGE=1, as root: that takes minute
 import contextlib
 import hashlib
 import os
-import platform
 import re
 import shutil
 import signal
@@ -19,12 +18,12 @@ import yaml
 import harness
 from certificates import Authority
 from gate import Gate
+from image import BUILDS_IMAGE, Builder
 from kubernetes_fields import find_unknown
 from relay import Relay
 from run import Skip
 from secret_volume import SecretVolume, served_certificate
 
-BUILDS_IMAGE = os.environ.get("PGTORII_IMAGE") == "1"
 TEST_LIMIT = 3000 if BUILDS_IMAGE else 180  # seconds
 
 PACKAGING = Path(__file__).parents[3] / "packaging"
@@ -518,7 +517,9 @@ def test_objects_of_kubernetes_fit_together():
     assert {each["name"] for each in container["volumeMounts"]} == {each["name"] for each in pod["spec"]["volumes"]}
     assert container["lifecycle"]["preStop"]["exec"]["command"][1] == "drain"
 
-    secrets = {each["name"]: "x" for each in container["env"]}
+    secret = harness.make_directory() / "secret"
+    secret.write_text("x")
+    secrets = {each["name"]: secret for each in container["env"]}
     code, told = Entry(made["ConfigMap"]["data"], **secrets).call("--check-config")
     assert code == 0 and CONTENT in told and len(told.splitlines()) == 1, told
 
@@ -545,6 +546,7 @@ def test_sessions_follow_the_addresses_of_an_operator_or_of_aurora():
             ports = {name: harness.hold_port() for name in ("port", "rest_port", "pcp_port")}
             changes = "".join(f"{name} = {port}\n" for name, port in ports.items())
             changes += "catalog_wait_timeout = '60s'\n"  # after it, a read rightly goes to the primary
+            changes += "peer_hosts = ''\n"
             entry = Entry({"pgpool.conf": f"{text}\nbackend_ssl_mode = disable\n{changes}"
                                           "backend_hostname0 = '127.0.0.1'\nbackend_hostname1 = '127.0.0.1'\n"
                                           f"backend_port0 = {writer.port}\nbackend_port1 = {reader.port}\n"},
@@ -563,69 +565,7 @@ def test_sessions_follow_the_addresses_of_an_operator_or_of_aurora():
 
 # The image ------------------------------------------------------------------------------------------------------------
 
-class Builder:
-    """buildah with images of its own. It needs neither a container runtime nor a registry."""
-
-    def __init__(self):
-        self.directory = harness.make_directory()
-        self._program = ["buildah", "--root", self.directory / "images", "--runroot", self.directory / "run",
-                         "--storage-driver", "vfs"]
-
-    def call(self, *arguments) -> str:
-        print("buildah", *arguments, flush=True)
-        done = subprocess.run([*self._program, *arguments], stdout=subprocess.PIPE, text=True)
-        assert done.returncode == 0, f"buildah has ended with {done.returncode}"
-        return done.stdout.strip()
-
-    def make_base(self) -> None:
-        """The image `base`, a Debian as small as the one of the registries."""
-        made = self.directory / "base.tar"
-        suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", suite, made], check=True)
-        container = self.call("from", "scratch")
-        self.call("add", "--quiet", container, made, "/")
-        self.call("commit", "--quiet", "--rm", container, "base")
-
-    def make_image(self) -> None:
-        """The image `pgtorii`, by the commands of docs/containers.md."""
-        context = self.directory / "container"
-        shutil.copytree(PACKAGING / "container", context, ignore=shutil.ignore_patterns("*.deb", "_CPack_Packages"))
-        subprocess.run(["cpack", "--config", Gate.program.parent / "CPackConfig.cmake", "-B", context], check=True)
-        self.call("build", "--isolation", "chroot", "--format", "docker", "--build-arg", "BASE=localhost/base",
-                  "--tag", "pgtorii", context)
-
-    @contextlib.contextmanager
-    def running(self, *options: str, **variables):
-        """A container with its entry point; gives its name."""
-        name = self.call("from", "localhost/pgtorii")
-        log = harness.LogFile(self.directory / f"{name}.log")
-        given = [f"--env={key}={value}" for key, value in variables.items()]
-        process = harness.start_process([*self._program, "run", "--isolation", "chroot", *options, *given, name, "--",
-                                         "/usr/local/bin/entrypoint"], log.path, as_owner=False)
-        try:
-            log.wait_for(r"primary node is \d", alive=process)
-            (pid,) = [pid for pid in harness.descendants_of(process.pid)
-                      if harness.program_of(pid) == "pgtorii"]
-            assert os.stat(f"/proc/{pid}").st_uid == 999
-            yield name
-            # A runtime sends this to the first process; buildah would kill it instead.
-            stop = self.call("inspect", "--format", "{{.Docker.Config.StopSignal}}", name)
-            os.kill(pid, signal.Signals[stop])
-            assert harness.wait_for_end(process) == 0
-        except BaseException:
-            print(log.since())
-            harness.kill_tree(process)
-            raise
-
-    def check_health(self, name: str, *options: str) -> None:
-        self.call("run", "--isolation", "chroot", *options, name, "--", "/usr/local/bin/entrypoint", "ready")
-
-
 def test_the_image_serves_by_variables_and_by_mounted_files():
-    if not BUILDS_IMAGE:
-        raise Skip("PGTORII_IMAGE=1 builds the image")
-    if os.geteuid() != 0:
-        raise Skip("only root can make a Debian and run the image")
     builder = Builder()
     builder.make_base()
     builder.make_image()
@@ -650,3 +590,14 @@ def test_the_image_serves_by_variables_and_by_mounted_files():
             with harness.Session(host="127.0.0.1", port=ports["port"], user="postgres", dbname="postgres") as own:
                 assert len(own.rows("SHOW POOL_NODES")) == 1
             builder.check_health(name, volume)
+
+
+def test_the_image_is_compiled_from_the_current_commit():
+    if not (PACKAGING.parent / ".git").exists():
+        raise Skip("this is no clone")
+    builder = Builder()
+    builder.make_base()
+    builder.make_image(compiles=True)
+    name = builder.call("from", "localhost/pgtorii")
+    commit = subprocess.check_output(["git", "-C", PACKAGING, "rev-parse", "HEAD"], text=True)[:7]
+    assert commit in builder.call("run", "--isolation", "chroot", name, "--", "sh", "-c", "pgtorii --version 2>&1")

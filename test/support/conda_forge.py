@@ -1,0 +1,40 @@
+"""Programs that Debian 12 lacks, from conda-forge by micromamba."""
+
+import fcntl
+import shutil
+import subprocess
+from pathlib import Path
+
+import harness
+from harness import Skip
+
+FETCH_LIMIT = 300  # seconds, for 150 MB
+
+
+def home(name: str, *packages: str) -> Path:
+    """The parent of `bin` and `lib`. Fetched once for a build; skips the test if that fails."""
+    kept = (harness.template_home or harness.make_directory()) / name
+    kept.mkdir(exist_ok=True)
+    with (kept / "lock").open("w") as lock:  # others may fetch it at the same time
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (kept / "is_complete").exists():
+            _fetch(packages, kept / "programs")
+            (kept / "is_complete").touch()
+    return kept / "programs"
+
+
+def _fetch(packages: tuple[str, ...], to: Path) -> None:
+    if not shutil.which("micromamba"):
+        raise Skip(f"{packages[0]} is fetched by micromamba, which is not installed")
+    shutil.rmtree(to, ignore_errors=True)
+    try:
+        done = subprocess.run(["micromamba", "create", "--yes", "--quiet", "--no-rc", "--override-channels",
+                               "--channel", "conda-forge", "--root-prefix", to.with_name("packages"), "--prefix", to,
+                               *packages],
+                              stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
+                              timeout=FETCH_LIMIT)
+    except subprocess.TimeoutExpired:
+        raise Skip("conda-forge does not answer") from None
+    if done.returncode:
+        print(done.stdout[-1000:], done.stderr[-2000:])
+        raise Skip(f"micromamba could not fetch {packages[0]}")
