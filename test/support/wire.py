@@ -186,13 +186,13 @@ class Scram:
 class Wire:
     """One connection."""
 
-    def __init__(self, port: int, host: str = "127.0.0.1", unix_path: str | None = None):
+    def __init__(self, port: int, host: str = "127.0.0.1", unix_path: str | None = None, source: str = ""):
         if unix_path:
             self.socket = socket.socket(socket.AF_UNIX)
             self.socket.settimeout(NO_ANSWER_LIMIT)
             self.socket.connect(unix_path)
         else:
-            self.socket = socket.create_connection((host, port), timeout=NO_ANSWER_LIMIT)
+            self.socket = socket.create_connection((host, port), NO_ANSWER_LIMIT, (source, 0) if source else None)
             self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self._input = b""
         self.parameters: dict[str, str] = {}
