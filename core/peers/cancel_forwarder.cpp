@@ -75,7 +75,7 @@ void cancel_forwarder::forward(request what)
 runtime::awaitable<> cancel_forwarder::serve(request what)
 {
     if (what.is_encrypted && !tls_) {
-        what.deliver({cancel_result::failed, "a reload has disabled TLS to other instances"});
+        what.deliver({cancel_result::failed, "a reload has removed peer_hosts"});
         co_return;
     }
     if (!budget_.take(what.client_host, clock::now())) {

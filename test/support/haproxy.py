@@ -24,7 +24,7 @@ class HAProxy:
         self.port = harness.hold_port()
         self.directory = harness.make_directory()
         printed = textwrap.dedent(re.search(r"^    listen .*\n(?: {8}.*\n)+", PAGE.read_text(), re.MULTILINE)[0])
-        text = re.sub(r" +server .*\n", "", printed).replace("bind :5432", f"bind 127.0.0.1:{self.port}")
+        text = re.sub(r"(?m)^ +server .*\n", "", printed).replace("bind :5432", f"bind 127.0.0.1:{self.port}")
         if version == 1:
             text = text.replace("send-proxy-v2", "send-proxy")
         for number, gate in enumerate(gates):

@@ -153,7 +153,9 @@ def test_health_checks_are_not_logged_and_gain_no_rights(cluster):
         for header in (*LOCAL, with_address, SIGNATURE + b"\x21\x31\0\xd8" + bytes(0xd8)):
             assert 'entry for host "127.0.0.1"' in wire.Wire(gate.port).ask(header, LOGIN).error["M"]
         assert re.search(r"(?m)^127\.0\.0\.1 ", gate.log.since())
-        gate.reload(authentication_timeout=1)
+        gate.stop()
+        gate.write_conf(authentication_timeout=1)
+        gate.start()
         mark = gate.log.mark()
         stalled = [wire.Wire(gate.port).send(each) for each in (b"PROXY TCP4", SIGNATURE + b"\x20\0\1\0")]
         for header in (b"", *LOCAL, text_header("127.0.0.1")):

@@ -77,7 +77,10 @@ def test_only_the_right_key_cancels_at_a_full_instance(cluster):
         assert results(other, "cancel_requests") == {"forwarded": 5, "unknown": 3}
         assert results(owner, "cancel_requests") == {}
 
-        owner.reload(ssl="off")
+        owner.stop()
+        owner.write_conf(ssl="off")
+        owner.start()
+        client = owner.wire()
         with blocked(cluster, client, is_canceled=False):
             wire.Wire(other.port).encrypt(context).send(key_of(client)).read_to_end()
         other.log.wait_for(f"could not forward cancel request\n.*port={owner.port}: .*(SSL|TLS)")
@@ -132,6 +135,20 @@ def test_neither_hung_peers_nor_another_clients_junk_hold_up_a_request(cluster):
         while select.select([hung], [], [], 0)[0]:
             connections.append(hung.accept())
         assert len(connections) == 4
+
+
+def test_many_requests_at_once_all_arrive(cluster):
+    tls, context = make_tls()
+    with pair(cluster, **tls) as (owner, other), owner.wire() as client:
+        for _ in range(3):  # together more than the limit for unsuccessful ones
+            requests = [wire.Wire(other.port) for _ in range(100)]
+            for each in requests[::10]:
+                each.encrypt(context)
+            for each in requests:
+                each.send(key_of(client))
+            other.reload()
+            assert not any(each.read_to_end() for each in requests)
+        assert results(other, "cancel_requests") == {"forwarded": 300}
 
 
 def test_a_stopping_instance_gets_requests_until_its_last_client_leaves(cluster):
