@@ -1,0 +1,311 @@
+"""server_password_command supplies the passwords of all server connections."""
+
+import collections
+import itertools
+import signal
+import subprocess
+import threading
+import time
+
+import psycopg2
+import psycopg2.extras
+
+import harness
+import printed_pages
+import web
+from certificates import Authority
+from gate import Gate
+
+STANDBYS = 1
+MARK = "s3same"  # in every server password
+ODD_USER = "o'dd $(exit 1); \"x"
+USERS = ("app", "monitor", "hashed", "token", ODD_USER)
+PORT = "SELECT inet_server_port()"
+WRITE = "INSERT INTO t VALUES (1)"
+APP = {"user": "app", "password": "own"}
+SCRIPT = """cd "$(dirname "$0")"
+echo "$PGTORII_SERVER_USER $PGTORII_SERVER_HOST $PGTORII_SERVER_PORT" >>runs
+password=$(cat "$PGTORII_SERVER_USER")
+echo "$password"
+. ./ending
+"""
+numbers = itertools.count()
+
+
+def quoted(name: str) -> str:
+    return '"' + name.replace('"', '""') + '"'
+
+
+def prepare(cluster):
+    cluster.run("".join(f"CREATE ROLE {quoted(user)} LOGIN REPLICATION;" for user in USERS) +
+                "ALTER ROLE monitor SUPERUSER; CREATE ROLE person LOGIN PASSWORD 'own';"
+                "CREATE TABLE t (i int); GRANT ALL ON t TO PUBLIC")
+    for server in cluster.servers:
+        server.write_hba("host all postgres all trust", "host all hashed all md5", "host all token all password",
+                         "host all all all scram-sha-256", "host replication app all scram-sha-256")
+
+
+class Store:
+    """A secret store with a file for each user. Its command also prints the password to standard error."""
+
+    def __init__(self, cluster, *users: str):
+        self.cluster = cluster
+        self.users = ("app", "monitor", *users)
+        self.directory = harness.make_directory()
+        for name, text in {"script": SCRIPT, "runs": "", "ending": ""}.items():
+            self.write(name, text)
+        self.rotate()
+
+    def write(self, name: str, text: str) -> None:
+        (self.directory / "new").write_text(text)
+        (self.directory / "new").rename(self.directory / name)
+
+    def publish(self, password: str) -> None:
+        for user in self.users:
+            self.write(user, password)
+
+    def alter(self, password: str) -> None:
+        with self.cluster.primary.session(options="-c log_statement=none") as admin:
+            for user in self.users:
+                admin.run(f"SET password_encryption = '{'md5' if user == 'hashed' else 'scram-sha-256'}';"
+                          f"ALTER ROLE {quoted(user)} PASSWORD '{password}'")
+
+    def rotate(self, padding: int = 0) -> None:
+        password = f"{MARK}{next(numbers)}" + "x" * padding
+        self.alter(password)
+        self.cluster.wait_for_replay()
+        self.publish(password)
+
+    def runs(self, user: str) -> list[str]:
+        return [line for line in (self.directory / "runs").read_text().splitlines() if line.startswith(user)]
+
+    def gate(self, method: str = "md5", **settings) -> Gate:
+        files = {"pool_hba.conf": f"host all all all {method}\nhost replication all all {method}\n",
+                 "pool_passwd": "".join(f"{user}:TEXTown\n" for user in self.users), **web.ACCESS["files"]}
+        return Gate(self.cluster, **{
+            **web.ACCESS, "files": files, "enable_pool_hba": "on", "sr_check_user": "monitor",
+            "health_check_user": "monitor", "log_min_messages": "debug5",
+            "server_password_command": f"sh -x {self.directory}/script # {MARK}", **settings})
+
+
+def login_error(gate: Gate, **login) -> str:
+    try:
+        gate.session(**APP | login).close()
+    except psycopg2.OperationalError as error:
+        assert MARK not in str(error)
+        return str(error)
+    return ""
+
+
+def problems(gate: Gate) -> set[str]:
+    found = web.Web(gate).get("/api/problems").json["problems"]
+    assert MARK not in str(found)
+    return {each["code"] for each in found}
+
+
+def check(gate: Gate, status: int) -> str:
+    done = subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], stdout=subprocess.PIPE,
+                          stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_LIMIT, check=False)
+    assert done.returncode == status and MARK not in done.stdout, done.stdout
+    return done.stdout
+
+
+def test_no_client_fails_while_the_password_changes_every_five_seconds(cluster):
+    store = Store(cluster)
+    standby = cluster.standbys[0]
+    marks = [server.log.mark() for server in cluster.servers]
+    done = threading.Event()
+    backends = collections.defaultdict(set)
+
+    def work(gate: Gate, session: harness.Session, kind: str):
+        backends[gate, kind].add(session.one(WRITE + " RETURNING pg_backend_pid()"))
+        assert session.one(PORT) == standby.port
+
+    def stay(gate: Gate):
+        with gate.session(**APP) as session:
+            while not done.wait(0.05):
+                work(gate, session, "open")
+
+    def reconnect(gate: Gate):
+        while not done.wait(0.2):
+            with gate.session(**APP) as session:
+                work(gate, session, "new")
+
+    def change_primary(password: str):
+        standby.pause_replay()
+        store.alter(password)
+        store.publish(password)
+
+    def rotate():
+        try:
+            for first, second in ((store.alter, store.publish), (store.publish, store.alter),
+                                  (change_primary, lambda _: standby.run("SELECT pg_wal_replay_resume()"))):
+                password = f"{MARK}{next(numbers)}"
+                time.sleep(1)
+                first(password)
+                time.sleep(1.5)
+                second(password)
+                time.sleep(2.5)
+        finally:
+            done.set()
+
+    with (store.gate(connection_cache="off", server_password_lifetime=1) as by_session,
+          store.gate(pool_mode="transaction", server_lifetime=1) as by_transaction):
+        gates = (by_session, by_transaction)
+        harness.run_in_parallel(rotate, *(lambda gate=gate, client=client: client(gate)
+                                          for gate in gates for client in (stay, stay, reconnect)))
+        assert len(backends[by_session, "open"]) == 2
+        assert len(backends[by_session, "new"]) > 3 and len(backends[by_transaction, "open"]) > 3
+        for gate in gates:
+            with gate.session(**APP) as session:
+                shown = [session.rows("SHOW POOL_STATUS"), session.rows("PGPOOL SHOW ALL")]
+            shown += [web.Web(gate).get(f"/api/{path}").json for path in ("parameters", "events", "pools")]
+            assert MARK not in str(shown) + gate.log.since()
+            assert "authentication failed" not in gate.log.since()
+    for server, mark in zip(cluster.servers, marks, strict=True):
+        assert 'authentication failed for user "app"' in server.log.since(mark)
+        assert MARK not in server.log.since(mark)
+
+
+def test_a_new_password_keeps_the_pool_and_its_connections(cluster):
+    store = Store(cluster)
+    example = printed_pages.blocks_of(printed_pages.ROOT / "docs/server-passwords.md")[0]
+    lines = example.replace("/run/secrets", str(store.directory)).replace("'", "").splitlines()
+    backend = WRITE + " RETURNING pg_backend_pid()"
+    with store.gate(pool_mode="transaction", **dict(line.split(" = ") for line in lines)) as gate:
+        with gate.session(**APP) as old:
+            old.run("BEGIN")
+            pids = {old.one(backend)}
+            store.rotate()
+            with gate.session(**APP) as new:
+                new.run("BEGIN")
+                pids.add(new.one(backend))
+                old.run("COMMIT")
+                new.run("COMMIT")
+        assert cluster.primary.count_backends(f"pid IN {tuple(pids)}") == 2
+        assert [each["user"] for each in web.Web(gate).get("/api/pools").json["pools"]].count("app") == 1
+
+
+def test_internal_connections_use_the_command(cluster):
+    store = Store(cluster)
+    primary, standby = cluster.servers
+    with store.gate(pool_mode="transaction", server_user_list="postgres:app", min_pool_size=3,
+                    auth_query="SELECT usename, passwd FROM pg_shadow WHERE usename = $1",
+                    causal_reads="session", causal_reads_timeout="10s") as gate:
+        store.rotate()
+        with gate.session(user="person", password="own") as session:
+            assert session.one("SELECT current_user") == "app"
+            session.run(WRITE)
+            assert session.one(PORT + " FROM t LIMIT 1") == standby.port  # needs the sampler and the catalog
+            harness.wait_until(lambda: standby.count_backends("usename = 'app'") >= 3, "min_pool_size is reached")
+            store.rotate()
+            session.run("LISTEN news")
+            for name in ("pgtorii listener", "pgtorii role check"):
+                primary.wait_for_backends(f"application_name = '{name}'")
+        with gate.session(**APP, connection_factory=psycopg2.extras.PhysicalReplicationConnection) as replica:
+            assert replica.rows("IDENTIFY_SYSTEM")
+        assert set(store.runs("app")) == {f"app 127.0.0.1 {server.port}" for server in cluster.servers}
+        assert not store.runs("person") and not problems(gate)
+        check(gate, 0)
+
+
+def test_only_clients_that_pgtorii_has_authenticated_use_the_command(cluster):
+    store = Store(cluster, ODD_USER)
+    with store.gate("scram-sha-256", environment={"PGTORII_SERVER_USER": "inherited"}) as gate:
+        assert "password authentication failed" in login_error(gate, password="wrong")
+        assert login_error(gate, password=(store.directory / "app").read_text())
+        assert not store.runs("app")
+        assert gate.one("SELECT current_user", user=ODD_USER, password="own") == ODD_USER
+        with gate.session(**APP):  # its pool has a cached login
+            for method, stored, hba, server_user in (
+                    ("trust", "", "on", ""), ("trust", "app:TEXTown", "on", ""), ("trust", "", "on", "*:app"),
+                    ("password", "", "on", ""), ("password", "", "on", "*:app"),
+                    ("md5", "", "off", ""), ("md5", "", "off", "*:app"), ("md5", "app:TEXTown", "off", "")):
+                gate.write_files({"pool_hba.conf": f"host all all all {method}\n",
+                                  "pool_passwd": f"other:TEXTx\n{stored}\n"})
+                gate.reload(enable_pool_hba=hba, server_user_list=server_user)
+                assert "failed" in login_error(gate), (method, stored, hba, server_user)
+        assert "server_password_command is not used for the connections of clients" in gate.log.since()
+        gate.reload(server_user_list="*:app")
+        assert not login_error(gate)
+        gate.reload(server_password_user_list="monitor")
+        assert "password authentication failed" in login_error(gate)
+
+
+def test_long_tokens_work_and_clear_text_needs_tls(cluster):
+    store = Store(cluster, "hashed", "token")
+    store.rotate(padding=8000 if cluster.major >= 14 else 900)
+    certificate = Authority().issue("db", "IP:127.0.0.1")
+    for server in cluster.servers:
+        for name, value in (("ssl_cert_file", certificate.certificate), ("ssl_key_file", certificate.key),
+                            ("ssl", "on")):
+            server.set(name, str(value))
+    with store.gate(health_check_user="token", connection_cache="off") as gate:
+        assert "does not use TLS" in login_error(gate, user="token")
+        assert check(gate, 1).count("does not use TLS") == 3  # two health checks and the client
+        assert not store.runs("token")
+        gate.reload(backend_ssl_mode="require")
+        for _ in range(2):
+            for user in ("app", "hashed", "token"):
+                assert gate.one(PORT, user=user, password="own") == cluster.standbys[0].port
+            check(gate, 0)
+            store.rotate()
+        assert MARK not in gate.log.since()
+
+
+def test_a_wrong_password_or_a_locked_role_causes_no_storm(cluster):
+    store = Store(cluster)
+    with store.gate(auth_cache_expire=0, connection_cache="off") as gate:
+        cluster.run("ALTER ROLE app NOLOGIN")
+        mark = cluster.primary.log.mark()
+        error = login_error(gate)
+        cluster.run("ALTER ROLE app LOGIN PASSWORD 'another'")
+        assert "not permitted to log in" in error
+        assert len(store.runs("app")) == cluster.primary.log.since(mark).count("not permitted") == 1
+
+        def fail():
+            assert 'rejected the password of user "app" from server_password_command' in login_error(gate)
+        harness.run_in_parallel(*[fail] * 10)
+        assert len(store.runs("app")) <= 12
+        assert cluster.primary.log.since(mark).count('authentication failed for user "app"') <= 40
+        harness.wait_until(lambda: "server_password_rejected" in problems(gate), "the problem is listed")
+        store.write("app", "another")
+        gate.reload()
+        assert not login_error(gate) and not problems(gate)
+
+
+def test_a_failing_command_causes_no_failover_and_a_failover_uses_the_command():
+    with harness.Cluster(1) as cluster:
+        prepare(cluster)
+        store = Store(cluster)
+        with store.gate(auto_promote="on", health_check_timeout=4, health_check_max_retries=0,
+                        server_password_lifetime=1, connection_cache="off") as gate, gate.session(**APP) as session:
+            session.run(WRITE)
+            store.write("ending", "exit 3")
+            gate.log.wait_for("problem server_password_command_failed")
+            assert not login_error(gate)  # with the last password
+
+            def log_in():
+                store.rotate()
+                assert 'server_password_command failed for user "app" and server 0: exit code 3' in login_error(gate)
+
+            def run_check():
+                assert "server_password_command failed: exit code 3" in check(gate, 1)
+            harness.run_in_parallel(log_in, run_check)
+            store.write("ending", "sleep 600")
+            gate.reload()
+            assert "server_password_command failed" in login_error(gate)
+            harness.wait_until(lambda: "timed out" in str(web.Web(gate).get("/api/problems").json), "it is killed")
+            session.run(WRITE)
+            assert "down" not in [node["status"] for node in gate.nodes(session)]
+            assert cluster.standbys[0].one("SELECT pg_is_in_recovery()")
+            assert gate.log.since().count(f'failed for user "monitor" at 127.0.0.1:{cluster.primary.port}') == 1
+
+            store.write("ending", "echo 600")
+            gate.reload()
+            harness.wait_until(lambda: not problems(gate), "the problems are resolved")
+            store.rotate()
+            cluster.primary.stop(signal.SIGQUIT)
+            gate.log.wait_for("primary node is 1")
+            assert gate.one(WRITE + " RETURNING inet_server_port()", **APP) == cluster.standbys[0].port
+            assert MARK not in gate.log.since()
