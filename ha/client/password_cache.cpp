@@ -9,6 +9,8 @@ namespace {
 constexpr std::chrono::milliseconds password_pause_min{100};
 constexpr std::chrono::seconds password_retry_pause_max{1};
 constexpr std::chrono::seconds password_fault_pause_max{5};
+/// How long logins wait for a run of a command that keeps failing, and so may hang again.
+constexpr std::chrono::seconds password_fault_wait{2};
 /// How long after the last login a fault is reported, and a failed command repeated.
 constexpr std::chrono::minutes password_fault_life{5};
 /// How long an expired and unused password is kept, in case the command fails.
@@ -94,6 +96,8 @@ void password_cache::request(const password_key& key, password_request asked, cl
         return answer(asked, {.password = other});
     if (!of.retry) of.retry = retry_period{.end = now + retry_window};
     if (asked.rejected) of.retry->has_rejection = true;
+    if (of.is_running && of.failure_count > 0 && now >= of.retry->end)
+        asked.deadline = std::min(asked.deadline, of.run_began_at + password_fault_wait);
     if (of.pause_end <= std::max(now, of.retry->end)) return of.waiting.push_back(std::move(asked));
     // No run is near. An expired password is better than none.
     answer(asked, {asked.rejected ? nullptr : of.latest, of.failure});

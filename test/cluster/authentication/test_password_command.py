@@ -8,7 +8,6 @@ import threading
 import time
 
 import psycopg2
-import psycopg2.extras
 
 import harness
 import printed_pages
@@ -43,6 +42,9 @@ def prepare(cluster):
     for server in cluster.servers:
         server.write_hba("host all postgres all trust", "host all hashed all md5", "host all token all password",
                          "host all all all scram-sha-256", "host replication app all scram-sha-256")
+    hba = cluster.primary.directory / "pg_hba.conf"
+    hba.write_text("local all token password\n" + hba.read_text())
+    cluster.primary.run("SELECT pg_reload_conf()")
 
 
 class Store:
@@ -202,11 +204,20 @@ def test_internal_connections_use_the_command(cluster):
             session.run("LISTEN news")
             for name in ("pgtorii listener", "pgtorii role check"):
                 primary.wait_for_backends(f"application_name = '{name}'")
-        with gate.session(**APP, connection_factory=psycopg2.extras.PhysicalReplicationConnection) as replica:
+        with gate.session(**APP, replication="database") as replica:
             assert replica.rows("IDENTIFY_SYSTEM")
         assert set(store.runs("app")) == {f"app 127.0.0.1 {server.port}" for server in cluster.servers}
         assert not store.runs("person") and not problems(gate)
         check(gate, 0)
+
+
+def test_discovery_and_discovered_standbys_use_the_command(cluster):
+    store = Store(cluster)
+    port = cluster.standbys[0].port
+    unset = {f"backend_{name}1": None for name in ("hostname", "port", "weight", "application_name")}
+    with store.gate(cluster_manager="none", backend_flag0="ALWAYS_PRIMARY", backend_discovery="query", waits=False,
+                    backend_discovery_query=f"SELECT '127.0.0.1' AS host, {port} AS port", **unset) as gate:
+        harness.wait_until(lambda: gate.one(PORT, **APP) == port, "the standby gets reads")
 
 
 def test_only_clients_that_pgtorii_has_authenticated_use_the_command(cluster):
@@ -250,6 +261,23 @@ def test_long_tokens_work_and_clear_text_needs_tls(cluster):
                 assert gate.one(PORT, user=user, password="own") == cluster.standbys[0].port
             check(gate, 0)
             store.rotate()
+        assert MARK not in gate.log.since()
+
+
+def test_clear_text_is_sent_over_a_unix_socket(cluster):
+    store = Store(cluster, "token")
+    primary = cluster.primary
+    with store.gate(backend_hostname0=primary.one("SHOW unix_socket_directories"), health_check_user="token") as gate:
+        assert gate.one(WRITE + " RETURNING inet_server_port()", user="token", password="own") is None
+        assert store.runs("token")
+        assert check(gate, 1).count("does not use TLS") == 1  # the standby
+
+
+def test_excessive_output_is_reported(cluster):
+    store = Store(cluster)
+    with store.gate(server_password_lifetime=1) as gate:
+        store.write("ending", f"yes {MARK} | head -c 1000000")
+        gate.log.wait_for("its output exceeds 32768 bytes")
         assert MARK not in gate.log.since()
 
 

@@ -181,6 +181,15 @@ TEST_CASE_METHOD(password_rotation, "A login without any password gets the comma
     pass(hangs ? 16s : 5s);
     REQUIRE(errors.size() == 1);
     CHECK_THAT(errors[0], Catch::Contains(hangs ? "not finished" : "is empty"));
+
+    // Once the fault is known, a hanging run delays no login.
+    hangs = false;
+    pass(1s);
+    hangs = true;
+    pass(8s);
+    log_in();
+    pass(10ms);
+    CHECK(errors.size() == 2);
 }
 
 TEST_CASE_METHOD(password_rotation, "A reload repeats a running password command")
