@@ -238,8 +238,10 @@ def test_only_clients_that_pgtorii_has_authenticated_use_the_command(cluster):
                 assert "failed" in login_error(gate), (method, stored, hba, server_user)
         assert "server_password_command is not used for the connections of clients" in gate.log.since()
         gate.reload(server_user_list="*:app")
-        assert not login_error(gate)
-        gate.reload(server_password_user_list="monitor")
+        with gate.session(**APP) as session:
+            gate.reload(server_password_user_list="monitor")
+            assert session.one(PORT) == cluster.primary.port  # it has no connection to the standby yet
+            gate.log.wait_for("no longer set for this user")
         assert "password authentication failed" in login_error(gate)
 
 
@@ -273,12 +275,18 @@ def test_clear_text_is_sent_over_a_unix_socket(cluster):
         assert check(gate, 1).count("does not use TLS") == 1  # the standby
 
 
-def test_excessive_output_is_reported(cluster):
+def test_excessive_output_is_reported_and_shutdown_kills_the_command(cluster):
     store = Store(cluster)
     with store.gate(server_password_lifetime=1) as gate:
         store.write("ending", f"yes {MARK} | head -c 1000000")
         gate.log.wait_for("its output exceeds 32768 bytes")
-        assert MARK not in gate.log.since()
+        gate.reload(server_password_command=f"exec sleep 600 # {MARK}")
+
+        def sleeping() -> list[int]:
+            return [pid for pid in harness.descendants_of(gate.process.pid) if "sleep" in harness.program_of(pid)]
+        commands = harness.wait_until(sleeping, "the new command runs")
+    assert not any(harness.state_of(pid) for pid in commands)
+    assert MARK not in gate.log.since()
 
 
 def test_a_wrong_password_or_a_locked_role_causes_no_storm(cluster):
