@@ -38,7 +38,7 @@ def test_the_package_has_the_alert_rules_and_the_dashboard():
     (shipped,) = yaml.safe_load((PACKAGING / "prometheus-alerts.yml").read_text())["groups"]
     rules = made["PrometheusRule/pgtorii"]["spec"]["groups"][0]["rules"]
     for rule, origin in zip(rules, shipped["rules"], strict=True):
-        assert origin.pop("expr") in rule.pop("expr") and rule == origin
+        assert origin.pop("expr") in rule.pop("expr") and rule == {"for": "1m", **origin}
 
 
 def test_a_release_alerts_for_its_own_pods_and_for_their_absence():

@@ -150,6 +150,18 @@ def test_a_session_outlives_a_replaced_standby_and_a_failover():
         harness.wait_until(lambda: not problems(pod), "no problem remains")
 
 
+def test_the_connections_of_four_pods_fit_a_default_server():
+    with CloudNativePg() as cluster, cluster.pod(chart.render({})) as pod, contextlib.ExitStack() as stack:
+        own = stack.enter_context(pod.session("app"))
+        wait_for_reads(own, cluster.standbys[0])
+        own.run("LISTEN news")
+        for _ in range(int(own.one("PGPOOL SHOW num_init_children")) * int(own.one("PGPOOL SHOW max_pool"))):
+            stack.enter_context(pod.session("app")).run("BEGIN; INSERT INTO t VALUES (1)")
+        count = cluster.primary.count_backends()
+        print(f"{count} connections of one pod")
+        assert 4 * count <= 97
+
+
 def test_secrets_are_rotated_under_any_user_id():
     old, new = Authority(), Authority()
     objects = chart.render({"tls": {"existingSecret": "tls"}, "auth": {"checkSecret": "pg-pgtorii"},
@@ -248,9 +260,10 @@ def test_a_session_follows_a_failover_of_patroni():
     host.address = "127.0.0.1"
     secrets = {"pgtorii.pg.credentials.postgresql.acid.zalan.do": MONITOR,
                "pg-ca": {"ca.crt": authority.root.read_text()}}
+    parameters = {**server_tls(authority, "pg"), "hot_standby_feedback": "on"}
     rules = ["local all all trust", "host all,replication postgres all trust", "hostssl all all all scram-sha-256"]
     with host.entered(), contextlib.closing(ClusterDns(host)) as dns, \
-            Team(postgresql={"parameters": server_tls(authority, "pg"), "pg_hba": rules}) as team:
+            Team(postgresql={"parameters": parameters, "pg_hba": rules}) as team:
         leader, replica = team.servers[team.leader()], team.servers[1 - team.leader()]
         with leader.session() as direct:
             direct.run(ROLES)

@@ -5,6 +5,8 @@
 {{- range $groups }}
   {{- range .rules }}
     {{- $_ := set . "expr" (printf "(%s) and on (namespace, job, instance) %s" .expr $targets) }}
+    {{- /* Short problems are routine while pods are replaced and DNS catches up. */}}
+    {{- $_ := set . "for" (.for | default "1m") }}
   {{- end }}
 {{- end -}}
 apiVersion: monitoring.coreos.com/v1
