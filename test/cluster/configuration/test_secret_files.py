@@ -25,7 +25,7 @@ def prepare(cluster):
     cluster.authority = Authority()
     cluster.run("CREATE ROLE ann LOGIN; CREATE ROLE checker LOGIN PASSWORD 'right' IN ROLE pg_monitor")
     for server in cluster.servers:
-        server.write_hba("host all checker 127.0.0.1/32 scram-sha-256")
+        server.write_hba("host all checker 127.0.0.1/32 scram-sha-256", "host all ann 127.0.0.1/32 trust")
 
 
 @contextlib.contextmanager
