@@ -54,8 +54,9 @@ class Discovering(Operated):
         self.until(lambda: self.read_ports() == {each.port for each in servers}, "the reads go to these servers")
 
     def command(self, name: str) -> subprocess.CompletedProcess:
-        return subprocess.run([self.program, name, "-f", self.conf], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                              text=True)
+        files = [] if name == "status" else self.arguments
+        return subprocess.run([self.program, name, "-f", self.conf, *files], stdout=subprocess.PIPE,
+                              stderr=subprocess.STDOUT, text=True)
 
 
 @contextlib.contextmanager
@@ -105,7 +106,7 @@ def test_standbys_come_and_go_under_load():
                          backend_ssl_mode="verify-full", backend_ssl_ca_cert=authority.root) as gate:
             gate.until_serving("127.0.0.1", "standby1")
             with causal_load(gate) as ports, gate.session() as own:
-                own.run("PGPOOL SET client_idle_limit = 77")
+                own.run("PGPOOL SET log_statement = on")
                 gate.until(lambda: first.port in ports, "the first standby serves")
                 own.run("BEGIN")
                 assert own.one(PORT) == first.port
@@ -125,7 +126,7 @@ def test_standbys_come_and_go_under_load():
                 own.run("COMMIT")
                 gate.until_serving("127.0.0.1", "standby2")
                 gate.until(lambda: first.count_backends() == 0, "the removed standby has no connections")
-                assert own.one("PGPOOL SHOW client_idle_limit") == "77"
+                assert own.one("PGPOOL SHOW log_statement") == "on"
             assert "reload" not in gate.log.since()
 
             gate.reload(backend_discovery_ssl_name="other.test")
@@ -183,7 +184,7 @@ def test_another_cluster_at_a_reused_address_gets_no_client():
                      log=foreign.log.path)
         foreign.start()
         foreign.run("CREATE ROLE monitor LOGIN")
-        foreign.set("log_connections", "on")
+        foreign.run("ALTER SYSTEM SET log_connections = on")
         foreign.stop()
         (foreign.directory / "standby.signal").touch()
         foreign.start()
