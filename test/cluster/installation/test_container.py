@@ -438,12 +438,12 @@ def test_commands_in_the_container_need_no_options():
                     assert code == 0 and "already in use" not in told, told
                 assert "pool_hba.conf" in refusal(entry, "bob")
                 encrypted = entry.execute("passwd", "-u", "bob", "bob-secret")[1].split()[-1]
-                volume.update({"pgpool.conf": f"{conf}health_check_max_retries = 777\n",
+                volume.update({"pgpool.conf": f"{conf}max_client_connections = 777\n",
                                "pool_hba.conf": "host all all all scram-sha-256\n",
                                "pool_passwd": f"checker:TEXTchecker-secret\nbob:{encrypted}\n"})
                 assert entry.execute("reload") == (0, "")
                 with log_in(entry, "bob") as own:
-                    assert own.one("PGPOOL SHOW health_check_max_retries") == "777"
+                    assert own.one("PGPOOL SHOW max_client_connections") == "777"
 
                 assert entry.execute("passwd", "-m", "-u", "postgres", "postgres-secret")[0] == 0
                 assert entry.execute("reload") == (0, "")
