@@ -253,6 +253,7 @@ void plan_runner::follow_manager()
     const auto expected = reported != 0 ? reported : record_.system_identifier;
     if (leader->config.is_discovered && leader->facts.system_identifier != expected) return;
     if (!record_.has_history) return tracking_.start_history(*leader);
+    if (follow_new_address(*leader)) return;
     // A member that is cut off from the others may report a leader of the past. The report is
     // current if Patroni has rewound the recorded primary to that leader.
     const bool is_older =
@@ -261,6 +262,25 @@ void plan_runner::follow_manager()
     if (!record_.plan.is_active())
         begin(plan_step::choosing, false, "Patroni reports a different leader.");
     adopt(*leader);
+}
+
+/// A discovered leader that has only changed its address is a new node, but its history goes on.
+/// As after any restart, check_restart() notices lost WAL.
+bool plan_runner::follow_new_address(const server_evidence& leader)
+{
+    const auto* const old = primary();
+    if (!old || old == &leader || !old->config.is_discovered || record_.plan.is_switchover ||
+        old->config.application_name != leader.config.application_name ||
+        is_foreign(record_, leader.facts) || leader.facts.timeline != record_.timeline)
+        return false;
+    if (record_.plan.is_active()) call_off("the primary has a new address");
+    ++record_.epoch;
+    record_.primary = leader.id();
+    record_.edit(leader.id()).history = node_history::current;
+    nodes_.set_state(leader.id(), node_state::serving);
+    nodes_.set_state(old->id(), node_state::former_primary);
+    tracking_.check_restart();
+    return true;
 }
 
 bool plan_runner::take_candidate(const server_evidence& next)

@@ -103,6 +103,7 @@ protected:
     bool adopt(const server_evidence& server);
     bool finish(const server_evidence& server);
     bool end_if_primary_is_back();
+    bool follow_new_address(const server_evidence& leader);
     void answer(outcome how);
 
     memory& own_;

@@ -73,7 +73,7 @@ void cluster_state::tell_fitness()
     for (auto& node : records_) {
         // Of one that is down, this has been told; whether it may serve matters when it answers
         // again.
-        if (node.is_down) {
+        if (node.is_down || !node.config.is_configured) {
             node.told = down_reason::none;
             continue;
         }

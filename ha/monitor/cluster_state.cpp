@@ -269,7 +269,7 @@ cluster_view_ptr cluster_state::on_record(cluster_record decided, moment when)
     for (auto& node : records_) {
         const auto before = decided_.node(node.config.id).state;
         const auto state = decided.node(node.config.id).state;
-        if (state == before) continue;
+        if (state == before || !node.config.is_configured) continue;
         if (state == node_state::detached) {
             node.restriction = local_restriction::none;
             tell(cluster_event::kind::node_detached, node);

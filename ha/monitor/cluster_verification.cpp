@@ -102,10 +102,13 @@ void cluster_state::verify(record& node)
     auto& own = node.discovered;
     if (own.objection == down_reason::none) own.objected_at = now_;
     own.objection = objection_to(node);
+    // Where pgtorii follows the roles, a second address of the primary would look like a split
+    // brain.
+    const bool has_grace = own.objection != down_reason::foreign_system &&
+                           (own.objection != down_reason::duplicate || !compares_histories());
     if (own.objection == down_reason::none) {
         own.is_admitted = !node.is_down && (own.is_admitted || !own.may_be_replaced);
-    } else if (own.objection == down_reason::foreign_system ||
-               now_ >= own.objected_at + verification_grace) {
+    } else if (!has_grace || now_ >= own.objected_at + verification_grace) {
         own.is_admitted = false;
     }
 }

@@ -323,10 +323,22 @@ def test_patroni_without_any_backend():
             settings = json.loads(new.file.read_text())
             settings["postgresql"]["connect_address"] = f"{PODS[0]}:{moved.port}"
             new.file.write_text(json.dumps(settings))
+            mark = gate.log.mark()
             new.set_tags()
             gate.until_primary(2)
             gate.until_serving("one", "two")
             assert gate.write() == new.port
+            gate.until_reads(old)
+            assert not re.search("to be lost|false primary|split brain|diverged", gate.log.since(mark))
+
+            # With a backend for the standby, after a restart, only the leader is discovered.
+            gate.write_conf(backend_hostname0="localhost", backend_port0=old.port, backend_weight0=1)
+            gate.restart()
+            gate.until_serving("localhost", new.name)
+            assert gate.write() == new.port
+            gate.until_reads(old)
+            gate.reload(backend_hostname0=None, backend_port0=None, backend_weight0=None)
+            gate.until_serving("one", "two")
             gate.until_reads(old)
             old.set_tags(noloadbalance=True)
             gate.until_reads(new)

@@ -128,3 +128,24 @@ TEST_CASE("A discovered leader needs the system identifier that Patroni reports"
     cluster.see(foreign);
     CHECK(cluster.view().primary == 0);
 }
+
+TEST_CASE("A discovered leader that restarts at another address keeps its standbys")
+{
+    using enum config::discovery_source;
+    std::vector<discovered_node> nodes{{0, "a", 5432, "one"}, {1, "b", 5432, "two"}};
+    world cluster{discovering(patroni, nodes)};
+    cluster.state.on_manager(manager_report{true, 0, {}, 7}, cluster.at());
+    cluster.see_all({started_at(primary(0), "a"), started_at(standby(1), "b"), absent(0)});
+    CHECK(!gets_sessions(cluster.node(0)));
+    nodes.push_back({2, "c", 5432, "one"});
+    cluster.state.on_configuration(discovering(patroni, nodes), cluster.at());
+    cluster.state.on_manager(manager_report{true, 2, {}, 7}, cluster.at());
+    const bool has_lost_wal = GENERATE(false, true);
+    auto moved = started_at(primary(2), "c");
+    moved.facts.lsn = has_lost_wal ? 500 : 2000;
+    moved.facts.fork_lsn = 0;
+    cluster.see(moved);
+    CHECK(cluster.view().primary == 2);
+    CHECK(gets_sessions(cluster.node(1)) == !has_lost_wal);
+    CHECK(cluster.view().loss_count == (has_lost_wal ? 1 : 0));
+}
