@@ -298,6 +298,17 @@ bool client_login::enter_with_link(const cancel_key& key)
         lease_.return_turn();
         return is_in;
     }
+    // Such a session reads where it has logged in, however far that server lags.
+    if (is_exclusive && client_.settings->causal_reads == config::causality::cluster &&
+        link.node() != client_.cluster().view->primary) {
+        client_.send_fatal({.sqlstate = "57P03",
+                            .message = "no primary server is available",
+                            .detail = "With causal_reads = cluster, a session whose password "
+                                      "pgtorii does not know needs the primary."});
+        lease_.drop(link);
+        lease_.return_turn();
+        return false;
+    }
     lease_.is_exclusive = is_exclusive;
     const auto told = lease_.welcome_by(link);
     const bool is_in = admit(told, key, std::exchange(link.login_notices, {}));
