@@ -225,3 +225,28 @@ TEST_CASE("What doesn't fit ends the conversation")
         CHECK_FALSE(talk.failure());
     }
 }
+
+TEST_CASE("A snapshot is identified by its ended transactions, its timeline and the last crash")
+{
+    const auto snapshot_of = [](std::string_view file, std::string_view ended,
+                                std::string_view marker) {
+        position_talk talk(monitor);
+        log_in(talk);
+        talk.ask(true, true);
+        CHECK(question_in(talk).find("stat_reset_time") != std::string::npos);
+        talk.on_bytes(answer_of({"1/10", file, "16", "8192", "700", ended, marker}).bytes());
+        const auto first = talk.position().value();
+        CHECK(first.xid == 700);
+        talk.ask(true, true);
+        CHECK(question_in(talk).find("stat_reset_time") == std::string::npos);
+        talk.on_bytes(answer_of({"1/90", file, "144", "8192", "700", ended}).bytes());
+        CHECK(talk.position().value().snapshot == first.snapshot);
+        return first.snapshot;
+    };
+    constexpr std::string_view file = "000000030000000100000000";
+    const auto known = snapshot_of(file, "698", "1");
+    CHECK(known == snapshot_of(file, "698", "1"));
+    CHECK(known != snapshot_of(file, "699", "1"));
+    CHECK(known != snapshot_of(file, "698", "2"));
+    CHECK(known != snapshot_of("000000040000000100000000", "698", "1"));
+}
