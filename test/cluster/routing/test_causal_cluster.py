@@ -8,11 +8,13 @@ import subprocess
 import harness
 import wire
 from gate import Gate
+from name_server import name_server
 from relay import Relay
-from scenario import PORT, Operated
+from scenario import PORT, Operated, prepared
 from stage import Memcached
 from test_atomicity import meanwhile
 from test_causal import READS, is_seen, marks_of, paused, resume, served
+from test_discovery import BY_DNS, NAME, PODS, Discovering, pods
 from wire import FLUSH, SYNC, bind, describe_statement, execute, parse, query
 
 STANDBYS = 2
@@ -237,7 +239,7 @@ def test_samples_for_each_read(cluster):
         for clients in (1, 32):
             marks = marks_of(cluster.servers)
             subprocess.run([cluster.programs / "pgbench", "-n", "-h127.0.0.1", f"-p{gate.port}", "-Upostgres",
-                            f"-c{clients}", f"-t{960 // clients}", "-f", gate.directory / "read.sql"],
+                            f"-c{clients}", f"-t{960 // clients}", "-f", gate.directory / "read.sql", "postgres"],
                            check=True, capture_output=True)
             assert served(cluster.standbys, marks[1:], "FROM seen") == 960
             ratios[clients] = len(cluster.primary.statements(marks[0], SAMPLE)) / 960
@@ -354,6 +356,27 @@ def test_the_sampler_follows_the_address_of_the_primary():
             standby.stop()
             standby.rejoin(new)
             gate.until(lambda: port_that_shows(reader, insert(new)) == standby.port, "it serves on the new timeline")
+
+
+def test_a_discovered_standby_does_not_inherit_the_position_of_its_node_id():
+    with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster):
+        prepare(cluster)
+        primary, first, second = cluster.servers
+        second.pause_replay()
+        number = insert(primary)
+        names.publish(NAME, *PODS[:2])
+        with Discovering(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="cluster") as gate, \
+                gate.session() as reader:
+            gate.until(lambda: port_that_shows(reader, number) == first.port, "the first standby serves")
+            node = gate.servers()["standby1"]["id"]
+            names.publish(NAME, PODS[0])
+            gate.until_serving("127.0.0.1")
+            names.publish(NAME, PODS[0], PODS[2])
+            gate.until_serving("127.0.0.1", "standby2")
+            assert gate.servers()["standby2"]["id"] == node
+            assert gate.read_ports() == {primary.port}
+            resume(second)
+            gate.until(lambda: port_that_shows(reader, insert(primary)) == second.port, "the second standby serves")
 
 
 def test_without_wal_functions_no_read_waits(cluster):
