@@ -10,6 +10,7 @@ import subprocess
 import harness
 import pcp
 import wire
+from certificates import Authority
 from gate import NEVER, Gate
 from mounts import mounted
 from test_load_balancers import LOGIN, make_tls, results, text_header
@@ -221,6 +222,29 @@ def test_watchdog_nodes_need_no_setting(cluster):
             harness.wait_until(lambda: not (owner.directory / f".s.PGSQL.{owner.port}").exists(), "it does not listen")
             cancel(cluster, client, wire.Wire(other.port))
         assert harness.wait_for_end(owner.process) == 0
+
+
+def test_encrypted_requests_use_the_watchdog_with_wd_ssl(cluster):
+    """The nodes do not know each other's client ports."""
+    authority, (_, context) = Authority(), make_tls()
+    own = authority.issue("localhost", "IP:127.0.0.1", "DNS:localhost")
+    context.load_verify_locations(authority.root)
+    closed = {f"pgpool_port{number}": harness.hold_port() for number in range(COUNT)}
+    with Trio(cluster, own=(closed,) * COUNT, ssl="on", wd_ssl="on", ssl_cert=own.certificate, ssl_key=own.key,
+              ssl_ca_cert=authority.root, **PATIENT) as trio:
+        other = trio.wait_for_leader()
+        with trio.others(other)[0].wire() as client:
+            cancel(cluster, client, wire.Wire(other.port).encrypt(context))
+        assert results(other, "cancel_requests") == {"forwarded": 1}
+
+
+def test_a_late_request_through_the_watchdog_cancels_nothing(cluster):
+    with watchdog_nodes(cluster, limits={"peer_cancel": 100}) as trio:
+        other = trio.wait_for_leader()
+        owner = trio.others(other)[0]
+        with owner.wire() as client, blocked(cluster, client, is_canceled=False), harness.stalled(owner.process.pid):
+            harness.wait_until(lambda: harness.state_of(owner.process.pid) == "T", "the owner is stopped")
+            assert wire.Wire(other.port).send(key_of(client)).read_to_end() == b""
 
 
 def test_the_life_check_sends_a_proxy_header_where_one_is_required(cluster):
