@@ -42,7 +42,6 @@ public:
         set("ssl", "on");
         set("ssl_cert", "server.crt", "self-signed; replace it with one that clients can verify");
         set("ssl_key", "server.key");
-        set("secret_check_period", "60", "changed certificates and passwords need no reload");
     }
 
     void set_servers()
