@@ -41,6 +41,16 @@ std::optional<config::diagnostic> redacted_error(const login_rules_outcome& logi
     return std::nullopt;
 }
 
+/// A reload runs the new command, so that it can replace one that fails. If the files have errors,
+/// it runs the current one, which may correct them.
+std::string next_refresh_command(const config::config_file& applied,
+                                 const config::settings& running)
+{
+    auto file = config::read_config_file(applied.path);
+    config::check_reload(file, applied, running);
+    return (file.loaded.has_errors() ? running : file.loaded.values).secret_refresh_command;
+}
+
 }  // namespace
 
 config::settings completed_settings(config::settings values, const command_line& call,
@@ -105,12 +115,12 @@ awaitable<reload_result> reloader::run()
     co_await lock();
     const scope_exit release{[this] { unlock(); }};
     log_reload(message_level::log, "reload config files.");
-    co_await run_refresh_command();
+    co_await run_refresh_command(next_refresh_command(applied_, *settings_));
     auto fresh = read();
     auto result = report(fresh);
     if (!command_failure_.empty()) {
-        result.warnings.push_back("secret_refresh_command failed: " + command_failure_);
-        log_reload(message_level::warning, result.warnings.back());
+        result.reasons.push_back("secret_refresh_command failed: " + command_failure_);
+        log_reload(message_level::warning, result.reasons.back());
     }
     if (result.reasons.empty()) {
         const auto settings = std::make_shared<const config::settings>(fresh.merged.values);
@@ -127,7 +137,6 @@ awaitable<reload_result> reloader::run()
         applied_ = std::move(fresh.file);
         certificates_ = secret_watch{std::move(fresh.secrets.certificates)};
         passwords_ = secret_watch{std::move(fresh.secrets.passwords)};
-        if (settings_->secret_refresh_command.empty()) command_failure_.clear();
     } else {
         result.status = reload_status::rejected;
         log_rejection(fresh);

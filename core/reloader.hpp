@@ -70,8 +70,7 @@ private:
     void log_rejection(const candidate& fresh) const;
     void log_changes(const candidate& fresh) const;
 
-    runtime::awaitable<> check_secrets();
-    runtime::awaitable<> run_refresh_command();
+    runtime::awaitable<> run_refresh_command(std::string text);
     runtime::awaitable<> check_files(secret_watch& watch, partial_reload reload);
     runtime::awaitable<std::string> reload_certificates(const file_digests& expected);
     runtime::awaitable<std::string> reload_passwords(const file_digests& expected);

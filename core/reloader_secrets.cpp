@@ -59,37 +59,36 @@ secret_failures reloader::failures() const
 awaitable<> reloader::watch_secrets()
 {
     runtime::timer pause{home_};
+    bool was_due = false;
     for (auto checked = clock::now();;) {
         while (settings_->secret_check_period.count() == 0)
             (void)co_await ended_.async_wait(runtime::tuple_token);
         pause.expires_after(secret_settle_time);
         const auto [stopped] = co_await pause.async_wait(runtime::tuple_token);
         if (stopped) co_return;
-        if (clock::now() < checked + settings_->secret_check_period &&
-            !certificates_.is_changing() && !passwords_.is_changing())
-            continue;
-        checked = clock::now();
-        co_await check_secrets();
+        const bool is_changing = certificates_.is_changing() || passwords_.is_changing();
+        // The command may write new secrets at each run, so its last ones must settle first.
+        const bool is_due =
+            clock::now() >= checked + settings_->secret_check_period && !(was_due && is_changing);
+        was_due = is_due;
+        if (is_due) {
+            checked = clock::now();
+            co_await lock();
+            const scope_exit release{[this] { unlock(); }};
+            co_await run_refresh_command(settings_->secret_refresh_command);
+        }
+        if (!is_due && !is_changing) continue;
+        co_await check_files(certificates_, &reloader::reload_certificates);
+        co_await check_files(passwords_, &reloader::reload_passwords);
     }
 }
 
-awaitable<> reloader::check_secrets()
+awaitable<> reloader::run_refresh_command(std::string text)
 {
-    {
-        co_await lock();
-        const scope_exit release{[this] { unlock(); }};
-        co_await run_refresh_command();
-    }
-    co_await check_files(certificates_, &reloader::reload_certificates);
-    co_await check_files(passwords_, &reloader::reload_passwords);
-}
-
-awaitable<> reloader::run_refresh_command()
-{
-    if (settings_->secret_refresh_command.empty()) co_return;
+    if (text.empty()) co_return command_failure_.clear();
     runtime::shell_command command;
     // Its messages would otherwise be logged at each check.
-    command.text = "exec 2>&1 >/dev/null; " + settings_->secret_refresh_command;
+    command.text = "exec 2>&1 >/dev/null; " + text;
     command.time_limit = refresh_command_limit;
     command.output_bytes_max = 512;
     const auto outcome = co_await runtime::run_shell(home_, std::move(command));

@@ -97,17 +97,23 @@ def test_a_revocation_takes_effect_once_a_reload_has_enabled_the_checks(cluster)
         assert not logs_in(gate, **client)
 
 
-def test_the_checks_follow_the_ca_of_the_servers():
+def test_server_connections_follow_the_ca_and_the_client_certificate():
     authority, other = Authority(), Authority("Another Root")
-    issued = authority.issue("db")
+    issued, own = authority.issue("db"), authority.issue("first", file="own")
+    subject = "SELECT s::text FROM pg_stat_ssl s WHERE pid = pg_backend_pid()"
     with harness.Cluster(0) as cluster:
-        for name, value in (("ssl_cert_file", issued.certificate), ("ssl_key_file", issued.key), ("ssl", "on")):
+        for name, value in (("ssl_cert_file", issued.certificate), ("ssl_key_file", issued.key),
+                            ("ssl_ca_file", authority.root), ("ssl", "on")):
             cluster.primary.set(name, str(value))
         with Gate(cluster, waits=False, secret_check_period=1, backend_ssl_mode="verify-ca",
+                  backend_ssl_cert=own.certificate, backend_ssl_key=own.key, connection_cache="off",
                   backend_ssl_ca_cert=other.root, backend_flag0="DISALLOW_TO_FAILOVER") as gate:
             with logging(gate, RELOADED, "primary node is 0"):
                 shutil.copyfile(authority.root, other.root)
-            assert gate.one("SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()")
+            assert "CN=first" in gate.one(subject)
+            with logging(gate, RELOADED + ".*own.crt"):
+                authority.issue("second", file="own")
+            assert "CN=second" in gate.one(subject)
 
 
 def test_passwords_change_without_the_edits_of_other_files(cluster):
@@ -151,6 +157,25 @@ def test_incomplete_password_files_leave_the_old_passwords(cluster):
             gate.write_files({"key": "new\n"})
         assert logs_in(gate, password="new")
         assert gate.log.since().count("problem secret_rejected:") == 1
+
+
+def test_a_refresh_command_may_issue_a_new_secret_at_each_run(cluster):
+    path = harness.make_directory() / "pool_passwd"
+    with Gate(cluster, secret_check_period=1, pool_passwd=path,
+              secret_refresh_command=f"echo ann:TEXT$$ >{path}") as gate:
+        harness.wait_until(lambda: gate.log.since().count(RELOADED) >= 2, "two of them have taken effect")
+
+
+def test_a_failing_refresh_command_rejects_a_reload_unless_that_corrects_it(cluster):
+    with Gate(cluster, secret_refresh_command="echo sealed >&2; exit 7", enable_pool_hba="on",
+              files={"pool_hba.conf": HBA}) as gate:
+        gate.write_conf(client_idle_limit=777)
+        done = subprocess.run([Gate.program, "reload", "-f", gate.conf], capture_output=True, text=True,
+                              timeout=harness.WAIT_LIMIT)
+        assert done.returncode == 3 and "secret_refresh_command failed: exit code 7: sealed" in done.stderr, done
+        assert gate.one("PGPOOL SHOW client_idle_limit") == "0"
+        gate.reload(secret_refresh_command=f"echo ann:TEXTa >{gate.directory}/pool_passwd")
+        assert gate.log.since().count("reload result: applied") == 1 and logs_in(gate, password="a")
 
 
 def test_a_refresh_command_that_hangs_holds_up_neither_rest_nor_a_stop(cluster):

@@ -485,6 +485,19 @@ def test_changed_secrets_take_effect_in_the_container():
         assert entry.log.since().count("ann is empty") == 1
 
 
+def test_a_secret_that_was_deleted_after_use_does_not_prevent_a_reload():
+    secret = harness.make_directory() / "secret"
+    for variables, status in (({}, 0), ({"PGPOOL_PARAMS_SECRET_CHECK_PERIOD": 5}, 1)):
+        entry = Entry(PGPOOL_PARAMS_BACKEND_HOSTNAME0="127.0.0.1", POSTGRES_USERNAME="ann",
+                      POSTGRES_PASSWORD_FILE=secret, **variables)
+        for password, action in (("first", "--check-config"), ("second", "refresh")):
+            secret.write_text(password)
+            assert entry.call(action)[0] == 0
+        secret.unlink()
+        assert entry.call("refresh")[0] == status
+        assert (entry.home / "run/pool_passwd").read_text() == "ann:TEXTsecond\n"
+
+
 def test_discovery_needs_no_configured_backend():
     entry = Entry(PGPOOL_PARAMS_BACKEND_DISCOVERY="patroni", PGPOOL_PARAMS_CLUSTER_MANAGER="patroni",
                   PGPOOL_PARAMS_PATRONI_URLS=f"http://127.0.0.1:{harness.hold_port()}", **OFFICIAL_USER)
