@@ -6,12 +6,14 @@ import signal
 import subprocess
 import threading
 import time
+from pathlib import Path
 
 import psycopg2
 
 import harness
 import printed_pages
 import web
+from auth_roles import Directory
 from certificates import Authority
 from gate import Gate
 
@@ -273,6 +275,44 @@ def test_clear_text_is_sent_over_a_unix_socket(cluster):
         assert gate.one(WRITE + " RETURNING inet_server_port()", user="token", password="own") is None
         assert store.runs("token")
         assert check(gate, 1).count("does not use TLS") == 1  # the standby
+
+
+def test_a_rejection_with_sqlstate_28000_is_retried():
+    """LDAP rejects a password with this code instead of 28P01, like the PAM method behind IAM tokens."""
+    with harness.Cluster(0) as cluster:
+        primary = cluster.primary
+        if not (Path("/usr/sbin/slapd").exists() and primary.one("SELECT bool_or(setting ~ 'ldap') FROM pg_config")):
+            raise harness.Skip("needs slapd, and a server with LDAP")
+        prepare(cluster)
+        store = Store(cluster)
+        store.publish("wrong")
+        store.write("ending", 'echo right >"$PGTORII_SERVER_USER"')
+        hba = primary.directory / "pg_hba.conf"
+        hba.write_text(f"local all app,monitor ldap {Directory(['app', 'monitor']).options}\n{hba.read_text()}")
+        primary.set("log_error_verbosity", "verbose")
+        with store.gate(backend_hostname0=primary.one("SHOW unix_socket_directories"),
+                        server_password_lifetime=3600) as gate:
+            assert not login_error(gate)
+            assert "authentication failed" not in gate.log.since()
+        for user in store.users:
+            assert f'28000: LDAP authentication failed for user "{user}"' in primary.log.since()
+
+
+def test_a_cached_login_outlasts_neither_its_entry_nor_its_role(cluster):
+    store = Store(cluster)
+    with store.gate(pool_mode="transaction") as gate, gate.session(**APP) as session:
+        for entry in ("", "app:TEXTnew\n"):
+            gate.write_files({"pool_passwd": f"other:TEXTx\n{entry}"})
+            gate.reload()
+            assert "password authentication failed" in login_error(gate)
+        session.run(WRITE)
+        assert not login_error(gate, password="new")
+        cluster.run("ALTER ROLE app NOLOGIN")
+        try:
+            gate.log.wait_for('terminating all sessions of user "app"')
+            assert "not permitted to log in" in login_error(gate, password="new")
+        finally:
+            cluster.run("ALTER ROLE app LOGIN")
 
 
 def test_excessive_output_is_reported_and_shutdown_kills_the_command(cluster):

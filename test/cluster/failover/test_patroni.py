@@ -1,5 +1,7 @@
 """Another manager promotes: pgtorii sees it, and its sessions go on."""
 
+import shutil
+
 import harness
 from certificates import Authority
 from gate import Gate
@@ -27,20 +29,25 @@ def test_sessions_follow_patroni():
 
 
 def test_the_rest_api_names_the_leader_and_takes_a_switchover():
-    """By TLS, with a password, and with one address at which nothing listens."""
+    """By TLS, with a password, with a CA file that changes, and with one address at which nothing listens."""
     authority = Authority()
+    trusted = shutil.copy(authority.root, harness.make_directory())
     with Team(authority) as team:
         old = team.leader()
         new = 1 - old
         urls = ",".join(f"https://127.0.0.1:{port}"
                         for port in (harness.hold_port(), *(each.api_port for each in team.servers)))
         with Operated(team, weights=(1, 1), cluster_manager="patroni", patroni_urls=urls, patroni_user="admin",
-                      patroni_password="wrong", patroni_ssl_ca_cert=authority.root) as gate:
+                      patroni_password="wrong", patroni_ssl_ca_cert=trusted, secret_check_period=1) as gate:
             with gate.session() as own:
                 own.run(SCHEMA)
             ports = [each.port for each in team.servers]
             gate.until(lambda: gate.read_ports() == set(ports), "both servers get reads")
+            mark = gate.log.mark()
+            shutil.copy(Authority("Another Root").root, trusted)
+            gate.log.wait_for("(?s)reloaded changed files.*WARNING.*Patroni", mark)
             team.servers[new].set_tags(noloadbalance=True)
+            shutil.copy(authority.root, trusted)
             gate.until(lambda: gate.read_ports() == {ports[old]}, "the replica gets none")
             with Load(gate.port, 4) as load:
                 assert "401" in gate.refusal("J", new)
