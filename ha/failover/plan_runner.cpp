@@ -252,7 +252,11 @@ void plan_runner::follow_manager()
     const auto reported = seen_.manager->system_identifier;
     const auto expected = reported != 0 ? reported : record_.system_identifier;
     if (leader->config.is_discovered && leader->facts.system_identifier != expected) return;
-    if (!record_.has_history) return tracking_.start_history(*leader);
+    if (!record_.has_history) {
+        // A restart discards a discovered primary, so only the servers can refute a stale report.
+        if (config_.discovers() && (!seen_.is_complete || successor_of(*leader, seen_))) return;
+        return tracking_.start_history(*leader);
+    }
     if (follow_new_address(*leader)) return;
     // A member that is cut off from the others may report a leader of the past. The report is
     // current if Patroni has rewound the recorded primary to that leader.

@@ -128,7 +128,12 @@ void primary_tracking::find_first_primary()
         seen_.manager ? seen_.manager->has_leader
                       : rules().asks_patroni && !has_passed(seen_.started + probe_timeout);
     auto found = choose_first_primary(record_, seen_);
-    if (waits_for_manager)
+    const auto* const leader = config_.discovers() ? seen_.managers_leader() : nullptr;
+    if (const auto* const newer = leader ? successor_of(*leader, seen_) : nullptr)
+        found = {.reason = fmt::format(
+                     "Patroni's leader is node {}, but node {} is a primary on a newer timeline.",
+                     leader->id(), newer->id())};
+    else if (waits_for_manager)
         found = {.reason = "Patroni's leader is not a backend, or does not respond as a primary."};
     else if (found.node >= 0 && seen_.find(found.node)->config.is_discovered)
         found = {.reason = "Patroni reports no leader."};

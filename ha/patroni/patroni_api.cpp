@@ -63,7 +63,8 @@ std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_vie
              .host = text_at(each, "/host"),
              .port = port.is_null() ? default_port : port.to_number<int>(malformed),
              .is_leader = role == "leader" || role == "standby_leader",
-             .has_no_load_balance = !tag.is_null() && tag != false && tag != 0 && tag != ""});
+             .has_no_load_balance = !tag.is_null() && tag != false && tag != 0 && tag != "",
+             .timeline = value_at(each, "/timeline").to_number<std::uint32_t>(malformed)});
     }
     return members;
 }

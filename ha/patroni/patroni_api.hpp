@@ -26,7 +26,8 @@ struct patroni_member {
     int port = 0;
     bool is_leader = false;
     bool has_no_load_balance = false;
-    int node = -1;  ///< The backend that it is.
+    int node = -1;               ///< The backend that it is.
+    std::uint32_t timeline = 0;  ///< Zero if it is not reported.
 };
 
 /// Parses the answer to GET /cluster. Returns nullopt if it is malformed or lists no member.

@@ -99,6 +99,13 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
                                config::printable(response.body().substr(0, 200))));
 }
 
+std::uint32_t newest_timeline_in(const patroni_answer& answer)
+{
+    std::uint32_t newest = 0;
+    for (const auto& each : answer.members) newest = std::max(newest, each.timeline);
+    return newest;
+}
+
 /// At the start, a member cannot yet be matched to a backend by its address.
 bool is_resolving_backends(const cluster_evidence& seen)
 {
@@ -149,12 +156,9 @@ awaitable<void> patroni::watch()
     }
 }
 
-awaitable<void> patroni::refresh()
+awaitable<patroni_answer> patroni::ask_any()
 {
     patroni_answer answer;
-    // One member's stale answer must not keep the cluster without a primary.
-    if (servers_.view()->primary < 0 && !urls_.empty())
-        std::ranges::rotate(urls_, urls_.begin() + 1);
     for (std::size_t tried = 0; tried < urls_.size(); ++tried) {
         const auto url = urls_.front();
         answer = co_await ask_patroni(home_, url, tls_);
@@ -162,6 +166,35 @@ awaitable<void> patroni::refresh()
         if (answer.failure.empty() || urls_.empty()) break;
         std::ranges::rotate(urls_, urls_.begin() + 1);
     }
+    co_return answer;
+}
+
+/// Returns the first answer with the newest timeline. Its URL is asked next.
+awaitable<patroni_answer> patroni::ask_all()
+{
+    patroni_answer best;
+    const auto urls = urls_;  // a reload may change them
+    for (const auto& url : urls) {
+        auto answer = co_await ask_patroni(home_, url, tls_);
+        if (!best.members.empty() && newest_timeline_in(answer) <= newest_timeline_in(best))
+            continue;
+        best = std::move(answer);
+        if (best.failure.empty()) answering_url_ = url;
+    }
+    std::ranges::rotate(urls_, std::ranges::find(urls_, answering_url_));
+    co_return best;
+}
+
+awaitable<void> patroni::refresh()
+{
+    // One member's stale answer must not keep the cluster without a primary.
+    if (servers_.view()->primary < 0 && !urls_.empty())
+        std::ranges::rotate(urls_, urls_.begin() + 1);
+    // No recorded timeline exposes a stale answer about the first discovered leader.
+    const bool compares =
+        servers_.state().config().discovers() && !servers_.state().evidence().had_primary;
+    auto request = compares ? ask_all() : ask_any();
+    auto answer = co_await std::move(request);
     if (servers_.state().config().discovers() &&
         !is_resolving_backends(servers_.state().evidence())) {
         if (!answer.members.empty()) co_await refresh_identifier();

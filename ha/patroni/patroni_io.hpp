@@ -43,6 +43,8 @@ public:
 
 private:
     runtime::awaitable<void> refresh();
+    runtime::awaitable<patroni_answer> ask_any();
+    runtime::awaitable<patroni_answer> ask_all();
     runtime::awaitable<void> refresh_identifier();
     manager_report match(std::vector<patroni_member>& members) const;
     void warn(const std::string& message, const std::string& detail, const std::string& hint);

@@ -26,6 +26,16 @@ bool is_behind_standby(const cluster_record& record, const cluster_evidence& see
     });
 }
 
+const server_evidence* successor_of(const server_evidence& leader, const cluster_evidence& seen)
+{
+    for (const auto& each : seen.servers) {
+        if (each.is_writable() && each.facts.system_identifier == leader.facts.system_identifier &&
+            each.facts.timeline > leader.facts.timeline)
+            return &each;
+    }
+    return nullptr;
+}
+
 const server_evidence* rival_at_start(const cluster_record& record, const cluster_evidence& seen)
 {
     const auto* const primary = seen.find(record.primary);

@@ -34,4 +34,7 @@ bool is_behind_standby(const cluster_record& record, const cluster_evidence& see
 /// has not sent any write yet. A failover may have happened while pgtorii was not running.
 const server_evidence* rival_at_start(const cluster_record& record, const cluster_evidence& seen);
 
+/// Returns a writable server of the same cluster as `leader` on a newer timeline, or null.
+const server_evidence* successor_of(const server_evidence& leader, const cluster_evidence& seen);
+
 }  // namespace pgtorii::ha
