@@ -79,6 +79,12 @@ void cluster_context::publish(ha::cluster_view_ptr new_view)
     if (view->primary != new_view->primary ||
         !std::ranges::equal(view->nodes, new_view->nodes, {}, capacity, capacity))
         note_balance_change();
+    // The next server with this node ID may have replayed less.
+    for (const auto& node : view->nodes) {
+        if (!node.is_valid() || new_view->is_valid(node.id, node.generation_min)) continue;
+        if (cache) cache->replayed_ticket(loop.index(), node.id) = 0;
+        roles = {};
+    }
     view = std::move(new_view);
     idle.drop_if([this](const server_link& link) {
         const auto node = static_cast<std::size_t>(link.node());
