@@ -34,11 +34,6 @@ void causal_reads::take_next_ticket(std::size_t ahead_bytes)
     covered_bytes_ -= ahead_bytes;
 }
 
-void causal_reads::begin_pipeline(std::size_t current_bytes)
-{
-    covered_bytes_ -= is_cluster_wide() ? std::min(current_bytes, covered_bytes_) : covered_bytes_;
-}
-
 ha::causal_board::primary_sample causal_reads::sample() const
 {
     auto newest = client_.cluster().causal.primary();

@@ -43,7 +43,12 @@ public:
         ticket_ = sees_all ? board.last_ticket() : std::max(ticket_, board.notified_ticket());
     }
     /// Lets the requests that have arrived with the current one, of this size, share its ticket.
-    void begin_pipeline(std::size_t current_bytes);
+    void begin_pipeline(std::size_t current_bytes)
+    {
+        if (covered_bytes_ == 0) return;
+        covered_bytes_ -=
+            is_cluster_wide() ? std::min(current_bytes, covered_bytes_) : covered_bytes_;
+    }
     /// Returns a sample of the primary that began after the request had arrived. Its `snapshot` is
     /// zero if there is none.
     ha::causal_board::primary_sample sample() const;
