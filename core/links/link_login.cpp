@@ -126,7 +126,8 @@ link_login::step link_login::fail(std::string_view why)
 link_login::step link_login::on_message(char type)
 {
     const auto body = message_.subspan(protocol::frame_header::size);
-    if (awaits_defaults_ || awaits_other_) return on_own_answer(type, body);
+    if (awaits_defaults_ || awaits_other_ || identity_.is_running())
+        return on_own_answer(type, body);
     switch (type) {
     case 'R': return on_challenge(body);
     case 'S':
@@ -182,6 +183,13 @@ link_login::step link_login::on_ready()
     // Nothing may follow that nobody has asked for, nor may it be ready before it has read all.
     if (used_ != received_.size() || !link_.output.is_empty())
         return fail("server sent unrequested data during connection startup");
+    if (link_.major_version > 0) {
+        if (const auto sql = identity_.next_query()) {
+            answer_.query(*sql);
+            return step::answer;
+        }
+        if (identity_.failure()) return on_unverified();
+    }
     if (attempts_ && !query_)
         query_ = &attempts_->begin_query(link_.residue.has(residue::client_secret));
     awaits_defaults_ = query_ && query_->is_due() && link_.major_version > 0;
@@ -196,6 +204,17 @@ link_login::step link_login::on_ready()
     return step::ready;
 }
 
+link_login::step link_login::on_unverified()
+{
+    if (identity_.failure() == ha::errc::other_server) return fail(identity_.failure().message());
+    outcome_.what = opening::outcome::refused;
+    outcome_.error = {.severity = "FATAL",
+                      .sqlstate = "55000",
+                      .message = identity_.failure().message(),
+                      .hint = "Allow the user to call one of these functions."};
+    return step::failed;
+}
+
 link_login::step link_login::on_own_answer(char type, std::span<const std::byte> body)
 {
     switch (type) {
@@ -203,7 +222,9 @@ link_login::step link_login::on_own_answer(char type, std::span<const std::byte>
         if (awaits_defaults_)
             return query_->take_row(body) ? step::need_more
                                           : fail("server sent a malformed message");
-        if (may_have_login_trigger(link_))
+        if (identity_.is_running())
+            identity_.on_row();
+        else if (may_have_login_trigger(link_))
             link_.residue.add(residue::login_trigger);
         else
             link_.began_in_recovery = true;
@@ -211,7 +232,9 @@ link_login::step link_login::on_own_answer(char type, std::span<const std::byte>
     case 'E': {
         const auto said = protocol::read_error(body);
         if (said.is_fatal()) return fail(said.to_error().message);
-        if (awaits_defaults_)
+        if (identity_.is_running())
+            identity_.on_error();
+        else if (awaits_defaults_)
             query_->take_error(said.sqlstate.value_or(""));
         else
             is_trigger_told_ = false;

@@ -3,6 +3,7 @@
 #include "core/links/link_opening.hpp"
 #include "core/links/server_link.hpp"
 #include "core/settings/login_attempts.hpp"
+#include "ha/view/identity_check.hpp"
 #include "protocol/login_proof.hpp"
 #include "protocol/writer.hpp"
 
@@ -39,6 +40,8 @@ public:
 
     /// Replaces the pool's credential. Call it before feed().
     void use(credential_ptr secret) { secret_ = std::move(secret); }
+    /// Has the check precede all other queries. Call it before feed().
+    void verify(const ha::identity_check& check) { identity_ = check; }
     void feed(std::span<const std::byte> received);
     step next();
     /// Has the login followed by the query of `attempts`. Call it before feed().
@@ -56,6 +59,7 @@ public:
 private:
     step on_message(char type);
     step on_ready();
+    step on_unverified();
     void ask_about_server();
     step on_own_answer(char type, std::span<const std::byte> body);
     step on_challenge(std::span<const std::byte> body);
@@ -75,6 +79,7 @@ private:
     std::size_t received_bytes_ = 0;  // in all
     std::size_t question_count_ = 0;  // of our own
     bool is_trigger_told_ = false;
+    ha::identity_check identity_;
     login_attempts* attempts_ = nullptr;
     login_query* query_ = nullptr;
     bool awaits_defaults_ = false;  // that answer comes first

@@ -23,6 +23,7 @@ link_opener::link_opener(link_home& home, server_link& link, const server_dial::
     const auto id = static_cast<std::size_t>(link.node());
     if (id >= home.view->nodes.size()) return;
     link.node_generation = home.view->nodes[id].generation_max;
+    identity_ = ha::identity_check{home.view->nodes[id]};
     if (secrets_.current == credential::of_command()) use_password_command(home.view->nodes[id]);
 }
 
@@ -82,6 +83,7 @@ link_opener::step link_opener::go_on_dialing()
     link_.plan_age.note_no_plans(link_.connected_at, false);
     runtime::set_keepalive_times(link_.transport.fd(), *home_.settings);
     login_.emplace(link_, user_, relays_);
+    login_->verify(identity_);
     login_->use(secrets_.current);
     if (attempts_) login_->ask_defaults(*attempts_);
     link_.send(std::as_bytes(std::span{attempts_ ? attempts_->packet() : packet_}));

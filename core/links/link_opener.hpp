@@ -80,6 +80,7 @@ private:
     std::optional<server_dial> dial_;         // never empty
     std::optional<link_login> login_;         // once it is connected: TLS is part of some proofs
     std::optional<awaited_keys> keys_;
+    ha::identity_check identity_;  // each login gets a copy
     opening outcome_;
     std::optional<login_attempts> attempts_;
     bool is_for_new_session_ = false;

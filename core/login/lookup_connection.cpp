@@ -15,6 +15,7 @@ lookup_connection::lookup_connection(runtime::executor home, ha::check_login log
       connection_(std::make_shared<runtime::control_connection>(home)),
       talk_(std::move(login))
 {
+    talk_.verify(ha::identity_check{node_});
 }
 
 runtime::awaitable<bool> lookup_connection::connect(runtime::tls_context_ptr tls)

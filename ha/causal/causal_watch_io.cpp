@@ -36,6 +36,7 @@ struct causal_watch::server {
     int node;
     runtime::timer wake;
     check_login login;
+    identity_check identity;
     std::string hostname;
     std::string ssl_name;
     int port = 0;
@@ -138,6 +139,7 @@ void causal_watch::take_in(server& at)
     at.login = login;
     at.addresses = addresses;
     if (!is_there) return;
+    at.identity = identity_check{nodes_[id]};
     at.hostname = nodes_[id].hostname;
     at.ssl_name = nodes_[id].ssl_name;
     at.port = nodes_[id].port;
@@ -213,7 +215,10 @@ runtime::awaitable<void> causal_watch::until_due(server_ptr at)
     for (;;) {
         if (std::exchange(at->is_readable, false)) take_unasked(*at);
         const auto now = clock::now();
+        const bool was_awake = sampler_.is_awake();
         sampler_.step(now);
+        // From now on, no request wakes the tasks that have seen the sampler asleep.
+        if (!was_awake && sampler_.is_awake()) on_wake();
         auto due = sampler_.due(at->node);
         if (due <= now) co_return;
         if (at->channel && !sampler_.is_awake()) {
@@ -276,6 +281,7 @@ runtime::awaitable<result<wal_position>> causal_watch::ask(server_ptr at, bool o
     auto& connection = *used->connection;
     error_code failure;
     if (is_new) {
+        used->talk.verify(at->identity);
         const login_target target{at->addresses, at->hostname,        at->port,
                                   tls_,          at->connect_timeout, at->ssl_name};
         const auto deadline = clock::now() + login_limit;

@@ -44,7 +44,9 @@ void server_talk::fail(error_code why)
 
 bool server_talk::on_message(char type, std::span<const std::byte> body)
 {
-    if (state_ == state::logging_in)
+    if (identity_.is_running())
+        on_identity_message(type);
+    else if (state_ == state::logging_in)
         on_login_step(login_.on_message(type, body));
     else
         on_answer_message(type, body);
@@ -77,7 +79,7 @@ void server_talk::finish_login(server_login::outcome reached)
 {
     switch (reached) {
     case server_login::outcome::pending: return;
-    case server_login::outcome::ready: state_ = state::idle; break;
+    case server_login::outcome::ready: return continue_verification();
     case server_login::outcome::refused:
     case server_login::outcome::failed:
         refusal_ = login_.message();
@@ -85,6 +87,26 @@ void server_talk::finish_login(server_login::outcome reached)
         break;
     }
     on_login_end(reached);
+}
+
+void server_talk::continue_verification()
+{
+    if (const auto sql = identity_.next_query()) {
+        output_.query(*sql);
+    } else if (const auto failure = identity_.failure()) {
+        fail(failure);
+        on_login_end(server_login::outcome::failed);
+    } else {
+        state_ = state::idle;
+        on_login_end(server_login::outcome::ready);
+    }
+}
+
+void server_talk::on_identity_message(char type)
+{
+    if (type == 'D') identity_.on_row();
+    if (type == 'E') identity_.on_error();
+    if (type == 'Z') continue_verification();
 }
 
 void server_talk::on_answer_message(char type, std::span<const std::byte> body)

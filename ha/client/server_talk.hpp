@@ -4,6 +4,7 @@
 #include "ha/client/reply_frames.hpp"
 #include "ha/client/server_login.hpp"
 #include "ha/view/cluster_config.hpp"
+#include "ha/view/identity_check.hpp"
 #include "protocol/writer.hpp"
 
 #include <cstddef>
@@ -36,6 +37,9 @@ public:
     }
     /// The server has closed the connection.
     void on_end();
+
+    /// Makes the check a part of the login. Call it before on_bytes().
+    void verify(const identity_check& check) { identity_ = check; }
 
     /// If login().needs_other_password(), the driver must call one of the next two functions.
     const server_login& login() const { return login_; }
@@ -83,6 +87,8 @@ private:
     enum class state : std::uint8_t { logging_in, idle, asking, failed };
 
     void finish_login(server_login::outcome reached);
+    void continue_verification();
+    void on_identity_message(char type);
     bool on_message(char type, std::span<const std::byte> body);
     bool is_reading() const
     {
@@ -92,6 +98,7 @@ private:
     idle_input while_idle_;
     protocol::message_buffer output_;
     server_login login_;
+    identity_check identity_;
     reply_frames frames_;
     state state_ = state::logging_in;
     error_code failure_;

@@ -3,6 +3,8 @@
 
 #include "ha/monitor/cluster_state.hpp"
 
+#include "ha/view/number_text.hpp"
+
 #include <algorithm>
 
 namespace pgtorii::ha {
@@ -85,12 +87,16 @@ down_reason cluster_state::objection_to(const record& node) const
     const auto* const flagged = find(config_.flagged_primary());
     const auto system = flagged ? flagged->facts.system_identifier : decided_.system_identifier;
     const auto timeline = flagged ? flagged->facts.timeline : decided_.timeline;
-    if (system == 0 || facts.system_identifier == 0) return unverified;
-    if (facts.system_identifier != system) return foreign_system;
+    const bool is_trusted =
+        node.config.is_listed_by_primary && node.has_facts && flagged && flagged->has_facts;
+    const bool has_identifiers = system != 0 && facts.system_identifier != 0;
+    if (!has_identifiers && !is_trusted) return unverified;
+    if (has_identifiers && facts.system_identifier != system) return foreign_system;
     // The record may still describe the previous server with this ID.
     if (recorded.identity != node.config.identity) return unverified;
     if (node.config.id == decided_.primary) return none;
     if (!facts.in_recovery) return facts.timeline < timeline ? stale_timeline : unverified;
+    if (is_trusted && (timeline == 0 || facts.timeline == 0)) return none;
     if (flagged) return facts.timeline == timeline ? none : unverified;
     const bool may_be_current =
         facts.is_timeline_minimum ? facts.timeline <= timeline : facts.timeline == timeline;
@@ -157,6 +163,8 @@ void cluster_state::describe_discovered(node_view& out, const record& node) cons
 {
     const auto& own = node.discovered;
     out.is_discovered = true;
+    out.start_time = std::max(0.0, fraction_from(node.facts.start_time).value_or(0));
+    out.system_identifier = node.facts.system_identifier;
     out.ssl_name = node.config.ssl_name;
     if (out.application_name.empty()) out.application_name = own.standby_name;
     out.is_closed = out.is_closed || own.may_be_replaced;

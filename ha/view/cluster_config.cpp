@@ -164,6 +164,7 @@ node_config node_config_of(const config::settings& settings, const discovered_no
     auto node = node_of(settings, backend, found.id);
     node.identity.insert(0, discovered_node::identity_prefix);
     node.is_discovered = true;
+    node.is_listed_by_primary = settings.backend_discovery == config::discovery_source::query;
     node.is_draining = found.is_draining;
     node.ssl_name = settings.backend_discovery_ssl_name;
     if (node.ssl_name.empty() && settings.backend_discovery == config::discovery_source::dns)

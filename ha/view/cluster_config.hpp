@@ -50,8 +50,10 @@ struct node_config {
     bool checks_writes = false;                    ///< health_check_write
     bool is_discovered = false;  ///< By backend_discovery. `is_configured` is true as well.
     bool is_draining = false;    ///< It is discovered, and no longer listed.
-    bool needs_identifier =
-        false;  ///< Probes read the system identifier also without WAL functions.
+    /// It comes from backend_discovery_query, so it need not report an identifier or a timeline.
+    bool is_listed_by_primary = false;
+    /// Probes read the system identifier also without WAL functions.
+    bool needs_identifier = false;
     std::string ssl_name{};
 
     /// The name that verify-full requires in the server's certificate.

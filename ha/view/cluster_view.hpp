@@ -100,6 +100,9 @@ struct node_view {
     bool is_discovered = false;  ///< By backend_discovery.
     std::chrono::system_clock::time_point last_status_change{};
     std::string ssl_name{};
+    // For identity_check. Zero if unknown, and for a configured node.
+    double start_time = 0;  ///< In seconds since 1970.
+    std::uint64_t system_identifier = 0;
 
     /// The name that verify-full requires in the server's certificate.
     const std::string& certificate_name() const { return ssl_name.empty() ? hostname : ssl_name; }

@@ -22,6 +22,10 @@ const char* text_of(errc value)
     case errc::server_refused: return "server rejected the request";
     case errc::delays_malformed: return "output is not one line with one number for each standby";
     case errc::called_down: return "marked down in backend_down_request (health_check_test)";
+    case errc::other_server: return "server has been restarted or replaced since it was verified";
+    case errc::identity_unknown:
+        return "could not verify the discovered server with pg_postmaster_start_time() or "
+               "pg_control_system()";
     case errc::password_command_failed: return "server_password_command failed";
     case errc::password_needs_tls:
         return "server asks for the password from server_password_command in clear text, but the "

@@ -23,6 +23,8 @@ enum class errc {
     called_down,
     password_command_failed,
     password_needs_tls,
+    other_server,
+    identity_unknown,
 };
 
 /// The category of errc; its messages are for operators.

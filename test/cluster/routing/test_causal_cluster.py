@@ -340,6 +340,25 @@ def test_reads_need_a_primary():
                 primary.stop(signal.SIGTERM)  # a smart shutdown waits for the sampler's connection
 
 
+def test_a_standby_that_keeps_the_sampler_awake_does_not_hide_writes_from_it(cluster):
+    """No probe changes the view, and no read waits: both would wake all tasks of the sampler."""
+    primary, standby, _ = cluster.servers
+    cluster.run("CREATE ROLE sampler LOGIN IN ROLE pg_monitor")
+    with Gate(cluster, weights=(1, 0, 0), causal_reads="global", causal_reads_poll="1ms", causal_reads_timeout="3600s",
+              sr_check_user="sampler", sr_check_period=0, health_check_period=0) as gate, gate.session() as writer:
+        insert(writer)
+        is_sampler = "usename = 'sampler' AND query LIKE 'SELECT pg_catalog.pg_last_wal_replay_lsn%'"
+        for each in cluster.standbys:
+            each.wait_for_backends(f"{is_sampler} AND state_change < now() - interval '0.5 s'")
+        cluster.run("ALTER ROLE sampler NOLOGIN")
+        standby.terminate(f"SELECT pid FROM pg_stat_activity WHERE {is_sampler}")
+        gate.log.wait_for("could not get the WAL position of node 1")
+        mark = primary.log.mark()
+        insert(writer)
+        # The primary's task would sleep for 30 seconds.
+        harness.wait_until(lambda: primary.statements(mark, SAMPLE), "the primary is sampled", seconds=20)
+
+
 def test_the_sampler_follows_the_address_of_the_primary():
     with harness.Cluster(2) as cluster, Relay(target=cluster.primary.port) as service:
         prepare(cluster)

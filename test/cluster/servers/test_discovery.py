@@ -1,11 +1,14 @@
 """backend_discovery with dnsmasq, with a simulation of Aurora, and with Patroni."""
 
 import contextlib
+import http.server
 import json
 import re
 import subprocess
 import threading
 from pathlib import Path
+
+import psycopg2
 
 import harness
 from certificates import Authority
@@ -14,6 +17,7 @@ from patroni import Team
 from relay import Relay
 from scenario import DONE, PORT, Operated, kill, point, prepared
 from web import Web
+from wire import SYNC, bind, execute, parse
 
 TEST_LIMIT = 180  # seconds
 AURORA = Path(__file__).resolve().parents[3] / "packaging/aurora/pgpool.conf"
@@ -91,6 +95,47 @@ def causal_load(gate: Discovering):
     finally:
         stop.set()
         thread.join()
+
+
+def foreign_standby(cluster: harness.Cluster, sql: str = "") -> harness.Server:
+    """Starts a standby of another cluster, in which `sql` has run."""
+    foreign = cluster.make_server("foreign")
+    cluster.servers.append(foreign)
+    harness.call(cluster.programs / "initdb", "-D", foreign.directory, "-U", "postgres", "--no-sync",
+                 log=foreign.log.path)
+    foreign.start()
+    foreign.run(f"CREATE ROLE monitor LOGIN; {sql}")
+    foreign.run("ALTER SYSTEM SET log_connections = on")
+    foreign.stop()
+    (foreign.directory / "standby.signal").touch()
+    foreign.start()
+    return foreign
+
+
+def by_query(primary: harness.Server, port: int) -> dict:
+    """The settings with which the primary lists one server."""
+    return {**WRITER, "backend_port0": primary.port, "backend_discovery": "query",
+            "backend_discovery_query": f"SELECT '127.0.0.1' AS host, {port} AS port"}
+
+
+@contextlib.contextmanager
+def patroni_report(leader: harness.Server, timeline: int, *replicas: harness.Server):
+    """Yields the URL of a REST API whose answer never changes, like that of an isolated member."""
+    body = json.dumps({
+        "database_system_identifier": leader.one("SELECT system_identifier::text FROM pg_control_system()"),
+        "members": [{"name": each.name, "host": "127.0.0.1", "port": each.port, "timeline": timeline,
+                     "role": "leader" if each is leader else "replica"} for each in (leader, *replicas)]})
+
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            self.wfile.write(f"HTTP/1.0 200 OK\r\n\r\n{body}".encode())
+
+    with http.server.HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        try:
+            yield f"127.0.0.1:{server.server_port}"
+        finally:
+            server.shutdown()
 
 
 def test_standbys_come_and_go_under_load():
@@ -178,16 +223,7 @@ def test_another_cluster_at_a_reused_address_gets_no_client():
             Discovering(cluster, **BY_DNS, backend_port0=cluster.primary.port, health_check_max_retries=100,
                         failover_on_backend_error="off") as gate:
         primary, standby = cluster.servers
-        foreign = cluster.make_server("foreign")
-        cluster.servers.append(foreign)
-        harness.call(cluster.programs / "initdb", "-D", foreign.directory, "-U", "postgres", "--no-sync",
-                     log=foreign.log.path)
-        foreign.start()
-        foreign.run("CREATE ROLE monitor LOGIN")
-        foreign.run("ALTER SYSTEM SET log_connections = on")
-        foreign.stop()
-        (foreign.directory / "standby.signal").touch()
-        foreign.start()
+        foreign = foreign_standby(cluster)
         names.publish(NAME, PODS[1])
         gate.until_reads(standby)
         kill(standby)
@@ -200,6 +236,103 @@ def test_another_cluster_at_a_reused_address_gets_no_client():
         standby.start()
         relays[1].target = standby.port
         gate.until_reads(standby)
+
+
+def test_new_connections_to_a_silently_replaced_server_are_not_used():
+    """The connection of the last probe stays open, and no other probe is due."""
+    roles = """CREATE ROLE limited LOGIN; CREATE ROLE denied LOGIN;
+               ALTER ROLE limited SET default_transaction_isolation = serializable;
+               REVOKE EXECUTE ON FUNCTION pg_postmaster_start_time, pg_control_system FROM PUBLIC;
+               GRANT EXECUTE ON FUNCTION pg_postmaster_start_time TO monitor;
+               GRANT EXECUTE ON FUNCTION pg_control_system TO monitor, limited"""
+    with prepared(harness.Cluster(1)) as cluster, Relay() as address:
+        primary, standby = cluster.servers
+        cluster.run(roles)
+        foreign = foreign_standby(cluster, roles)
+        settings = {**by_query(primary, address.port), "backend_discovery_period": "1h", "sr_check_period": 0,
+                    "health_check_period": 0}
+        for user, target, serving in (("monitor", foreign, primary), ("limited", foreign, primary),
+                                      ("limited", standby, standby), ("denied", standby, primary)):
+            address.target = standby.port
+            with Discovering(cluster, **settings) as gate:
+                gate.until_reads(standby)
+                address.target = target.port
+                with gate.session(user=user) as own:
+                    own.run("SET default_transaction_isolation = 'read committed'")
+                    assert own.one(PORT) == serving.port, user
+                if target is foreign:
+                    gate.until_down(1)
+
+
+def test_users_are_not_looked_up_on_a_silently_replaced_server():
+    with prepared(harness.Cluster(2)) as cluster, Relay(target=cluster.servers[1].port) as address:
+        primary, standby, other = cluster.servers
+        primary.write_hba("host all finder 127.0.0.0/8 reject", "host all all 127.0.0.0/8 trust")
+        cluster.run("CREATE ROLE finder LOGIN SUPERUSER")
+        with Discovering(cluster, **by_query(primary, address.port), backend_discovery_period="1h", sr_check_period=0,
+                         health_check_period=0, auth_delay=0) as gate:
+            gate.until_reads(standby)
+            gate.reload(auth_user="finder", auth_query="SELECT usename, passwd FROM pg_shadow WHERE usename = $1")
+            address.target = other.port
+            with contextlib.suppress(psycopg2.OperationalError), gate.session(user="monitor"):
+                pass
+            assert not other.statements(0, "pg_shadow")
+            gate.log.wait_for("replaced since it was verified", alive=gate.process)
+
+
+def test_the_cache_forgets_what_the_previous_node_with_an_id_has_replayed():
+    """A transaction that holds its locks does not notice a REVOKE, so its results must not be cached."""
+    read = parse("SELECT count(*) FROM t"), bind(), execute(), SYNC
+    with prepared(harness.Cluster(2)) as cluster:
+        primary, first, second = cluster.servers
+        cluster.run("CREATE ROLE readers; CREATE ROLE ann LOGIN IN ROLE readers; GRANT SELECT ON t TO readers")
+        second.pause_replay()
+        with Discovering(cluster, **by_query(primary, first.port), memory_cache_enabled="on", worker_threads=1,
+                         catalog_check_interval="60s", causal_reads_timeout="500ms") as gate:
+            gate.until_reads(first)
+            with gate.session() as owner:
+                owner.run("REVOKE readers FROM ann")
+            with gate.wire(user="ann") as ann:
+                for sql in ("SELECT now() FROM t", "BEGIN", PORT, "COMMIT") * 2:
+                    ann.query(sql)
+            gate.reload(backend_discovery="off")
+            gate.reload(**by_query(primary, second.port))
+            gate.until_reads(second)
+            with gate.wire(user="ann") as ann:
+                ann.query("SELECT now() FROM t")
+                ann.query("BEGIN")
+                assert ann.ask(*read).one == "0"
+                second.run("SELECT pg_wal_replay_resume()")
+                cluster.wait_for_replay()
+                for _ in range(3):
+                    ann.ask(*read[1:])
+                ann.query("ROLLBACK")
+                assert ann.ask(*read).error["C"] == "42501"
+
+
+def test_the_query_needs_no_system_identifier():
+    with prepared(harness.Cluster(1)) as cluster:
+        primary, standby = cluster.servers
+        cluster.run("REVOKE EXECUTE ON FUNCTION pg_control_system FROM PUBLIC")
+        with Discovering(cluster, **by_query(primary, standby.port)) as gate:
+            gate.until_reads(standby)
+            assert "gets no sessions" not in gate.command("check").stdout
+            standby.promote()
+            gate.until_reads(primary)
+
+
+def test_an_outdated_report_of_patroni_does_not_choose_the_first_primary():
+    with prepared(harness.Cluster(1)) as cluster:
+        old, new = cluster.servers
+        new.promote()
+        settings = {"cluster_manager": "patroni", "backend_discovery": "patroni"}
+        with patroni_report(old, 1) as outdated, patroni_report(new, 2) as current:
+            for urls in (f"{outdated},{outdated},{current}", f"{current},{outdated},{outdated}"):
+                with Discovering(cluster, **settings, patroni_urls=urls) as gate:
+                    assert gate.write() == new.port
+        with patroni_report(old, 1, new) as outdated, Discovering(cluster, **settings, patroni_urls=outdated) as gate:
+            gate.log.wait_for("is a primary on a newer timeline", alive=gate.process)
+            assert gate.primary() is None
 
 
 def test_a_failover_behind_the_service_of_the_primary():

@@ -1,0 +1,34 @@
+#pragma once
+
+#include "core/base/result.hpp"
+#include "ha/view/cluster_view.hpp"
+
+#include <optional>
+#include <string>
+#include <vector>
+
+namespace pgtorii::ha {
+
+/// Checks that a new connection to a discovered node leads to the server that the last probe has
+/// verified. It compares the start time, or the system identifier if the user may not read the
+/// former. Without I/O.
+class identity_check {
+public:
+    /// Has no query, like the check of a configured node.
+    identity_check() = default;
+    explicit identity_check(const node_view& node);
+
+    /// Call it at each ReadyForQuery. When it returns nullopt, failure() has the result.
+    std::optional<std::string> next_query();
+    bool is_running() const { return is_running_; }
+    void on_row() { failure_ = {}; }
+    void on_error();
+    error_code failure() const { return failure_; }
+
+private:
+    std::vector<std::string> clauses_;  // the last one is tried first
+    bool is_running_ = false;
+    error_code failure_;
+};
+
+}  // namespace pgtorii::ha
