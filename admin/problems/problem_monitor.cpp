@@ -50,6 +50,23 @@ std::optional<problem> find_reload_problem(const core::reload_result& last)
                    .hint = "Restart pgtorii, or undo the change and run pgtorii reload."};
 }
 
+/// Omits the faults of removed servers, and the rejections by servers that have stopped since.
+std::vector<problem> find_password_problems(const ha::password_source& passwords,
+                                            const ha::cluster_evidence& seen)
+{
+    std::vector<problem> found;
+    for (const auto& fault : passwords.faults()) {
+        const auto is_affected = [&fault](const ha::server_evidence& each) {
+            return each.config.is_configured && each.config.hostname == fault.key.host &&
+                   each.config.port == fault.key.port &&
+                   (!each.is_absent || !fault.failure.empty());
+        };
+        if (std::ranges::any_of(seen.servers, is_affected))
+            found.push_back(password_command_problem(fault));
+    }
+    return found;
+}
+
 std::string log_name_of(const problem& what)
 {
     return what.node < 0 ? fmt::format("problem {}", what.code)
@@ -121,10 +138,8 @@ const std::vector<problem>& problem_monitor::refresh()
         append(found, find_closed_hba(*settings_, *details.login));
         if (details.seen.find(lookup_.node))
             append(found, find_lookup_problem(configuration_, lookup_));
-    }
-    if (const auto* const passwords = ha::password_source::of(process_.admin_tasks().home())) {
-        for (const auto& each : passwords->faults())
-            found.push_back(password_command_problem(each));
+        if (const auto* const passwords = ha::password_source::of(process_.admin_tasks().home()))
+            append(found, find_password_problems(*passwords, details.seen));
     }
     append(found, find_expiring_certificates(certificates_of(process_.tls()), when.wall));
     append(found, find_reload_problem(process_.last_reload()));

@@ -95,7 +95,10 @@ void password_cache::request(const password_key& key, password_request asked, cl
     if (const auto other = of.best(now); other && other != asked.rejected && now < asked.deadline)
         return answer(asked, {.password = other});
     if (!of.retry) of.retry = retry_period{.end = now + retry_window};
-    if (asked.rejected) of.retry->has_rejection = true;
+    if (asked.rejected) {
+        of.retry->has_rejection = true;
+        of.retry->has_late_rejection = now + password_retry_pause_max >= of.retry->end;
+    }
     if (of.is_running && of.failure_count > 0 && now >= of.retry->end)
         asked.deadline = std::min(asked.deadline, of.run_began_at + password_fault_wait);
     if (of.pause_end <= std::max(now, of.retry->end)) return of.waiting.push_back(std::move(asked));
@@ -199,8 +202,10 @@ std::vector<password_fault> password_cache::faults(clock::time_point now) const
     std::vector<password_fault> found;
     for (const auto& [key, of] : entries_) {
         const bool is_rejected = of.retry && of.retry->has_rejection;
-        if (now < of.used_at + password_fault_life &&
-            (!of.failure.empty() || (is_rejected && now >= of.retry->end)))
+        // The retries may have ended for another reason, such as a crash of the server.
+        const bool stays_rejected =
+            is_rejected && of.retry->has_late_rejection && now >= of.retry->end;
+        if (now < of.used_at + password_fault_life && (!of.failure.empty() || stays_rejected))
             found.push_back({key, of.failure, of.latest && !is_rejected});
     }
     return found;

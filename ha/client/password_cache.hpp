@@ -75,6 +75,7 @@ private:
         clock::time_point end;
         int run_count = 0;
         bool has_rejection = false;
+        bool has_late_rejection = false;  // in the last round of retries, or after it
     };
     struct entry {
         password_ptr latest;

@@ -350,6 +350,25 @@ def test_a_wrong_password_or_a_locked_role_causes_no_storm(cluster):
         assert not login_error(gate) and not problems(gate)
 
 
+def test_a_rejection_is_not_listed_for_a_removed_or_stopped_server():
+    with harness.Cluster(1) as cluster:
+        prepare(cluster)
+        store = Store(cluster)
+        with store.gate() as gate:
+            def wait_for_rejections(count: int):
+                harness.wait_until(lambda: web.Web(gate).get("/api/problems").text.count("password_rejected") == count,
+                                   f"{count} rejections are listed")
+            store.alter("another")
+            cluster.wait_for_replay()
+            for server in cluster.servers:
+                server.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'monitor'")
+            wait_for_rejections(2)
+            gate.reload(**{f"backend_{name}1": None for name in ("hostname", "port", "weight")})
+            wait_for_rejections(1)
+            cluster.primary.stop()
+            wait_for_rejections(0)
+
+
 def test_a_failing_command_causes_no_failover_and_a_failover_uses_the_command():
     with harness.Cluster(1) as cluster:
         prepare(cluster)

@@ -222,3 +222,14 @@ TEST_CASE_METHOD(password_rotation, "The password cache limits its entries and i
     CHECK(errors == std::vector<std::string>{"too many runs are pending"});
     CHECK(!cache.first(oldest, now));
 }
+
+TEST_CASE_METHOD(password_rotation, "A rejection is no fault if a crash has ended the retries")
+{
+    warm_up();
+    cache.request(key, {cache.first(key, now), now + 15s, [](const password_answer&) {}}, now);
+    pass(10s);
+    CHECK(cache.faults(now).empty());
+    on_server = "two";
+    log_in();
+    CHECK(cache.faults(now).size() == 1);
+}
