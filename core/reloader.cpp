@@ -6,6 +6,7 @@
 #include "core/login_files.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/tls_loading.hpp"
+#include "ha/patroni/patroni_api.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
@@ -41,6 +42,19 @@ std::optional<config::diagnostic> redacted_error(const login_rules_outcome& logi
     return std::nullopt;
 }
 
+/// A start tolerates an invalid URL. The message does not quote it, as it may contain a password.
+void check_new_patroni_urls(config::config_file& fresh, const config::settings& running)
+{
+    for (const auto& url : fresh.loaded.values.patroni_urls) {
+        if (ha::parse_patroni_url(url) || running.patroni_urls.contains(url)) continue;
+        fresh.loaded.diagnostics.push_back(
+            {config::severity::error, fresh.path, 0,
+             "an entry of patroni_urls is not of the form http://host:port",
+             "Write each URL without a path or a user name."});
+        return;
+    }
+}
+
 /// A reload runs the new command, so that it can replace one that fails. If the files have errors,
 /// it runs the current one, which may correct them.
 std::string next_refresh_command(const config::config_file& applied,
@@ -48,6 +62,7 @@ std::string next_refresh_command(const config::config_file& applied,
 {
     auto file = config::read_config_file(applied.path);
     config::check_reload(file, applied, running);
+    check_new_patroni_urls(file, running);
     return (file.loaded.has_errors() ? running : file.loaded.values).secret_refresh_command;
 }
 
@@ -80,6 +95,7 @@ reloader::candidate reloader::read() const
 {
     candidate fresh{.file = config::read_config_file(call_.config_file)};
     config::check_reload(fresh.file, applied_, *settings_);
+    check_new_patroni_urls(fresh.file, *settings_);
     if (fresh.file.loaded.has_errors()) return fresh;
     fresh.secrets = digest_secret_files(
         fresh.file, config::reload(*settings_, fresh.file.loaded.values).values, call_);

@@ -1,6 +1,7 @@
 """Another manager promotes: pgtorii sees it, and its sessions go on."""
 
 import shutil
+import subprocess
 
 import harness
 from certificates import Authority
@@ -109,3 +110,13 @@ def test_patroni_is_stopped_while_its_servers_run():
             replica.process.terminate()
             gate.log.wait_for("Patroni does not respond", mark, alive=gate.process)
             assert gate.read_ports() == {leader.port}
+
+
+def test_a_reload_rejects_an_invalid_url_only_if_it_is_new():
+    url = f"http://127.0.0.1:{harness.hold_port()}"
+    with harness.Cluster(0) as cluster, Gate(cluster, cluster_manager="patroni", patroni_urls=f"{url}/old") as gate:
+        gate.reload(patroni_urls=f"{url}/old, {url}")
+        gate.write_conf(patroni_urls=f"{url}/cluster")
+        done = subprocess.run([gate.program, "reload", "-f", gate.conf], text=True, capture_output=True,
+                              timeout=harness.WAIT_LIMIT)
+        assert done.returncode == 3 and "patroni_urls is not of the form" in done.stdout + done.stderr, done
