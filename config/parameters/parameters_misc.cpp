@@ -735,7 +735,7 @@ constexpr parameter pgtorii_rows[] = {
         .at_reload()
         .ours(),
     row<&settings::backend_discovery_period>("backend_discovery_period", "5s",
-                                             "Interval at which the list of standbys is read.")
+                                             "Milliseconds between reads of the list of standbys.")
         .range(100, 3600000)
         .at_reload()
         .ours(),

@@ -62,6 +62,15 @@ problem invalid(std::string_view name, std::string_view text, std::string hint)
             std::move(hint)};
 }
 
+std::string range_hint(const parameter& row)
+{
+    if (row.is_octal)
+        return fmt::format("Write it with a leading zero, in octal: {:#o} to {:#o}.", row.minimum,
+                           row.maximum);
+    if (row.unit == unit::none) return {};
+    return fmt::format("The range, and a value without a unit, are in {}.", plural_of(row.unit));
+}
+
 std::string unit_hint(const parameter& row)
 {
     if (!row.takes_suffix)
@@ -131,9 +140,7 @@ boost::system::result<value, problem> parse_integer(const parameter& row, std::s
             fmt::format("{} is outside the valid range for parameter \"{}\" ({} .. {})",
                         suffix_text.empty() ? fmt::format("{:.20g}", native) : in_quotes(text),
                         name, row.minimum, row.maximum),
-            row.is_octal ? fmt::format("Write it with a leading zero, in octal: {:#o} to {:#o}.",
-                                       row.minimum, row.maximum)
-                         : ""};
+            range_hint(row)};
     return value{static_cast<std::int64_t>(native)};
 }
 

@@ -167,6 +167,7 @@ TEST_CASE("What Pgpool-II misreads in silence is an error with its place and a w
         {"ssl = o", "Write on or off"},
         {"max_pool = 08", "\"max_pool\": \"08\""},
         {"max_pool = 5x", "an integer"},
+        {"backend_discovery_period = 2", "are in milliseconds"},
         {"port = 80", "80 is outside the valid range for parameter \"port\" (1024 .. 65535)"},
         {"authentication_timeout = 5MIN", "hint: Write authentication_timeout = 5min."},
         {"authentication_timeout = '5 parsecs'", "Valid units"},
