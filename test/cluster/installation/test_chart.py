@@ -84,9 +84,17 @@ def test_wrong_values_are_named():
             ({"tls": {"existingSecret": "a", **CUSTOM_RESOURCES["tls"]}}, "cannot both be set"),
             ({"auth": {"hba": {"enabled": False, "rules": ["host all all all reject"]}}}, "require auth.hba.enabled"),
             ({"prometheusRule": {"enabled": True}}, "requires serviceMonitor.enabled"),
+            ({"auth": {"passwordKey": ""}}, "requires serverPassword.command"),
+            ({"queryCache": {"enabled": True, "size": "2GB"}}, "(2GB) must be less than resources.limits.memory (1Gi)"),
+            ({"parameters": {"memory_cache_enabled": "on", "memqcache_total_size": 2 ** 31}}, "must be less"),
             ({"parameters": {"port": 5432}}, "use service.port"),
             ({"serverPassword": {"command": "a\nb"}}, "server_password_command contains a line break")):
         assert words in refusal(render, values)
+    for limits in (None, {"memory": "2.5Gi"}, {"memory": 3 * 10 ** 9}):
+        render({"queryCache": {"enabled": True, "size": "2GB"}, "resources": {"limits": limits}})
+    render({"auth": {"passwordKey": ""}, "serverPassword": {"command": "a"}})
+    assert "causalReads and maxLagBytes have no effect" in call(
+        "helm", "install", "a", CHART, "--dry-run=client", "--set=cluster.discovery=false")
 
 
 def test_the_build_of_the_image_names_wrong_arguments():

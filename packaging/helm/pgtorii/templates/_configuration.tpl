@@ -98,3 +98,10 @@ hostssl all @/etc/pgtorii-secrets/check/username all scram-sha-256
 hostssl all all all password
 {{- end }}
 {{- end }}
+
+{{/* Converts a size of Kubernetes or pgpool.conf to bytes. The result is 0 for an unknown unit. */}}
+{{- define "pgtorii.bytes" -}}
+{{- $units := dict "" 1 "k" 1e3 "M" 1e6 "G" 1e9 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "kB" 1024 "MB" 1048576 "GB" 1073741824 }}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) }}
+{{- mulf (toString . | trimSuffix $unit | trim) (get $units $unit) | int64 }}
+{{- end }}

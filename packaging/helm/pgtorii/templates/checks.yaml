@@ -22,6 +22,18 @@
 {{- if and (or .auth.hba.rules .serverPassword.command) (not .auth.hba.enabled) }}
   {{- fail "auth.hba.rules and serverPassword.command require auth.hba.enabled" }}
 {{- end }}
+{{- if not (or .auth.passwordKey .serverPassword.command .parameters.server_password_command .auth.filesSecret .parameters.backend_ssl_cert) }}
+  {{- fail "an empty auth.passwordKey requires serverPassword.command, pool_passwd in auth.filesSecret, or parameters.backend_ssl_cert" }}
+{{- end }}
+{{- $parameters := mergeOverwrite (include "pgtorii.derivedParameters" $ | fromYaml) .parameters }}
+{{- if and (has (toString $parameters.memory_cache_enabled) (list "true" "on")) (ne (toString $parameters.memqcache_method) "memcached") }}
+  {{- $size := $parameters.memqcache_total_size | default "64MB" }}
+  {{- $limit := ((.resources).limits).memory }}
+  {{- $limitBytes := include "pgtorii.bytes" $limit | int64 }}
+  {{- if and $limitBytes (ge (include "pgtorii.bytes" $size | int64) $limitBytes) }}
+    {{- fail (printf "the size of the query cache (%v) must be less than resources.limits.memory (%v)" $size $limit) }}
+  {{- end }}
+{{- end }}
 {{- if and .serviceAccount.annotations (not .serviceAccount.create) }}
   {{- fail "serviceAccount.annotations requires serviceAccount.create" }}
 {{- end }}
