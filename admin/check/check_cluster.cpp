@@ -143,9 +143,11 @@ private:
                 fmt::format("server is not in the same cluster as node {}: its system identifier "
                             "is {}, expected {}",
                             model->node, own, system),
-                fmt::format("Rebuild it from node {0} with pg_basebackup, or correct "
-                            "backend_hostname{1} and backend_port{1}.",
-                            model->node, each->node));
+                of_.node(each->node).is_discovered
+                    ? "Remove it from the source of backend_discovery, or rebuild it as a standby."
+                    : fmt::format("Rebuild it from node {0} with pg_basebackup, or correct "
+                                  "backend_hostname{1} and backend_port{1}.",
+                                  model->node, each->node));
             return true;
         });
     }

@@ -87,6 +87,13 @@ struct secret_facts {
     bool is_for_servers = false;  ///< Its entry has config::server_user_prefix.
 };
 
+/// An address in peer_hosts that does not respond as a client port.
+struct peer_failure {
+    std::string host;
+    int port = 0;
+    error_code connect_error;  ///< None: another service listens there.
+};
+
 struct cluster_facts {
     std::vector<server_facts> servers;
     // Of one server: the primary, or else the first that answers.
@@ -104,6 +111,7 @@ struct cluster_facts {
     std::size_t watchdog_node_count = 0;
     std::vector<int> unreachable_watchdog_nodes;
     std::vector<std::string> unresolved_peers;
+    std::vector<peer_failure> peer_failures;
 };
 
 /// Returns the results of the probes in the form that the failover logic reads, as of `when`.

@@ -32,10 +32,11 @@ config::diagnostic as_finding(const configuration& of, const problems::problem& 
                               const std::string& file)
 {
     auto place = what.node < 0 ? file : place_of(of.node(what.node));
+    const auto hint = problems::hint_for_manager(of, what.hint);
     // A sentence precedes the hint. The error of a server continues the message.
     if (what.detail.ends_with('.') && !what.detail.ends_with("..."))
-        return finding(what.level, std::move(place), what.message, what.detail + ' ' + what.hint);
-    return finding(what.level, std::move(place), what.message + ": " + what.detail, what.hint);
+        return finding(what.level, std::move(place), what.message, what.detail + ' ' + hint);
+    return finding(what.level, std::move(place), what.message + ": " + what.detail, hint);
 }
 
 std::vector<config::diagnostic> as_findings(const configuration& of,

@@ -33,17 +33,25 @@ bool is_of_tls(const error_code& failure)
            category == runtime::make_certificate_error(0).category();
 }
 
-std::string advice_on_absence(const ha::observation& seen, int node)
+std::string advice_on_absence(const ha::observation& seen, const ha::node_config& node)
 {
     if (!seen.sqlstate.empty())
         return "The server is running, but is broken. Check its disks and its server log.";
+    if (node.is_discovered &&
+        seen.failure.category() == runtime::make_certificate_error(0).category())
+        return fmt::format("Check backend_discovery_ssl_name and backend_ssl_ca_cert. With "
+                           "verify-full, the node's certificate must be valid for {}.",
+                           config::in_quotes(node.certificate_name()));
     if (is_of_tls(seen.failure))
         return "Check backend_ssl_mode and backend_ssl_ca_cert in pgpool.conf, and ssl in the "
                "node's postgresql.conf.";
+    if (node.is_discovered)
+        return "Start PostgreSQL on this node with that address in its listen_addresses, or "
+               "correct the host and port that backend_discovery finds.";
     return fmt::format("Start PostgreSQL on this node with that address in its listen_addresses, "
                        "or correct backend_hostname{0} and backend_port{0}. If it is a former "
                        "primary, run pgtorii rejoin before you start it.",
-                       node);
+                       node.id);
 }
 
 diagnostic finding_of(const configuration& of, const ha::node_config& node, const attempt& tried)
@@ -51,7 +59,7 @@ diagnostic finding_of(const configuration& of, const ha::node_config& node, cons
     if (tried.seen.verdict == verdict::absent) {
         return finding(severity::error, place_of(node),
                        fmt::format("could not connect to server: {}", cause_of(tried.seen)),
-                       advice_on_absence(tried.seen, node.id));
+                       problems::hint_for_manager(of, advice_on_absence(tried.seen, node)));
     }
     return as_finding(of, problems::rejected_login(of, node.id, tried.by, rejection_of(tried.seen)),
                       of.file);

@@ -20,11 +20,13 @@
 #include "ha/recovery/recovery_plan.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
 #include "protocol/authentication.hpp"
+#include "protocol/startup.hpp"
 
 #include <boost/asio/io_context.hpp>
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <arpa/inet.h>
 #include <array>
 #include <chrono>
 #include <map>
@@ -224,7 +226,30 @@ private:
         if (!host) co_return;
         ha::address_source names(home_, host->name, host->port);
         const auto found = co_await names.resolve(clock::now() + watchdog_limit);
-        if (!found) facts_.unresolved_peers.push_back(host->name);
+        if (!found) {
+            facts_.unresolved_peers.push_back(host->name);
+            co_return;
+        }
+        for (const auto& address : *found)
+            visits_.spawn([this, address, port = host->port] { return reach_peer(address, port); });
+    }
+
+    /// pgtorii declines a GSSENCRequest without a log message, even if it expects a PROXY header.
+    awaitable<void> reach_peer(ha::socket_address address, int port)
+    {
+        const std::vector addresses{address};
+        const auto host = ha::numeric_host(address);
+        const auto with = std::make_shared<runtime::control_connection>(home_);
+        const auto failure = co_await ha::connect(*with, addresses, host, nullptr, {},
+                                                  clock::now() + watchdog_limit);
+        if (!failure) {
+            const std::array request{htonl(8), htonl(protocol::gssenc_request_code)};
+            (void)co_await with->send(std::as_bytes(std::span{request}));
+            std::array<std::byte, 1> answer{};
+            const auto got = co_await with->receive(answer);
+            if (got && answer[0] == std::byte{'N'}) co_return;
+        }
+        facts_.peer_failures.push_back({host, port, failure});
     }
 
     /// Returns why memcached does not answer a `get`; empty if it does.

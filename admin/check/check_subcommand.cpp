@@ -92,6 +92,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         if (is_here && !call.is_witness)
             add_risks(check::check_state(of, facts, stored, who.is_running));
         if (is_here) add_risks(check::check_peers(of, facts, who.is_running));
+        if (is_here) add(check::check_load_balancing(of, facts, who.is_running));
         add(check::check_failover(of, facts));
         add_risks(check::check_synchronous(of, facts, stored.record));
         add_risks(check::check_slots(of, facts, stored.record));

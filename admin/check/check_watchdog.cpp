@@ -2,6 +2,7 @@
 
 #include "admin/check/check_findings.hpp"
 #include "admin/problems/watchdog_problems.hpp"
+#include "config/parameters/address_lists.hpp"
 #include "ha/vip/address_config.hpp"
 
 #include <fmt/format.h>
@@ -100,6 +101,31 @@ std::vector<config::diagnostic> check_peers(const configuration& of, const clust
         if (is_running) found.push_back(problems::unresolved_peer(name));
     }
     return as_findings(of, found);
+}
+
+std::vector<config::diagnostic> check_load_balancing(const configuration& of,
+                                                     const cluster_facts& facts, bool is_running)
+{
+    std::vector<config::diagnostic> found;
+    for (const auto& [host, port, error] : facts.peer_failures) {
+        if (error && !is_running && port == of.values.port) continue;  // it may be this instance
+        found.push_back(finding(
+            severity::warning, of.file,
+            fmt::format("cancel requests cannot be forwarded to {}, port {}: {}", host, port,
+                        error ? "could not connect" : "it does not respond as a client port"),
+            "List the client port of each instance in peer_hosts, and make sure that it runs."));
+    }
+    for (const auto& each : of.values.proxy_protocol_networks) {
+        const auto network = config::parse_cidr_block(each);
+        if (!network || network->prefix > 0) continue;
+        found.push_back(finding(
+            severity::warning, of.file,
+            fmt::format(
+                "proxy_protocol_networks contains {}, so any host can claim any client address",
+                each),
+            "List only the load balancers."));
+    }
+    return found;
 }
 
 }  // namespace pgtorii::admin::check

@@ -15,4 +15,8 @@ std::vector<config::diagnostic> check_watchdog(const configuration& of, const ru
 std::vector<config::diagnostic> check_peers(const configuration& of, const cluster_facts& facts,
                                             bool is_running);
 
+/// Warns of wrong ports in peer_hosts, and if proxy_protocol_networks contains every address.
+std::vector<config::diagnostic> check_load_balancing(const configuration& of,
+                                                     const cluster_facts& facts, bool is_running);
+
 }  // namespace pgtorii::admin::check

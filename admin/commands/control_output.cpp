@@ -192,6 +192,9 @@ std::string old_primary_text(const json::value& result, const json::value& serve
                              : fmt::format("{} would be left to {}.\n", subject, agent);
     }
     if (is_serving(server)) return subject + " is now a standby.\n";
+    if (agent == "Patroni")
+        return subject + " is down until Patroni has made it a streaming standby.\n"
+                         "If it stays down in \"pgtorii status\", see \"patronictl list\".\n";
     const auto remedy =
         agent.ends_with(".service")
             ? fmt::format("see the logs of that service and of PostgreSQL's unit on {}",

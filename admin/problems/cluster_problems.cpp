@@ -49,9 +49,12 @@ problem down_node(const ha::node_view& node, const ha::server_evidence& server)
             found.hint += " If it is a former primary, run pgtorii rejoin before you start it.";
     } else if (node.why_down == foreign_system) {
         found.detail = "It has the system identifier of another cluster.";
-        found.hint = fmt::format(
-            "Correct backend_hostname{0} and backend_port{0}, or rebuild it as a standby.",
-            node.id);
+        found.hint =
+            node.is_discovered
+                ? "Remove it from the source of backend_discovery, or rebuild it as a standby."
+                : fmt::format("Correct backend_hostname{0} and backend_port{0}, or rebuild it as a "
+                              "standby.",
+                              node.id);
     } else if (node.is_failing) {
         found.detail = "It is configured as the primary, but is in recovery.";
         found.hint = "Promote it, or correct its address.";
@@ -115,6 +118,7 @@ public:
         }
         inspect_replication();
         for (auto& each : found_) {
+            each.hint = hint_for_manager(of_, each.hint);
             if (!of_.values.pcp_rejoin_user.empty() &&
                 each.hint.find("pgtorii rejoin") != std::string::npos)
                 each.hint += " On a host that pgtorii init has set up, each start of PostgreSQL "
@@ -123,7 +127,8 @@ public:
         // A switchover passes through states that would be problems if they lasted.
         if (record_.plan.is_active() && record_.plan.is_switchover) {
             for (auto& each : found_) {
-                if (each.code != "failover_blocked") each.grace = switchover_grace;
+                if (each.code != "failover_blocked")
+                    each.grace = std::max<clock::duration>(each.grace, switchover_grace);
             }
         }
         return std::move(found_);

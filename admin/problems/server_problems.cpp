@@ -225,6 +225,12 @@ std::vector<problem> find_slot_problems(const configuration& of, const ha::serve
                          ? fmt::format("Make node {} stream again. {} if it is gone for good.",
                                        owner, drop)
                          : drop + ", unless its consumer will return."});
+        if (of.cluster.failover.has_manager && slot.is_physical) {
+            // The members' slots are inactive for a while after each promotion.
+            found.back().grace = std::chrono::minutes{1};
+            found.back().hint = "Make its standby stream again. Drop the slot only if the cluster "
+                                "manager does not maintain it.";
+        }
     }
     return found;
 }

@@ -25,4 +25,22 @@ std::string passwd_call(const configuration& of, std::string_view user)
                        ha::shell_word(of.file));
 }
 
+std::string hint_for_manager(const configuration& of, std::string_view hint)
+{
+    constexpr std::string_view command = "pgtorii rejoin";
+    if (!of.cluster.failover.has_manager || hint.find(command) == hint.npos)
+        return std::string{hint};
+    std::string kept;
+    while (!hint.empty()) {
+        const auto end = hint.find(". ");
+        const auto sentence = end == hint.npos ? hint : hint.substr(0, end + 2);
+        if (sentence.find(command) == hint.npos) kept += sentence;
+        hint.remove_prefix(sentence.size());
+    }
+    if (kept.ends_with('.')) kept += ' ';
+    return kept + (of.values.cluster_manager == config::failover_manager::patroni
+                       ? "Use Patroni to start or rebuild a server: see patronictl list."
+                       : "Use the cluster manager to start or rebuild a server.");
+}
+
 }  // namespace pgtorii::admin::problems

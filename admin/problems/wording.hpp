@@ -16,4 +16,7 @@ std::string sql_name(std::string_view name);
 /// The command that puts a user's password into pool_passwd.
 std::string passwd_call(const configuration& of, std::string_view user);
 
+/// Under a cluster manager, replaces the sentences of `hint` that recommend pgtorii rejoin.
+std::string hint_for_manager(const configuration& of, std::string_view hint);
+
 }  // namespace pgtorii::admin::problems

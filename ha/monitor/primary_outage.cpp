@@ -35,7 +35,9 @@ outage explain_server(const node_view& node, const server_evidence& server)
     }
     if (node.why_down == down_reason::stale_timeline ||
         node.why_down == down_reason::second_primary)
-        return state("is a former or false primary", "Make it a standby with pgtorii rejoin.");
+        return state(
+            "is a former or false primary",
+            "Make it a standby with pgtorii rejoin, unless a cluster manager controls it.");
     if (node.is_failing) return state("is in recovery", "Promote it, or correct its address.");
     if (node.why_down == down_reason::unverified || (node.is_discovered && node.is_closed))
         return state("is being verified or drained");

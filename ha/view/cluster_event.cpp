@@ -90,7 +90,8 @@ log_text text_of_stranger(const cluster_event& event, const std::string& name)
             fmt::format("{} is not in recovery, but node {} is the primary", name,
                         event.other_node),
             "It is a false primary, and gets no sessions until it streams from the primary.",
-            fmt::format("Make it a standby again with pgtorii rejoin or pcp_recovery_node. To make "
+            fmt::format("Make it a standby again with pgtorii rejoin or pcp_recovery_node, unless "
+                        "a cluster manager controls it. To make "
                         "it the primary instead, and lose the commits that only node {} has, "
                         "run pcp_promote_node -n {}.",
                         event.other_node, event.node)};
@@ -103,7 +104,8 @@ log_text text_of_stranger(const cluster_event& event, const std::string& name)
         return {message_level::warning,
                 fmt::format("{} is a former primary on an old timeline", name),
                 "Its timeline is older than that of a later primary. It gets no sessions.",
-                "Make it a standby of the new primary, with pgtorii rejoin or pg_rewind."};
+                "Make it a standby of the new primary, with pgtorii rejoin or pg_rewind, unless a "
+                "cluster manager controls it."};
     case several_found:
         return {message_level::log,
                 fmt::format("{} is the address of several servers", name),

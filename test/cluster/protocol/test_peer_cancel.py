@@ -192,6 +192,17 @@ def test_a_new_address_is_found_and_outlasts_a_failed_lookup(cluster):
         assert "peer_unresolved" not in Web(other).get("/api/problems").text
 
 
+def test_check_warns_of_wrong_ports_and_of_trusting_every_address(cluster):
+    closed, rest = harness.hold_port(), harness.hold_port()
+    with Gate(cluster, rest_port=rest, files={"pcp.conf": pcp.CONF}) as gate:
+        gate.reload(peer_hosts=",".join(f"127.0.0.1:{each}" for each in (closed, rest, gate.port)),
+                    proxy_protocol_networks="0.0.0.0/0")
+        report = subprocess.run([gate.program, "check", "-f", gate.conf, *gate.arguments], text=True,
+                                capture_output=True, timeout=harness.WAIT_LIMIT).stdout
+        assert f"port {closed}: could not connect" in report and f"port {rest}: it does not respond" in report
+        assert report.count("cannot be forwarded") == 2 and "any host can claim" in report
+
+
 def test_sql_functions_signal_nothing_for_an_id_of_another_instance(cluster):
     with pair(cluster) as (owner, other), owner.wire() as client, other.wire() as caller:
         client.query("BEGIN READ ONLY")

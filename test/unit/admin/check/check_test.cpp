@@ -3,6 +3,7 @@
 #include "admin/check/detection_time.hpp"
 #include "admin/check/rehearsal.hpp"
 #include "config/load/load.hpp"
+#include "core/runtime/tls_error.hpp"
 #include "ha/view/error.hpp"
 
 #include <catch2/catch.hpp>
@@ -350,4 +351,28 @@ TEST_CASE("A candidate is ready only if everything was verified")
     }
     CHECK(rehearse_failovers(here.of, here.facts, {}).verdicts ==
           std::vector{"failover to node 1 (db1:5433): " + expected});
+}
+
+TEST_CASE("Hints suit a cluster manager and discovered nodes")
+{
+    using Catch::Contains;
+    const auto absent = failure(ha::verdict::absent, ha::errc::connection_lost);
+    CHECK_THAT(finding_on("", absent), Contains("pgtorii rejoin"));
+    CHECK_THAT(finding_on("cluster_manager = none", absent),
+               Contains("backend_port1. Use the cluster manager") && !Contains("rejoin"));
+
+    world here{"cluster_manager = patroni"};
+    here.told(1).in_recovery = false;
+    CHECK_THAT(here.findings(), Contains("patronictl") && !Contains("rejoin"));
+    here.told(0).slots.push_back({.name = "n", .is_physical = true, .restart_lsn = 1});
+    const auto slots = admin::problems::find_slot_problems(
+        here.of, evidence_of(here.of, here.facts).servers[0], {});
+    CHECK(slots.at(0).grace.count() > 0);
+    CHECK_THAT(slots.at(0).hint, !Contains("pg_drop"));
+
+    here.of.cluster.nodes[1].is_discovered = true;
+    here.facts.servers[1].look.seen = absent;
+    CHECK_THAT(here.findings(), Contains("backend_discovery") && !Contains("backend_hostname"));
+    here.facts.servers[1].look.seen.failure = runtime::make_certificate_error(1);
+    CHECK_THAT(here.findings(), Contains("backend_discovery_ssl_name"));
 }

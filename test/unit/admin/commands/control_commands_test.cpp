@@ -70,7 +70,8 @@ TEST_CASE("A switchover reports what became of the old primary")
             two_servers());
     };
     CHECK_THAT(shown(0, "restart_command"), Catch::Contains("(db1), is now a standby"));
-    CHECK_THAT(shown(1, "Patroni"), Catch::Contains("is down until Patroni"));
+    CHECK_THAT(shown(1, "Patroni"),
+               Catch::Contains("is down until Patroni") && !Catch::Contains("rejoin"));
     CHECK_THAT(shown(1, nullptr), Catch::Contains("stop PostgreSQL on ::1"));
 }
 
