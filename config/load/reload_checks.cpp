@@ -23,6 +23,7 @@ constexpr std::string_view access_parameters[] = {
     "auth_dbname",
     "auth_cache_expire",
     "auth_delay",
+    "clear_text_requires_ssl",
     "allowed_database_list",
     "denied_database_list",
     "database_alias_list",

@@ -621,6 +621,12 @@ constexpr parameter pgtorii_rows[] = {
         "Interval between the checks that end the sessions of locked-out users; 0 disables them.")
         .at_reload()
         .ours(),
+    row<&settings::clear_text_requires_ssl>(
+        "clear_text_requires_ssl", "off",
+        "Restricts allow_clear_text_frontend_auth to clients that use TLS. The authentication of "
+        "other clients is passed through.")
+        .at_reload()
+        .ours(),
     row<&settings::auth_delay>(
         "auth_delay", "100ms",
         "Delay before a failed password authentication is reported to the client.")

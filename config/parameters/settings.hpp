@@ -476,6 +476,7 @@ struct settings {
     std::chrono::seconds auth_cache_expire{};
     std::chrono::seconds role_check_period{};
     std::chrono::milliseconds auth_delay{};
+    bool clear_text_requires_ssl{};
     int login_count_max{};
     pcp_version pcp_client_version{};
     string_list rest_listen_addresses;

@@ -8,6 +8,7 @@ auth:
 parameters:
   # SCRAM with channel binding cannot be passed through.
   allow_clear_text_frontend_auth: true
+  clear_text_requires_ssl: true
   pool_mode: session
   num_init_children: 15
   max_pool: 2

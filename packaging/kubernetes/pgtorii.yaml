@@ -29,6 +29,7 @@ data:
     backend_ssl_mode = 'require'
     backend_weight0 = 0
     backend_weight1 = 1
+    clear_text_requires_ssl = on
     cluster_manager = 'none'
     enable_pool_hba = off
     health_check_period = 5
@@ -90,7 +91,7 @@ spec:
       labels:
         app.kubernetes.io/name: pgtorii
       annotations:
-        checksum/configuration: "c0508b5c7ecc057b907376aed5d5e244d467602d4bf3b4b485e83800ac22e754"
+        checksum/configuration: "82e0bd56f48831c80e79a487116f5a6b4f64f51404b29e50c9211a2bbdf93ce9"
     spec:
       enableServiceLinks: false
       automountServiceAccountToken: false

@@ -424,7 +424,9 @@ task<bool> client_login::prove_as_servers_ask()
     const auto facts = co_await look_up_user(*rules);
     if (!facts) co_return false;
     const auto& known = facts->credential;
-    const bool asks_clear_text = !known && client_.settings->allow_clear_text_frontend_auth;
+    const bool asks_clear_text =
+        !known && client_.settings->allow_clear_text_frontend_auth &&
+        (client_.socket.tls() || !client_.settings->clear_text_requires_ssl);
     auto demand = pool.demand_of(*client_.pool, home_.loop.now());
     while (!demand) {
         const auto outcome =

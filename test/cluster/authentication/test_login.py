@@ -10,6 +10,7 @@ from pathlib import Path
 
 import harness
 import wire
+from certificates import Authority
 from gate import Gate
 
 STANDBYS = 1
@@ -135,6 +136,19 @@ def test_a_typed_password_is_judged_by_a_server(cluster):
     with Gate(cluster, allow_clear_text_frontend_auth="on", auth_delay=0) as gate:
         check_passwords(gate, *ROLES, "typed")
         check_balanced(gate, cluster, *ROLES, "typed")
+
+
+def test_clear_text_can_be_restricted_to_tls(cluster):
+    issued = Authority().issue("localhost")
+    with Gate(cluster, allow_clear_text_frontend_auth="on", clear_text_requires_ssl="on", auth_delay=0, ssl="on",
+              ssl_cert=issued.certificate, ssl_key=issued.key) as gate:
+        for _ in range(2):
+            with wire.Wire(gate.port) as plain:
+                request = plain.send(wire.start_up(user="salted", database="postgres")).read()
+                assert b"SCRAM-SHA-256" in request.body
+            assert gate.one(PORT, user="salted", password="right", sslmode="disable") == cluster.primary.port
+            assert gate.one(PORT, user="salted", password="right", sslmode="require") == cluster.standbys[0].port
+            check_passwords(gate, "salted")
 
 
 def test_a_password_that_no_server_asks_for_opens_nothing(cluster):

@@ -204,7 +204,7 @@ TEST_CASE("Our own parameters stand in their own section, the last one")
         }
     }
     CHECK(sections().back().name == "pgtorii");
-    CHECK(sections().back().rows.size() == 112);
+    CHECK(sections().back().rows.size() == 113);
     const settings values;
     CHECK(values.query_wait_timeout == std::chrono::minutes(2));
     CHECK(values.analyze_bytes_max == 65536);
@@ -231,7 +231,7 @@ TEST_CASE("Rows are complete")
             CHECK(row.get(values, index) == held);
         }
     });
-    CHECK(count == 203 + 112);
+    CHECK(count == 203 + 113);
 }
 
 TEST_CASE("No two rows write to the same member")
