@@ -167,6 +167,22 @@ bool awaits_own_standby(route_parts session)
     return std::max(made.lag, made.previous_lag) < limit;
 }
 
+/// Replaces a reader that lacks a commit. Not inlined, so that choose_reader() can be.
+[[gnu::noinline]] bool choose_current_standby(route_parts session)
+{
+    auto& way = session.work().way;
+    auto& cluster = session.cluster();
+    if (awaits_own_standby(session)) return false;
+    const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
+        return !may_substitute(session, node) || !cluster.has_replayed(node.id, way.needed_ticket);
+    });
+    const int other = routing::choose_node_by_key(*cluster.view, nullptr,
+                                                  balance_key(session.client()), excluded);
+    if (other < 0 || excluded[static_cast<std::size_t>(other)]) return false;
+    way.reader_node = other;
+    return true;
+}
+
 /// Returns the least lag of the standbys that could serve the read, or nullopt if there is none.
 std::optional<clock::duration> least_lag(route_parts session, bool counts_previous)
 {
@@ -232,15 +248,7 @@ bool choose_reader(route_parts session)
     way.reader_node = joined >= 0 ? joined : session.lease().balanced_node;
     if (way.needed_ticket == 0 || cluster.has_replayed(way.reader_node, way.needed_ticket))
         return true;
-    if (joined >= 0 || awaits_own_standby(session)) return false;
-    const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
-        return !may_substitute(session, node) || !cluster.has_replayed(node.id, way.needed_ticket);
-    });
-    const int other = routing::choose_node_by_key(*cluster.view, nullptr,
-                                                  balance_key(session.client()), excluded);
-    if (other < 0 || excluded[static_cast<std::size_t>(other)]) return false;
-    way.reader_node = other;
-    return true;
+    return joined < 0 && choose_current_standby(session);
 }
 
 bool waits_for_replay(route_parts session)
