@@ -31,11 +31,11 @@ runtime::awaitable<ha::discovery_answer> ask_source(runtime::executor home, cons
         rows.close();
         co_return answer;
     }
-    ha::patroni_answer answer;
-    for (const auto& url : values.patroni_urls) {
-        answer = co_await ha::ask_patroni(home, url, tls.patroni);
-        if (answer.failure.empty()) break;
-    }
+    const auto answers =
+        co_await ha::ask_each_patroni(home, values.patroni_urls.items, tls.patroni);
+    auto answer = ha::choose_answer(answers, {});
+    if (auto conflict = ha::describe_different_clusters(answers); !conflict.empty())
+        answer = {.failure = std::move(conflict)};
     ha::match_members(answer.members, of.cluster.nodes, [](int, const auto&) { return false; });
     co_return ha::list_members(answer, of.cluster.nodes);
 }

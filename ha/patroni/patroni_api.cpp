@@ -4,8 +4,10 @@
 #include "ha/view/number_text.hpp"
 
 #include <boost/json/parse.hpp>
+#include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 
 namespace pgtorii::ha {
 namespace {
@@ -22,6 +24,30 @@ std::string text_at(const boost::json::value& from, std::string_view pointer)
 {
     const auto* const text = value_at(from, pointer).if_string();
     return text ? std::string{std::string_view{*text}} : std::string{};
+}
+
+std::uint32_t newest_timeline_in(const patroni_answer& answer)
+{
+    std::uint32_t newest = 0;
+    for (const auto& each : answer.members) newest = std::max(newest, each.timeline);
+    return newest;
+}
+
+std::uint64_t choose_identifier(const std::vector<patroni_answer>& answers, known_cluster known)
+{
+    const auto count_of = [&](std::uint64_t identifier) {
+        return std::ranges::count(answers, identifier, &patroni_answer::system_identifier);
+    };
+    const auto total = std::ssize(answers);
+    for (const auto& each : answers) {
+        if (each.system_identifier == 0) continue;
+        const auto count = count_of(each.system_identifier);
+        const bool prevails = known.system_identifier == 0
+                                  ? count + count_of(0) == total || 2 * count > total
+                                  : count == total && !known.responds;
+        if (prevails) return each.system_identifier;
+    }
+    return known.system_identifier;
 }
 
 }  // namespace
@@ -74,6 +100,40 @@ std::uint64_t parse_patroni_identifier(std::string_view body)
     error_code malformed;
     const auto text = text_at(boost::json::parse(body, malformed), "/database_system_identifier");
     return number_from<std::uint64_t>(text, 10).value_or(0);
+}
+
+patroni_answer choose_answer(const std::vector<patroni_answer>& answers, known_cluster known)
+{
+    const auto own = choose_identifier(answers, known);
+    if (auto conflict = describe_different_clusters(answers); own == 0 && !conflict.empty())
+        return {.failure = std::move(conflict)};
+    const patroni_answer* best = nullptr;
+    std::string failure;
+    for (const auto& each : answers) {
+        if (!each.failure.empty()) {
+            if (failure.empty()) failure = each.failure;
+        } else if (each.system_identifier != own) {
+            failure =
+                fmt::format("{} leads to another cluster: its system identifier is {}, not {}",
+                            each.url, each.system_identifier, own);
+        } else if (!best || newest_timeline_in(each) > newest_timeline_in(*best)) {
+            best = &each;
+        }
+    }
+    return best ? *best : patroni_answer{.failure = failure};
+}
+
+std::string describe_different_clusters(const std::vector<patroni_answer>& answers)
+{
+    std::set<std::uint64_t> identifiers;
+    std::string text = "patroni_urls lead to different clusters";
+    for (const auto& each : answers) {
+        if (each.system_identifier == 0) continue;
+        text += fmt::format("{} {} has system identifier {}", identifiers.empty() ? ':' : ',',
+                            each.url, each.system_identifier);
+        identifiers.insert(each.system_identifier);
+    }
+    return identifiers.size() > 1 ? text : std::string{};
 }
 
 manager_report match_members(std::vector<patroni_member>& members,

@@ -36,6 +36,29 @@ std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_vie
 /// Reads the answer to GET /patroni. Returns zero if it has no system identifier.
 std::uint64_t parse_patroni_identifier(std::string_view body);
 
+struct patroni_answer {
+    std::vector<patroni_member> members{};
+    std::string failure{};  ///< Empty: it has answered.
+    std::string url{};
+    std::uint64_t system_identifier = 0;  ///< Zero if it was not requested.
+};
+
+/// The cluster whose members have been discovered so far.
+struct known_cluster {
+    std::uint64_t system_identifier = 0;  ///< Zero if none is known.
+    bool responds = false;                ///< One of its servers does.
+};
+
+/// Chooses among the answers of all patroni_urls, of which some may lead to another cluster.
+/// Returns that of our cluster with the newest timeline, or a failure.
+///
+/// If none is known, our cluster is the only one that answers, or that of most URLs. Another
+/// replaces it only if all URLs agree and no old server responds, as after a major upgrade.
+patroni_answer choose_answer(const std::vector<patroni_answer>& answers, known_cluster known);
+
+/// Lists the system identifier at each URL if they differ. Otherwise returns an empty text.
+std::string describe_different_clusters(const std::vector<patroni_answer>& answers);
+
 /// Whether a backend's host name resolves to the member's address.
 using address_test = std::function<bool(int node, const patroni_member& member)>;
 

@@ -99,11 +99,17 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
                                config::printable(response.body().substr(0, 200))));
 }
 
-std::uint32_t newest_timeline_in(const patroni_answer& answer)
+/// Adds the system identifier to an answer. Without one, the answer becomes a failure.
+awaitable<patroni_answer> identify(runtime::executor home, patroni_answer answer,
+                                   runtime::tls_context_ptr tls)
 {
-    std::uint32_t newest = 0;
-    for (const auto& each : answer.members) newest = std::max(newest, each.timeline);
-    return newest;
+    if (!answer.failure.empty()) co_return answer;
+    const http_request request{http::verb::get, "/patroni", 11};
+    const auto got = co_await send_request(home, answer.url, tls, request, cluster_limit);
+    if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
+    answer.system_identifier = parse_patroni_identifier(got.body);
+    if (answer.system_identifier != 0) co_return answer;
+    co_return patroni_answer{.failure = answer.url + ": the response has no system identifier"};
 }
 
 /// At the start, a member cannot yet be matched to a backend by its address.
@@ -128,7 +134,20 @@ awaitable<patroni_answer> ask_patroni(runtime::executor home, std::string url,
     if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
     auto members = parse_patroni_cluster(got.body);
     if (!members) co_return patroni_answer{.failure = url + ": the response lists no members"};
-    co_return patroni_answer{.members = std::move(*members)};
+    co_return patroni_answer{.members = std::move(*members), .url = url};
+}
+
+awaitable<std::vector<patroni_answer>> ask_each_patroni(runtime::executor home,
+                                                        std::vector<std::string> urls,
+                                                        runtime::tls_context_ptr tls)
+{
+    std::vector<patroni_answer> answers;
+    answers.reserve(urls.size());
+    for (const auto& url : urls) {
+        auto answer = co_await ask_patroni(home, url, tls);
+        answers.push_back(co_await identify(home, std::move(answer), tls));
+    }
+    co_return answers;
 }
 
 void patroni::configure(const config::settings& settings)
@@ -160,29 +179,46 @@ awaitable<patroni_answer> patroni::ask_any()
 {
     patroni_answer answer;
     for (std::size_t tried = 0; tried < urls_.size(); ++tried) {
-        const auto url = urls_.front();
-        answer = co_await ask_patroni(home_, url, tls_);
-        if (answer.failure.empty()) answering_url_ = url;
+        answer = co_await ask_patroni(home_, urls_.front(), tls_);
         if (answer.failure.empty() || urls_.empty()) break;
         std::ranges::rotate(urls_, urls_.begin() + 1);
     }
     co_return answer;
 }
 
-/// Returns the first answer with the newest timeline. Its URL is asked next.
-awaitable<patroni_answer> patroni::ask_all()
+bool patroni::may_be_other_cluster(const patroni_answer& answer) const
 {
-    patroni_answer best;
-    const auto urls = urls_;  // a reload may change them
-    for (const auto& url : urls) {
-        auto answer = co_await ask_patroni(home_, url, tls_);
-        if (!best.members.empty() && newest_timeline_in(answer) <= newest_timeline_in(best))
-            continue;
-        best = std::move(answer);
-        if (best.failure.empty()) answering_url_ = url;
+    const auto address = [](const patroni_member& each) {
+        return std::tie(each.name, each.host, each.port);
+    };
+    const auto seen = servers_.state().evidence();
+    const auto* const leader = seen.managers_leader();
+    return !std::ranges::is_permutation(answer.members, members_, {}, address, address) ||
+           (leader && leader->answers && leader->facts.system_identifier != system_identifier_);
+}
+
+/// With discovery, no list of backends keeps the members of another cluster out.
+awaitable<patroni_answer> patroni::ask_own_cluster()
+{
+    // Before the first primary, no recorded timeline exposes a stale answer, so all are compared.
+    if (system_identifier_ != 0 && servers_.state().evidence().had_primary) {
+        auto answer = co_await ask_any();
+        if (answer.members.empty() || !may_be_other_cluster(answer)) co_return answer;
+        answer = co_await identify(home_, std::move(answer), tls_);
+        if (answer.system_identifier == system_identifier_) co_return answer;
     }
-    std::ranges::rotate(urls_, std::ranges::find(urls_, answering_url_));
-    co_return best;
+    const auto answers = co_await ask_each_patroni(home_, urls_, tls_);
+    const auto seen = servers_.state().evidence();
+    known_cluster known{servers_.state().decided().system_identifier};
+    if (seen.had_primary && system_identifier_ != 0) known.system_identifier = system_identifier_;
+    known.responds = std::ranges::any_of(seen.servers, [&](const server_evidence& each) {
+        return each.answers && each.facts.system_identifier == known.system_identifier;
+    });
+    auto chosen = choose_answer(answers, known);
+    if (chosen.members.empty()) co_return chosen;
+    system_identifier_ = chosen.system_identifier;
+    std::ranges::rotate(urls_, std::ranges::find(urls_, chosen.url));
+    co_return chosen;
 }
 
 awaitable<void> patroni::refresh()
@@ -190,18 +226,15 @@ awaitable<void> patroni::refresh()
     // One member's stale answer must not keep the cluster without a primary.
     if (servers_.view()->primary < 0 && !urls_.empty())
         std::ranges::rotate(urls_, urls_.begin() + 1);
-    // No recorded timeline exposes a stale answer about the first discovered leader.
-    const bool compares =
-        servers_.state().config().discovers() && !servers_.state().evidence().had_primary;
-    auto request = compares ? ask_all() : ask_any();
+    auto request = servers_.state().config().discovers() ? ask_own_cluster() : ask_any();
     auto answer = co_await std::move(request);
     if (servers_.state().config().discovers() &&
         !is_resolving_backends(servers_.state().evidence())) {
-        if (!answer.members.empty()) co_await refresh_identifier();
         match(answer.members);
         listener_(answer);
     }
     members_ = std::move(answer.members);
+    answering_url_ = answer.url;
     if (members_.empty()) {
         if (!urls_.empty())
             warn("Patroni does not respond", answer.failure,
@@ -224,19 +257,6 @@ awaitable<void> patroni::refresh()
         warning_.clear();
     }
     servers_.take_report(report);
-}
-
-/// Asks once, and again while the server at the leader's address has another identifier.
-awaitable<void> patroni::refresh_identifier()
-{
-    const auto seen = servers_.state().evidence();
-    const auto* const leader = seen.managers_leader();
-    const bool differs =
-        leader && leader->answers && leader->facts.system_identifier != system_identifier_;
-    if (system_identifier_ != 0 && !differs) co_return;
-    const http_request request{http::verb::get, "/patroni", 11};
-    const auto got = co_await send_request(home_, answering_url_, tls_, request, cluster_limit);
-    if (const auto reported = parse_patroni_identifier(got.body)) system_identifier_ = reported;
 }
 
 manager_report patroni::match(std::vector<patroni_member>& members) const

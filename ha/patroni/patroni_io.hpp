@@ -12,14 +12,14 @@
 
 namespace pgtorii::ha {
 
-struct patroni_answer {
-    std::vector<patroni_member> members{};
-    std::string failure{};  ///< Empty: it has answered.
-};
-
 /// GET /cluster at one of patroni_urls, within a few seconds.
 runtime::awaitable<patroni_answer> ask_patroni(runtime::executor home, std::string url,
                                                runtime::tls_context_ptr tls);
+
+/// Returns the members and the system identifier at each of the URLs.
+runtime::awaitable<std::vector<patroni_answer>> ask_each_patroni(runtime::executor home,
+                                                                 std::vector<std::string> urls,
+                                                                 runtime::tls_context_ptr tls);
 
 /// Reports Patroni's leader and tags to the monitor, and passes switchovers on. Control thread
 /// only.
@@ -44,8 +44,8 @@ public:
 private:
     runtime::awaitable<void> refresh();
     runtime::awaitable<patroni_answer> ask_any();
-    runtime::awaitable<patroni_answer> ask_all();
-    runtime::awaitable<void> refresh_identifier();
+    runtime::awaitable<patroni_answer> ask_own_cluster();
+    bool may_be_other_cluster(const patroni_answer& answer) const;
     manager_report match(std::vector<patroni_member>& members) const;
     void warn(const std::string& message, const std::string& detail, const std::string& hint);
 

@@ -475,3 +475,30 @@ def test_patroni_without_any_backend():
             gate.until_reads(old)
             old.set_tags(noloadbalance=True)
             gate.until_reads(new)
+
+
+def test_a_url_that_leads_to_the_patroni_of_another_cluster():
+    with Team() as team, Team() as other:
+        ours, theirs = (each.servers[each.leader()] for each in (team, other))
+        replica = team.servers[1 - team.leader()]
+        own_url, other_url = (f"127.0.0.1:{each.api_port}" for each in (replica, theirs))
+        on_primary = f"/*NO LOAD BALANCE*/ {PORT}"
+        with Discovering(team, cluster_manager="patroni", backend_discovery="patroni",
+                         patroni_urls=f"{own_url},{other_url}") as gate:
+            gate.until_problem("discovery_failed", "different clusters")
+            checked = gate.command("check")
+            assert checked.returncode == 1 and "different clusters" in checked.stdout, checked
+            gate.reload(patroni_urls=own_url)
+            assert gate.one(on_primary) == ours.port
+
+            gate.reload(patroni_urls=f"{own_url},{other_url}")
+            with harness.stalled(replica.process.pid):
+                gate.until_problem("discovery_failed", "another cluster")
+                assert gate.one(on_primary) == ours.port
+            assert f":{theirs.port})" not in gate.log.since()
+
+            # As after a major upgrade.
+            gate.reload(patroni_urls=other_url)
+            for each in (replica, ours):
+                team.remove(each)
+            assert gate.one(on_primary) == theirs.port

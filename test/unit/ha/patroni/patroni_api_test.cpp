@@ -48,3 +48,27 @@ TEST_CASE("A member keeps its tag until Patroni lists it without")
     keep_tags(report, {{.name = "one", .host = "db1", .node = 1}}, {1, 2});
     CHECK(report.no_load_balance == std::vector{2});
 }
+
+TEST_CASE("A URL that leads to another cluster does not replace ours")
+{
+    // Zero stands for a URL that does not respond, and for no choice.
+    const auto chosen = [](std::initializer_list<std::uint64_t> identifiers, known_cluster known) {
+        std::vector<patroni_answer> answers;
+        for (const auto each : identifiers)
+            answers.push_back({.failure = each == 0 ? "timeout" : "", .system_identifier = each});
+        const auto answer = choose_answer(answers, known);
+        CHECK(answer.failure.empty() == (answer.system_identifier != 0));
+        return answer.system_identifier;
+    };
+    CHECK(chosen({0, 0}, {}) == 0);
+    CHECK(chosen({0, 0, 1}, {}) == 1);
+    CHECK(chosen({2, 1, 1}, {}) == 1);
+    CHECK(chosen({1, 2}, {}) == 0);
+    CHECK(chosen({0, 1, 2}, {}) == 0);
+    const known_cluster running{.system_identifier = 1, .responds = true};
+    const known_cluster stopped{.system_identifier = 1, .responds = false};
+    CHECK(chosen({2, 2, 1}, stopped) == 1);
+    CHECK(chosen({2, 2, 0}, stopped) == 0);
+    CHECK(chosen({2, 2}, running) == 0);
+    CHECK(chosen({2, 2}, stopped) == 2);
+}
