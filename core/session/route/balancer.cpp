@@ -167,20 +167,13 @@ bool awaits_own_standby(route_parts session)
     return std::max(made.lag, made.previous_lag) < limit;
 }
 
-/// Replaces a reader that lacks a commit. Not inlined, so that choose_reader() can be.
-[[gnu::noinline]] bool choose_current_standby(route_parts session)
+/// Returns the standby that replaces a reader which lacks a commit, or -1. Plain reads do not
+/// need it, so it stays out of their path.
+[[gnu::noinline]] int choose_substitute(route_parts session, const routing::node_set& excluded)
 {
-    auto& way = session.work().way;
-    auto& cluster = session.cluster();
-    if (awaits_own_standby(session)) return false;
-    const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
-        return !may_substitute(session, node) || !cluster.has_replayed(node.id, way.needed_ticket);
-    });
-    const int other = routing::choose_node_by_key(*cluster.view, nullptr,
-                                                  balance_key(session.client()), excluded);
-    if (other < 0 || excluded[static_cast<std::size_t>(other)]) return false;
-    way.reader_node = other;
-    return true;
+    if (awaits_own_standby(session)) return -1;
+    return routing::choose_node_by_key(*session.cluster().view, nullptr,
+                                       balance_key(session.client()), excluded);
 }
 
 /// Returns the least lag of the standbys that could serve the read, or nullopt if there is none.
@@ -248,7 +241,14 @@ bool choose_reader(route_parts session)
     way.reader_node = joined >= 0 ? joined : session.lease().balanced_node;
     if (way.needed_ticket == 0 || cluster.has_replayed(way.reader_node, way.needed_ticket))
         return true;
-    return joined < 0 && choose_current_standby(session);
+    if (joined >= 0) return false;
+    const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
+        return !may_substitute(session, node) || !cluster.has_replayed(node.id, way.needed_ticket);
+    });
+    const int other = choose_substitute(session, excluded);
+    if (other < 0 || excluded[static_cast<std::size_t>(other)]) return false;
+    way.reader_node = other;
+    return true;
 }
 
 bool waits_for_replay(route_parts session)
