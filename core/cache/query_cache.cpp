@@ -64,11 +64,6 @@ std::uint64_t cache_report::miss_count() const
     return std::accumulate(misses.begin(), misses.end(), std::uint64_t{0});
 }
 
-void query_cache::configure(const config::settings& settings)
-{
-    has_waits_ = shared != nullptr || settings.causal_reads == config::causality::cluster;
-}
-
 cache_report query_cache::report() const
 {
     cache_report all{.is_on = true, .began = began_, .store = results.now()};

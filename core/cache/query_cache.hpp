@@ -9,7 +9,6 @@
 #include "routing/rules/caching.hpp"
 
 #include <array>
-#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <functional>
@@ -51,11 +50,6 @@ public:
     std::unique_ptr<shared_results> shared;  ///< Then `results` stays empty; null: no memcached.
     recent_writers writers;                  ///< Their notifications announce no unknown writes.
 
-    /// Whether a lookup may have to wait: for memcached, or with causal_reads = cluster.
-    bool has_waits() const { return has_waits_.load(std::memory_order_relaxed); }
-    /// Call it after `shared` has been set.
-    void configure(const config::settings& settings);
-
     void count_hit(int worker) { of(worker).hits.add(); }
     void count_miss(int worker, routing::cache_refusal why)
     {
@@ -96,7 +90,6 @@ private:
     worker_counts& of(int worker) { return *counts_[static_cast<std::size_t>(worker)]; }
 
     std::vector<std::unique_ptr<worker_counts>> counts_;
-    std::atomic<bool> has_waits_{false};
     const std::chrono::system_clock::time_point began_ = std::chrono::system_clock::now();
 };
 

@@ -109,7 +109,6 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
     });
     if (cache_ && settings_->memqcache_method == config::cache_store::memcached)
         cache_->shared = std::make_unique<shared_results>(control, *settings_);
-    if (cache_) cache_->configure(*settings_);
     users_.reconfigure(settings_, login_->names_roles);
     use_tls(tls);
     causal_watch_->on_view(*view_);
@@ -193,7 +192,6 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
     discovery_->reconfigure(settings_);  // and the monitor
     failover_->reconfigure(*settings_);
     causal_watch_->reconfigure(settings_);
-    if (cache_) cache_->configure(*settings_);
     tables_.set_limits(table_limits_of(*settings_));
     pool_.set_limits(turn_limits_of(*settings_));
     if (is_resized) {

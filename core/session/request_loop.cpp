@@ -95,8 +95,10 @@ task<bool> serve_request(session_state& session, unit what)
         const auto* const cache = session.cluster().cache;
         if (route.choice.target == routing::target::local)
             result.take(co_await answer_command(session, what));
-        else if (cache && cache->has_waits())
-            result.take(co_await answer_after_cache_wait(session, what, route));
+        else if (cache && session.causal.is_cluster_wide())
+            result.take(co_await answer_after_snapshot(session, what, route));
+        else if (cache && cache->shared)
+            result.take(co_await answer_with_memcached(session, what, route));
         else if (cache && answer_from_cache(session, what, route))
             result.take(request_outcome::cache_hit);
         else if (cache && awaits_replay(session.caching))

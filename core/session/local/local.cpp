@@ -58,8 +58,7 @@ task<request_outcome> wait_to_record(local_parts session, const unit& what)
 task<request_outcome> answer_after_snapshot(local_parts session, const unit& what,
                                             const unit_route& route)
 {
-    // A reload reaches the cache before it reaches the session.
-    if (session.causal().is_cluster_wide()) co_await wait_for_snapshot(session, what);
+    co_await wait_for_snapshot(session, what);
     if (const auto outcome = end_cache_wait(session, what); outcome != request_outcome::pending)
         co_return outcome;
     if (session.cluster().cache->shared)
@@ -67,14 +66,6 @@ task<request_outcome> answer_after_snapshot(local_parts session, const unit& wha
     if (answer_from_cache(session, what, route)) co_return request_outcome::cache_hit;
     if (awaits_replay(session.caching())) co_return co_await wait_to_record(session, what);
     co_return request_outcome::pending;
-}
-
-task<request_outcome> answer_after_cache_wait(local_parts session, const unit& what,
-                                              const unit_route& route)
-{
-    if (session.cluster().cache->shared && !session.causal().is_cluster_wide())
-        return answer_with_memcached(session, what, route);
-    return answer_after_snapshot(session, what, route);
 }
 
 task<bool> answer_after_describe(local_parts session, const unit& what, const unit_route& route,

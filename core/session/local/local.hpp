@@ -23,9 +23,4 @@ runtime::task<bool> answer_after_describe(local_parts session, const unit& what,
 runtime::task<request_outcome> answer_after_snapshot(local_parts session, const unit& what,
                                                      const unit_route& route);
 
-/// Chooses between answer_with_memcached() and answer_after_snapshot(), if
-/// query_cache::has_waits().
-runtime::task<request_outcome> answer_after_cache_wait(local_parts session, const unit& what,
-                                                       const unit_route& route);
-
 }  // namespace pgtorii::core
