@@ -249,7 +249,8 @@ def test_the_plain_manifests_accept_clients_with_and_without_tls():
             for user in ("app", "ann"):
                 for mode in ("require", "disable"):
                     with pod.session(user, sslmode=mode) as own:
-                        wait_for_reads(own, cluster.standbys[0])
+                        is_passed_through = user == "ann" and mode == "disable"
+                        wait_for_reads(own, cluster.primary if is_passed_through else cluster.standbys[0])
                     assert "password" in login_error(pod, user, sslmode=mode, password="wrong")
             run_commands(pod, warnings=1)
 
