@@ -197,6 +197,9 @@ def test_failures_of_the_name_server_and_reloads_remove_nothing():
             gate.until_problem("discovery_failed", words)
             names.wait_for_queries(name, 5)
             assert gate.read_ports() == {first.port} and words in gate.command("check").stdout
+        # A long answer comes by TCP, where the resolver has no timeout.
+        names.publish(NAME)
+        gate.until_problem("discovery_failed", "not known")
         with harness.stalled(names.process.pid):
             gate.until_problem("discovery_failed", "Temporary failure")
             assert gate.read_ports() == {first.port}
