@@ -48,7 +48,7 @@ clock::time_point password_cache::entry::forget_at() const
 
 void password_cache::entry::store(password_output output, clock::time_point now)
 {
-    failure = std::move(output.failure);
+    const bool was_failing = !std::exchange(failure, std::move(output.failure)).empty();
     failure_count = output.password ? 0 : failure_count + 1;
     if (!output.password) return;
     // Equal passwords share one object, so that pointers can be compared.
@@ -56,6 +56,8 @@ void password_cache::entry::store(password_output output, clock::time_point now)
         const bool is_reverted = accepted && accepted->view() == output.password->view();
         latest = is_reverted ? accepted : output.password;
         is_latest_rejected = false;
+        // The server has rejected only the password that the failing command had left in use.
+        if (was_failing && retry) retry->has_late_rejection = false;
     }
     expires_at = now + output.lifetime;
     refresh_at = now + clock::duration{output.lifetime} / 2;

@@ -233,3 +233,18 @@ TEST_CASE_METHOD(password_rotation, "A rejection is no fault if a crash has ende
     log_in();
     CHECK(cache.faults(now).size() == 1);
 }
+
+TEST_CASE_METHOD(password_rotation, "The new password of a repaired command is not called rejected")
+{
+    warm_up();
+    stored.clear();
+    on_server = "two";
+    for (int i = 0; i < 2; ++i) {
+        log_in();
+        pass(20s);
+    }
+    REQUIRE(cache.faults(now).size() == 1);
+    stored = "two";
+    pass(20s);
+    CHECK(cache.faults(now).empty());
+}
