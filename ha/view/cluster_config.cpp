@@ -170,7 +170,7 @@ node_config node_config_of(const config::settings& settings, const discovered_no
     if (node.ssl_name.empty() && settings.backend_discovery == config::discovery_source::dns)
         node.ssl_name = settings.backend_discovery_hostname;
     if (node.ssl_name.ends_with('.')) node.ssl_name.pop_back();
-    // Only this check notices another server at the address.
+    // This check verifies the server, so it runs even if sr_check_period is 0.
     const auto period_max =
         std::max(settings.backend_discovery_period, std::chrono::milliseconds{1'000});
     if (node.look_period.count() == 0 || node.look_period > period_max)
