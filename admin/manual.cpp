@@ -150,8 +150,7 @@ std::string parameters_page()
 
 This page lists every parameter of `pgpool.conf` with its default value. `pgtorii --print-sample-config` prints the same
 list as a configuration file, and `PGPOOL SHOW name` shows the current value. A number without a unit is in the unit given
-here. A name that ends in 0 is set once for each node, with the node's ID in place of the 0. The parameters in the section
-[pgtorii](#pgtorii) do not exist in Pgpool-II.
+here. A name that ends in 0 is set once for each node, with the node's ID in place of the 0.
 
 [Configuration files](configuration.md) describes the syntax and reloading, and
 [Differences from Pgpool-II](differences.md) lists the changes in behavior.

@@ -85,7 +85,7 @@ struct section {
     std::span<const parameter> rows;
 };
 
-/// All sections, our own ("pgtorii") last.
+/// All sections. In each, our own parameters follow Pgpool-II's.
 std::span<const section> sections();
 
 /// The row of a parameter that is written without an index, or null. Names are case-sensitive.

@@ -45,7 +45,8 @@ std::string limits_of(const parameter& row)
 std::string explained(const parameter& row)
 {
     const auto when = row.change_text.empty() ? text_of(row.context) : row.change_text;
-    return fmt::format("{}{} {}", row.meaning, limits_of(row), when);
+    return fmt::format("{}{} {}{}", row.meaning, limits_of(row), when,
+                       row.is_ours ? " Not in Pgpool-II." : "");
 }
 
 std::string written_default(const parameter& row)

@@ -67,6 +67,11 @@ constexpr parameter health_check_rows[] = {
                                       "Testing aid: lets a backend_down_request file in the work "
                                       "directory fake backend failures for the health check.")
         .from("4.3.1"),
+    row<&settings::health_check_write>("health_check_write", "off",
+                                       "Tests the primary with a write that commits locally. An "
+                                       "error or a timeout counts as a failed health check.")
+        .at_reload()
+        .ours(),
 };
 
 constexpr parameter failover_rows[] = {
@@ -116,6 +121,87 @@ constexpr parameter failover_rows[] = {
         "Time without a primary after which a warning is logged; the search continues. 0 disables "
         "the warning.")
         .at_reload(),
+    row<&settings::auto_promote>(
+        "auto_promote", "off",
+        "Promotes a standby with SQL when the primary fails, and repoints the other standbys to "
+        "it. failover_command and follow_primary_command, if set, replace these steps.")
+        .at_reload()
+        .ours(),
+    row<&settings::failover_candidate>(
+        "failover_candidate", "lsn",
+        "Which standby is promoted: lsn chooses the one with the most WAL; main chooses the lowest "
+        "node ID, as Pgpool-II does.")
+        .at_reload()
+        .ours(),
+    row<&settings::failover_max_lag>(
+        "failover_max_lag", "-1",
+        "Maximum known replication lag of a standby that is promoted automatically. -1 means 1MB "
+        "with auto_promote, and no limit with a failover_command.")
+        .in(unit::bytes)
+        .range(-1, int64_max)
+        .at_reload()
+        .ours(),
+    row<&settings::failover_synchronous_guard>(
+        "failover_synchronous_guard", "auto",
+        "Blocks a failover if too few synchronous standbys can be checked. auto means on with "
+        "auto_promote or synchronous_mode; a failover_command is held back only if the candidate "
+        "is known to lack confirmed WAL.")
+        .at_reload()
+        .ours(),
+    row<&settings::synchronous_mode>(
+        "synchronous_mode", "off",
+        "Lets pgtorii manage synchronous_standby_names. Without a standby, on lets commits succeed "
+        "and suspends automatic failover; strict lets commits wait.")
+        .at_reload()
+        .ours(),
+    row<&settings::synchronous_node_count>("synchronous_node_count", "1",
+                                           "Number of standbys that must confirm a commit with "
+                                           "synchronous_mode, if that many are available.")
+        .range(1, 127)
+        .at_reload()
+        .ours(),
+    row<&settings::synchronize_slots>(
+        "synchronize_slots", "on",
+        "Keeps copies of the standbys' physical replication slots on the other standbys, so that a "
+        "promoted server has the WAL that they need.")
+        .at_reload()
+        .ours(),
+    row<&settings::failover_startup_grace>("failover_startup_grace", "30s",
+                                           "Time after startup during which auto_promote does not "
+                                           "replace a primary that has not responded yet.")
+        .range(0, 86400)
+        .at_reload()
+        .ours(),
+    slot<&settings::backends, &backend::backend_failover_priority>(
+        "backend_failover_priority", "1",
+        "Among standbys with the same WAL, a failover promotes the one with the highest priority; "
+        "0 means that this node is never promoted automatically.")
+        .range(0, 1000000)
+        .ours(),
+    row<&settings::restart_command>(
+        "restart_command", "",
+        "Shell command that restarts node %d; takes the failover placeholders. If it is set, a "
+        "switchover restarts the old primary as a standby of the new one.")
+        .at_reload()
+        .ours(),
+    row<&settings::fence_command>(
+        "fence_command", "",
+        "Shell command that fences a failed primary, so that it accepts no more writes; takes the "
+        "failover placeholders. No standby is promoted until it exits with status 0.")
+        .at_reload()
+        .ours(),
+    row<&settings::failover_hold_timeout>("failover_hold_timeout", "30s",
+                                          "Maximum time that a client waits for a primary, while "
+                                          "there is none or a switchover is in progress.")
+        .range(1, 3600)
+        .at_reload()
+        .ours(),
+    row<&settings::resolve_commits>(
+        "resolve_commits", "off",
+        "If the answer to a commit is lost, finds out on the next primary whether the transaction "
+        "was committed. Adds a statement and a WAL record to each transaction that writes.")
+        .at_reload()
+        .ours(),
 };
 
 constexpr parameter online_recovery_rows[] = {

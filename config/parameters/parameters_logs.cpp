@@ -91,6 +91,18 @@ constexpr parameter logs_rows[] = {
     row<&settings::syslog_facility>("syslog_facility", "LOCAL0", "Syslog facility.").at_reload(),
     row<&settings::syslog_ident>("syslog_ident", "pgpool", "Program name used for syslog messages.")
         .at_reload(),
+    row<&settings::log_format>("log_format", "text",
+                               "Format of log entries. text: lines in Pgpool-II's format. json: "
+                               "one JSON object per line, with the keys of PostgreSQL's jsonlog.")
+        .at_reload()
+        .ours(),
+    row<&settings::log_min_duration_statement>(
+        "log_min_duration_statement", "-1",
+        "Logs each completed statement that took at least this long, including the wait for a "
+        "server connection. 0 logs all statements; -1 disables.")
+        .range(-1, int_max)
+        .in_session()
+        .ours(),
 };
 
 constexpr section logs_sections[] = {

@@ -93,6 +93,77 @@ constexpr parameter load_balancing_rows[] = {
         "write_function_list", "",
         "Patterns of functions known to write; SELECTs that call them go to the primary.")
         .at_reload(),
+    row<&settings::load_balance_policy>(
+        "load_balance_policy", "weighted",
+        "Chooses the node for reads by weight (weighted), or for each transaction as the one of "
+        "two nodes that runs fewer requests for its weight (least_busy).")
+        .at_reload()
+        .ours(),
+    row<&settings::causal_reads>(
+        "causal_reads", "off",
+        "Makes reads see earlier writes of the same session (session), of all sessions of this "
+        "process (global), or of any client of the primary (cluster, at the cost of a round trip "
+        "to it). A standby serves a read only after it has replayed those writes.")
+        .at_reload()
+        .ours(),
+    row<&settings::causal_reads_by_table>("causal_reads_by_table", "off",
+                                          "Makes a causal read depend only on the writes to the "
+                                          "tables that it reads. If off, it depends on all writes.")
+        .at_reload()
+        .ours(),
+    row<&settings::causal_reads_poll>(
+        "causal_reads_poll", "10ms",
+        "Interval at which servers are polled for their LSN while a causal read needs it.")
+        .range(1, 10000)
+        .at_reload()
+        .ours(),
+    row<&settings::causal_reads_timeout>(
+        "causal_reads_timeout", "100ms",
+        "Maximum time that a causal read waits for a standby to replay the required WAL before it "
+        "is sent to the primary; 0 disables waiting. Unless the file sets this parameter, reads "
+        "wait only if the primary has no weight or causal_reads is cluster.")
+        .range(0, 3600000)
+        .at_reload()
+        .ours(),
+    row<&settings::repair_bytes_max>(
+        "repair_bytes_max", "64kB",
+        "Maximum size of a request that is retried on the primary after a standby rejects or "
+        "cancels it because of recovery; 0 disables the retry.")
+        .in(unit::bytes)
+        .range(0, 16777216)
+        .at_reload()
+        .ours(),
+    row<&settings::repair_memory_size>(
+        "repair_memory_size", "1000",
+        "Maximum number of statements that are remembered as writes after a standby rejected them.")
+        .range(0, 1000000)
+        .at_reload()
+        .ours(),
+    row<&settings::repair_memory_expire>("repair_memory_expire", "1h",
+                                         "How long a statement is remembered as a write after a "
+                                         "standby rejected it; 0 means indefinitely.")
+        .at_reload()
+        .ours(),
+    row<&settings::defer_begin>(
+        "defer_begin", "on",
+        "Answers BEGIN at once and sends it to the primary with the first statement that needs the "
+        "primary, starting with the fourth transaction of a session.")
+        .at_reload()
+        .ours(),
+    row<&settings::load_balance_after_set_config>(
+        "load_balance_after_set_config", "off",
+        "Load-balances the reads after SELECT set_config(), SET LOCAL and SET TRANSACTION "
+        "ISOLATION LEVEL READ COMMITTED. If off, these statements count as writes, except that "
+        "causal_reads exempts set_config() and SET LOCAL of the role, search_path or a custom "
+        "setting.")
+        .at_reload()
+        .ours(),
+    row<&settings::load_balance_read_write_transactions>(
+        "load_balance_read_write_transactions", "on",
+        "Lets standbys and the query cache serve reads in transactions that may write. If off, "
+        "they serve only single statements and READ ONLY transactions.")
+        .at_reload()
+        .ours(),
 };
 
 constexpr parameter native_replication_rows[] = {

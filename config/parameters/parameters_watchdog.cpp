@@ -202,6 +202,16 @@ constexpr parameter watchdog_rows[] = {
         "the vote count.")
         .at_reload()
         .without_effect(fixed_quorum),
+    row<&settings::wd_ssl>(
+        "wd_ssl", "off",
+        "Uses TLS between watchdog nodes. Each node presents ssl_cert, which must be signed by "
+        "ssl_ca_cert and issued for the node's hostname. Must be the same on all watchdog nodes.")
+        .ours(),
+    row<&settings::wd_terminate_lost_connections>(
+        "wd_terminate_lost_connections", "off",
+        "Terminate all server sessions from the host of a watchdog node when that host is lost.")
+        .at_reload()
+        .ours(),
 };
 
 constexpr section watchdog_sections[] = {

@@ -37,8 +37,10 @@ std::span<const section> sections()
     static const std::vector<section> all = [] {
         std::vector<section> joined;
         for (const auto& part :
-             {sessions_parameters(), logs_parameters(), routing_parameters(),
-              availability_parameters(), watchdog_parameters(), misc_parameters()})
+             {connections_parameters(), security_parameters(), pools_parameters(),
+              logs_parameters(), routing_parameters(), availability_parameters(),
+              managed_servers_parameters(), watchdog_parameters(), administration_parameters(),
+              caches_parameters()})
             joined.insert(joined.end(), part.begin(), part.end());
         return joined;
     }();

@@ -3,6 +3,7 @@
 #include <catch2/catch.hpp>
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <fstream>
 #include <map>
 #include <set>
@@ -195,16 +196,15 @@ TEST_CASE("The defaults are those that Pgpool-II shows")
     }
 }
 
-TEST_CASE("Our own parameters stand in their own section, the last one")
+TEST_CASE("Our own parameters follow those of Pgpool-II in each section")
 {
+    std::ptrdiff_t own_count = 0;
     for (const auto& part : sections()) {
-        for (const auto& row : part.rows) {
-            INFO(row.name);
-            CHECK(row.is_ours == (part.name == "pgtorii"));
-        }
+        INFO(part.name);
+        CHECK(std::ranges::is_sorted(part.rows, {}, &parameter::is_ours));
+        own_count += std::ranges::count(part.rows, true, &parameter::is_ours);
     }
-    CHECK(sections().back().name == "pgtorii");
-    CHECK(sections().back().rows.size() == 113);
+    CHECK(own_count == 113);
     const settings values;
     CHECK(values.query_wait_timeout == std::chrono::minutes(2));
     CHECK(values.analyze_bytes_max == 65536);
