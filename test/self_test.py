@@ -106,7 +106,7 @@ class Runner(InDirectory):
         """The exit code and the list of skipped tests, for a module of these tests."""
         tests = "".join(f"def test_{number}():\n    {body}\n" for number, body in enumerate(bodies))
         (self.directory / "test_some.py").write_text(
-            f"import threading; from harness import Skip, leave_out\n{tests}")
+            f"import threading; from harness import NotApplicable, Skip, leave_out\n{tests}")
         listed = self.directory / "skipped"
         listed.write_text("")
         done = python(HERE / "cluster/run.py", "--program", sys.executable, "test_some", PGTORII_POSTGRES_BIN="",
@@ -119,6 +119,10 @@ class Runner(InDirectory):
         self.assertEqual(self.play("pass"), (0, []))
         self.assertEqual(self.play("pass", "raise Skip('why')"), (77, ["test_some.test_1: why"]))
         self.assertEqual(self.play("leave_out('why')", "pass"), (77, ["test_some.test_0 in part: why"]))
+
+    def test_a_test_for_another_version_is_no_skip(self):
+        self.assertEqual(self.play("pass", "raise NotApplicable('why')"), (0, []))
+        self.assertEqual(self.play("assert False", "raise NotApplicable('why')"), (1, []))
 
     def test_a_skip_hides_no_failure(self):
         self.assertEqual(self.play("assert False", "raise Skip('why')"), (1, ["test_some.test_1: why"]))

@@ -111,7 +111,7 @@ class ThreadFailures:
 
     def __exit__(self, kind, *_):
         """Waits for the test's threads, and fails it with their first exception unless it has failed already."""
-        has_failed = kind not in (None, Skip)
+        has_failed = kind not in (None, Skip, harness.NotApplicable)
         threads = [each for each in threading.enumerate() if not each.daemon and each not in self._earlier_threads]
         give_up = time.monotonic() + (1 if has_failed else harness.WAIT_LIMIT)
         for thread in threads:
@@ -150,7 +150,7 @@ class Module:
         return self._cluster
 
     def run(self, test) -> str:
-        """"passed", "skipped" or "FAILED"."""
+        """"passed", "skipped", "n/a" or "FAILED"."""
         name = f"{self.name}.{test.__name__}"
         started = time.monotonic()
         outcome, remark = "passed", ""
@@ -162,6 +162,8 @@ class Module:
                     test(**({"cluster": self.cluster()} if "cluster" in wanted else {}))
                 if harness.left_out:
                     outcome, remark = "skipped", f" in part: {'; '.join(harness.left_out)}"
+            except harness.NotApplicable as reason:
+                outcome, remark = "n/a", f": {reason}"
             except Skip as reason:
                 outcome, remark = "skipped", f": {reason}"
             except Exception as failure:
@@ -206,7 +208,8 @@ def main() -> int:
         module.close()
     print(f"CPU time, with that of the servers: {sum(os.times()[:4]):.0f} s")
     failed, skipped = outcomes.count("FAILED"), outcomes.count("skipped")
-    print(f"{len(outcomes) - failed - skipped} passed, {failed} failed, {skipped} skipped")
+    print(f"{outcomes.count('passed')} passed, {failed} failed, {skipped} skipped, "
+          f"{outcomes.count('n/a')} not applicable")
     if not outcomes:
         print("no test has such a name")
     if failed or not outcomes:

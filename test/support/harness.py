@@ -59,6 +59,10 @@ class Skip(Exception):
     """A test raises it, with the reason, when it can't tell anything here."""
 
 
+class NotApplicable(Skip):
+    """The test is meant for another PostgreSQL version or build, and another part of test/run runs it there."""
+
+
 left_out: list[str] = []  # by the test that is running
 
 

@@ -21,7 +21,7 @@ class Builder:
 
     def __init__(self):
         if not BUILDS_IMAGE:
-            raise harness.Skip("PGTORII_IMAGE=1 builds the image")
+            raise harness.NotApplicable("PGTORII_IMAGE=1 builds the image")
         if os.geteuid() != 0:
             raise harness.Skip("only root can make a Debian and run the image")
         self.directory = harness.make_directory()

@@ -194,7 +194,7 @@ def test_any_standby_may_be_synchronous_while_the_primary_refuses_the_probe():
 
 def test_a_standby_that_a_promotion_would_shut_down_is_not_promoted():
     if harness.major_of(harness.find_server_programs()) < 14:
-        raise harness.Skip("before PostgreSQL 14 a standby with too low settings shuts down at once")
+        raise harness.NotApplicable("before PostgreSQL 14 a standby with too low settings shuts down at once")
     with scenario(1, health_check_max_retries=100, failover_on_backend_error="off") as (servers, gate):
         for server in servers:
             server.run("ALTER SYSTEM SET max_locks_per_transaction = 200")

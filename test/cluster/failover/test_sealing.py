@@ -154,7 +154,7 @@ def test_a_standby_past_the_fork_confirms_nothing():
 def test_the_archive_of_the_old_primary_leads_no_standby_past_the_fork():
     with scenario() as (servers, gate):
         if gate.cluster.major < 14:
-            raise harness.Skip("restore_command is reloaded from PostgreSQL 14 on")
+            raise harness.NotApplicable("restore_command is reloaded from PostgreSQL 14 on")
         archive = gate.cluster.directory / "archive"
         command = f"cp {archive}/%f %p"
         servers[2].set("restore_command", command)

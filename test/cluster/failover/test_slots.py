@@ -17,7 +17,7 @@ def with_slots(synchronous: str = "", is_logical: bool = False, **settings):
     """Three servers whose WAL only slots retain."""
     with prepared(harness.Cluster(2), synchronous) as cluster, Restarts(cluster) as restarts:
         if is_logical and cluster.major < 17:
-            raise harness.Skip("failover slots require PostgreSQL 17")
+            raise harness.NotApplicable("failover slots require PostgreSQL 17")
         for server in cluster.servers:
             server.set("wal_keep_size", "0")
             if is_logical:

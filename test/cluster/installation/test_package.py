@@ -189,7 +189,7 @@ def test_the_package_serves_in_a_clean_root(cluster):
 
 def test_a_clone_installs_elsewhere(cluster):
     if os.environ.get("PGTORII_INSTALL") != "1":
-        raise Skip("PGTORII_INSTALL=1 compiles and installs a clone")
+        raise harness.NotApplicable("PGTORII_INSTALL=1 compiles and installs a clone")
     if not (ROOT / ".git").exists():
         raise Skip("this is no clone itself")
     clone, prefix = harness.make_directory() / "clone", harness.make_directory()

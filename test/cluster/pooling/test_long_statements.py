@@ -90,7 +90,7 @@ def test_statements_up_to_a_large_analyze_bytes_max_are_analyzed(cluster):
 
 def test_a_streamed_statement_repeats_no_lookup(cluster):
     if cluster.major < 15:
-        raise harness.Skip("the statistics collector reports counters late")
+        raise harness.NotApplicable("the statistics collector reports counters late")
 
     def story(stage):
         stage.define(TABLES)
@@ -152,6 +152,6 @@ def test_distinct_batches_take_bounded_memory(cluster):
         assert growth < 6 << 20, f"memory has grown by {growth >> 20} MB"
 
     if Gate.sanitizer:
-        raise harness.Skip("a sanitizer keeps freed memory")
+        raise harness.NotApplicable("a sanitizer keeps freed memory")
     play(cluster, story, TRANSACTIONS, {"100 statements": (100, 400), "1,000 statements": (1000, 100)},
          fact_cache_size="1MB", worker_threads=1, **NO_CATALOG_CHECKS)

@@ -10,7 +10,6 @@ import psycopg2.extras
 import harness
 import wire
 from gate import Gate
-from run import Skip
 from wire import FLUSH, SYNC, bind, close_statement, describe_portal, describe_statement, execute, parse
 
 MEBIBYTE = 1 << 20
@@ -24,7 +23,7 @@ def prepare(cluster):
 
 def memory_counts(gate):
     if gate.sanitizer:
-        raise Skip("a sanitizer keeps memory for itself")
+        raise harness.NotApplicable("a sanitizer keeps memory for itself")
 
 
 # The simple protocol -------------------------------------------------------------------------------------------------

@@ -369,7 +369,7 @@ def test_the_periodic_check_does_not_read_unused_objects(cluster):
 
     functions = 1000
     if cluster.major < 15:
-        raise harness.Skip("the statistics collector reports counters late")
+        raise harness.NotApplicable("the statistics collector reports counters late")
     play(cluster, story, TRANSACTIONS, catalog_check_interval="200ms")
 
 

@@ -400,7 +400,7 @@ def test_known_writes_to_the_catalogs_are_not_taken_for_ddl_of_unknown_code(clus
         assert "public.staging" in outcome(reader, "EXPLAIN (ROUTE) TABLE shown")
 
     if cluster.major < 15:
-        raise harness.Skip("a report of the counters between two checks can hide DDL")
+        raise harness.NotApplicable("a report of the counters between two checks can hide DDL")
     play(cluster, story, CACHED, {
         "DDL": ("CREATE INDEX ON staging (v)",),
         "TRUNCATE": ("TRUNCATE staging",),

@@ -12,7 +12,6 @@ import wire
 from application_forms import converse
 from gate import NEVER, Gate
 from relay import Relay
-from run import Skip
 from scenario import DONE, scenario
 from stage import CACHED, CACHED_TRANSACTIONS, ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, run
 
@@ -47,7 +46,7 @@ def open_deferred(client: wire.Wire, role: str = "seller") -> None:
 
 def require_unreported_role(cluster: harness.Cluster) -> None:
     if cluster.major < 14:
-        raise Skip("PostgreSQL 13 reports is_superuser at each change of role, so the primary is not spared")
+        raise harness.NotApplicable("PostgreSQL 13 reports is_superuser at each change of role, which needs the primary")
 
 
 def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
@@ -234,7 +233,7 @@ def test_a_busy_client_outlasts_idle_session_timeout(cluster):
         harness.wait_until(lambda: not cluster.primary.count_backends(f"pid = {pid}"), "the timeout applies")
 
     if cluster.major < 14:
-        raise Skip("idle_session_timeout needs PostgreSQL 14")
+        raise harness.NotApplicable("idle_session_timeout needs PostgreSQL 14")
     play(cluster, story, CACHED, variants={
         "deferred transactions": ((), ("BEGIN", READ, "COMMIT")),
         "cache hits with a lock": (("SELECT pg_advisory_lock(1)",), ("SELECT v FROM t",))})

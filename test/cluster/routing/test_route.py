@@ -67,8 +67,6 @@ def test_both_logs_tell_the_same(cluster):
         assert json.loads(again)["counts"] == report["counts"]
     if cluster.major >= 15:
         assert found["csvlog"] == found["jsonlog"]
-    else:
-        harness.leave_out("jsonlog came with PostgreSQL 15")
     told = {sql: (where, why) for sql, where, why in found["csvlog"]}
     assert told["SELECT 'a \"quoted\", text;\nof two lines' FROM t"] == ("balanced", "read_balanced")
     assert told["INSERT INTO t VALUES (1, 'x')"] == ("primary", "statement_kind")

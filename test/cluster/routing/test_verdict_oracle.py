@@ -26,7 +26,7 @@ USER = "app"  # no superuser, so that policies apply
 
 def prepare(cluster):
     if cluster.major < 15:
-        raise harness.Skip("the schemas use MERGE, which needs PostgreSQL 15")
+        raise harness.NotApplicable("the schemas use MERGE, which needs PostgreSQL 15")
     cluster.primary.set("log_statement", "none")
     cluster.run(f"CREATE ROLE {DEFINER} SUPERUSER; CREATE ROLE {USER} LOGIN IN ROLE {DEFINER};"
                 f"GRANT ALL ON DATABASE postgres TO {USER}; ALTER ROLE {USER} SET search_path = {PATH}")

@@ -107,7 +107,7 @@ def test_a_standby_tells_new_clients_what_holds_at_the_primary():
     """Drivers that look for a server to write to go by it."""
     with new_cluster() as cluster:
         if cluster.major < 14:
-            raise harness.Skip("servers report default_transaction_read_only since PostgreSQL 14")
+            raise harness.NotApplicable("servers report default_transaction_read_only since PostgreSQL 14")
         cluster.run("ALTER ROLE writer SET default_transaction_read_only = on")
         with Gate(cluster) as gate, ending(cluster.primary), gate.wire(user="writer") as client:
             assert client.parameters["default_transaction_read_only"] == "on", "wherever he is"

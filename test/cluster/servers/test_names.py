@@ -12,6 +12,8 @@ PORT = "SELECT inet_server_port()"
 
 def hanging_names():
     library = Gate.program.parent / "test/cluster/libhanging_names.so"
+    if Gate.sanitizer:
+        raise harness.NotApplicable("the library is not built with sanitizers")
     if not library.exists():
         raise Skip("there is no library that hangs")
     return library

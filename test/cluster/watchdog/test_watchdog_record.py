@@ -7,7 +7,6 @@ from pathlib import Path
 import harness
 import wire
 from gate import Gate
-from run import Skip
 from scenario import DONE, PROMOTES, Operated, cut, is_standby, kill, point, prepared, scenario
 from test_load_balancers import make_tls
 from test_peer_cancel import PATIENT, cancel, watchdog_nodes
@@ -107,7 +106,7 @@ def test_files_of_earlier_releases_name_the_primary():
 def test_a_watchdog_is_upgraded_one_node_after_the_other():
     """With a failover under an old leader, and one under a new leader, while both versions run."""
     if "PGTORII_PREVIOUS" not in os.environ:
-        raise Skip("PGTORII_PREVIOUS does not name the program of the previous release")
+        raise harness.NotApplicable("PGTORII_PREVIOUS does not name the program of the previous release")
 
     class Previous(Operated):
         program = Path(os.environ["PGTORII_PREVIOUS"])
@@ -172,7 +171,7 @@ def test_commands_without_a_quorum_change_no_primary_later():
 
 def test_cancel_requests_are_forwarded_before_the_last_node_is_upgraded():
     if "PGTORII_PREVIOUS" not in os.environ:
-        raise Skip("PGTORII_PREVIOUS does not name the program of the previous release")
+        raise harness.NotApplicable("PGTORII_PREVIOUS does not name the program of the previous release")
     tls, context = make_tls()
     with harness.Cluster(0) as cluster, watchdog_nodes(cluster, **tls, **PATIENT) as trio:
         cluster.run("CREATE TABLE t (i int)")
