@@ -1,4 +1,4 @@
-"""The portable packages on other systems, and over the previous release."""
+"""The portable packages on other systems, and over earlier releases."""
 
 import contextlib
 import functools
@@ -18,7 +18,7 @@ from installation import ROOT, BareRoot, CleanRoot, call, make_package, serves, 
 
 STANDBYS = 1
 TEST_LIMIT = 3600
-PREVIOUS_RELEASE = "6add227"
+RELEASE_COMMITS = {"0.1.0": "6add227", "0.2.0": "fe0e61f"}
 CONF = "/etc/pgtorii/pgpool.conf"
 
 
@@ -33,15 +33,16 @@ def package(generator: str) -> Path:
     return make_package(generator=generator)
 
 
-def build_previous_release() -> Path:
+def build_release(release: str) -> Path:
     """Returns its build directory, which is kept for later runs."""
     portability.require_debian_12()
-    source = ROOT / "build" / PREVIOUS_RELEASE
+    commit = RELEASE_COMMITS[release]
+    source = ROOT / "build" / commit
     if not source.exists():
-        archive = subprocess.run(["git", "-C", ROOT, "archive", f"--prefix={PREVIOUS_RELEASE}/", PREVIOUS_RELEASE],
+        archive = subprocess.run(["git", "-C", ROOT, "archive", f"--prefix={commit}/", commit],
                                  capture_output=True)
         if archive.returncode != 0:
-            raise harness.Skip(f"this checkout lacks commit {PREVIOUS_RELEASE}")
+            raise harness.Skip(f"this checkout lacks commit {commit}")
         subprocess.run(["tar", "-xC", source.parent], input=archive.stdout, check=True)
     call("cmake", "--preset", "debug", "-DPGTORII_TESTS=OFF", "-DCMAKE_UNITY_BUILD=ON", "-DCMAKE_CXX_FLAGS_DEBUG=-O0",
          cwd=source)
@@ -96,9 +97,9 @@ def test_the_deb_on_debian_13(cluster):
     check_the_deb(cluster, "trixie")
 
 
-def test_the_deb_upgrades_the_previous_release():
+def check_the_upgrade_from(release: str) -> None:
     """The state says that node 1 has replaced node 0, which is running again, and that node 2 was detached."""
-    previous, root, port = make_package(build=build_previous_release()), CleanRoot("bookworm"), harness.hold_port()
+    previous, root, port = make_package(build=build_release(release)), CleanRoot("bookworm"), harness.hold_port()
     root.install(previous)
 
     def write() -> int | None:
@@ -138,9 +139,20 @@ def test_the_deb_upgrades_the_previous_release():
             assert root.run("env", "PCPPASSFILE=/.pcppass", "pcp_node_count", *pcp) == "3\n"
 
 
-def test_a_watchdog_of_the_previous_release_is_upgraded():
-    call(sys.executable, "-B", ROOT / "test/cluster/run.py", "--program", Gate.program, "test_watchdog_record",
-         "is_upgraded", env={**os.environ, "PGTORII_PREVIOUS": str(build_previous_release() / "pgtorii")})
+def test_the_deb_upgrades_0_1_0():
+    check_the_upgrade_from("0.1.0")
+
+
+def test_the_deb_upgrades_0_2_0():
+    check_the_upgrade_from("0.2.0")
+
+
+def test_watchdogs_of_earlier_releases_are_upgraded():
+    for release in RELEASE_COMMITS:
+        output = call(sys.executable, "-B", ROOT / "test/cluster/run.py", "--program", Gate.program,
+                      "test_watchdog_record", "is_upgraded",
+                      env={**os.environ, "PGTORII_PREVIOUS": str(build_release(release) / "pgtorii")})
+        assert "2 passed" in output, output
 
 
 def test_the_rpm_and_the_tarball_prepare_a_host_without_postgresql(cluster):
