@@ -8,7 +8,7 @@ if(NOT DEFINED CMAKE_CXX_COMPILER AND NOT DEFINED ENV{CXX})
   endif()
 endif()
 
-project(pgtorii VERSION 0.2.0 LANGUAGES C CXX)
+project(pgtorii VERSION 0.3.0 LANGUAGES C CXX)
 include(packaging/version.cmake)
 
 set(CMAKE_CXX_STANDARD 20)

@@ -113,7 +113,7 @@ spec:
               app.kubernetes.io/name: pgtorii
       containers:
         - name: pgtorii
-          image: registry.example.com/pgtorii:0.2.0
+          image: registry.example.com/pgtorii:0.3.0
           imagePullPolicy: IfNotPresent
           env:
             - {name: PGPOOL_HEALTH_CHECK_USER_FILE, value: /etc/pgtorii-secrets/check/username}

@@ -2,6 +2,6 @@ apiVersion: v2
 name: pgtorii
 description: Connection pooler and read/write router for a CloudNativePG or Patroni cluster
 type: application
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
 keywords: [postgresql, pgpool, cloudnativepg, patroni]
