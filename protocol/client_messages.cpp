@@ -58,11 +58,6 @@ std::uint32_t parse_message::type(std::size_t index) const
     return read_uint32(types.data() + index * 4);
 }
 
-result<std::string_view> read_query(std::span<const std::byte> body)
-{
-    return read_only_string(body);
-}
-
 result<parse_message> read_parse(std::span<const std::byte> body)
 {
     byte_reader reader(body);
@@ -153,11 +148,6 @@ result<function_call_message> read_function_call(std::span<const std::byte> body
     reader.uint16();  // format of the result
     if (const auto failure = reader.finish()) return failure;
     return found;
-}
-
-result<std::string_view> read_copy_fail(std::span<const std::byte> body)
-{
-    return read_only_string(body);
 }
 
 result<std::string_view> read_password(std::span<const std::byte> body)

@@ -56,8 +56,6 @@ struct function_call_message {
     std::uint32_t function_oid = 0;
 };
 
-/// The text of a Query, without its zero byte.
-[[nodiscard]] result<std::string_view> read_query(std::span<const std::byte> body);
 [[nodiscard]] result<parse_message> read_parse(std::span<const std::byte> body);
 [[nodiscard]] result<bind_message> read_bind(std::span<const std::byte> body);
 
@@ -79,8 +77,6 @@ struct bind_parameter {
 [[nodiscard]] result<named_object> read_close(std::span<const std::byte> body);
 [[nodiscard]] result<execute_message> read_execute(std::span<const std::byte> body);
 [[nodiscard]] result<function_call_message> read_function_call(std::span<const std::byte> body);
-/// The reason that the client gives in CopyFail.
-[[nodiscard]] result<std::string_view> read_copy_fail(std::span<const std::byte> body);
 /// PostgreSQL's limit for a SASL message.
 inline constexpr std::uint32_t sasl_message_bytes_max = 1'024;
 

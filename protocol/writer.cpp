@@ -481,11 +481,6 @@ message_buffer& message_buffer::terminate()
     return bare('X');
 }
 
-message_buffer& message_buffer::copy_done()
-{
-    return bare('c');
-}
-
 message_buffer& message_buffer::copy_fail(std::string_view reason)
 {
     const frame message(*this, 'f');

@@ -98,7 +98,6 @@ public:
     message_buffer& sync();
     message_buffer& flush();
     message_buffer& terminate();
-    message_buffer& copy_done();
     message_buffer& copy_fail(std::string_view reason);
 
 private:

@@ -153,9 +153,6 @@ void check_message(const message_view& message)
     const auto body = copy_of(message.body);
     message_buffer again;
     switch (message.type) {
-    case 'Q':
-        if (const auto text = read_exactly(read_query, body)) again.query(*text);
-        break;
     case 'P':
         if (const auto parse = read_exactly(read_parse, body)) {
             std::vector<std::uint32_t> types(parse->type_count);
@@ -174,9 +171,6 @@ void check_message(const message_view& message)
     case 'E':
         if (const auto execute = read_exactly(read_execute, body))
             again.execute(execute->portal, execute->row_count_max);
-        break;
-    case 'f':
-        if (const auto reason = read_exactly(read_copy_fail, body)) again.copy_fail(*reason);
         break;
     case 'F':
         if (const auto call = read_exactly(read_function_call, body))

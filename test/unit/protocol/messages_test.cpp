@@ -31,6 +31,7 @@ public:
 
     operator std::span<const std::byte>() const { return {bytes_.get(), size_}; }
     std::span<const std::byte> span() const { return *this; }
+    std::string text() const { return {reinterpret_cast<const char*>(bytes_.get()), size_}; }
 
 private:
     static std::span<const std::byte> body_of(const message_buffer& buffer)
@@ -68,18 +69,17 @@ TEST_CASE("Query, Parse and CopyFail")
     SECTION("Query")
     {
         buffer.query("SELECT 1");
-        CHECK(read_query(exact_body(buffer)).value() == "SELECT 1");
-        check_cuts(buffer, read_query);
+        CHECK(exact_body(buffer).text() == "SELECT 1\0"s);
     }
     SECTION("an empty Query")
     {
         buffer.query("");
-        CHECK(read_query(exact_body(buffer)).value().empty());
+        CHECK(exact_body(buffer).text() == "\0"s);
     }
     SECTION("text ends at its first zero byte")
     {
         buffer.query("SELECT 1\0; DROP TABLE t"s);
-        CHECK(read_query(exact_body(buffer)).value() == "SELECT 1");
+        CHECK(exact_body(buffer).text() == "SELECT 1\0"s);
     }
     SECTION("Parse")
     {
@@ -97,8 +97,7 @@ TEST_CASE("Query, Parse and CopyFail")
     SECTION("CopyFail")
     {
         buffer.copy_fail("enough");
-        CHECK(read_copy_fail(exact_body(buffer)).value() == "enough");
-        check_cuts(buffer, read_copy_fail);
+        CHECK(exact_body(buffer).text() == "enough\0"s);
     }
     SECTION("PasswordMessage")
     {
@@ -431,7 +430,7 @@ TEST_CASE("Every message that the writer builds has a header that passes")
     server.error_response(sample_error()).notice_response(sample_error()).authentication_ok();
     message_buffer client;
     client.query("x").parse("", "x").bind("", "").describe_statement("").execute("").sync();
-    client.close_statement("").close_portal("").flush().copy_done();
+    client.close_statement("").close_portal("").flush().head('c', 4);
     client.copy_fail("").password_message("").sasl_response("x").terminate();
     client.sasl_initial_response("SCRAM-SHA-256", "n,,n=,r=x").describe_portal("");
     const auto count = [](const message_buffer& buffer, auto check) {
@@ -509,7 +508,7 @@ TEST_CASE("Readers stay within random bodies")
             const auto* const begin = reinterpret_cast<const char*>(all.data());
             return text.data() >= begin && text.data() + text.size() <= begin + all.size();
         };
-        if (const auto found = read_query(all)) REQUIRE(is_inside(*found));
+        if (const auto found = read_password(all)) REQUIRE(is_inside(*found));
         if (const auto found = read_parse(all)) {
             REQUIRE(is_inside(found->query));
             REQUIRE(found->types.size() == std::size_t{found->type_count} * 4);

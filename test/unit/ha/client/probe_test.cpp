@@ -399,7 +399,7 @@ TEST_CASE("Messages that don't fit end the look")
     SECTION("a copy")
     {
         said = start_of_server();
-        said.copy_done();
+        said.head('c', 4);
     }
     SECTION("no answer to the first question")
     {
