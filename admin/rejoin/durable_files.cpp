@@ -1,6 +1,7 @@
 #include "admin/rejoin/durable_files.hpp"
 
 #include "admin/rejoin/rejoin_failure.hpp"
+#include "config/text/secret_file.hpp"
 #include "core/runtime/descriptor.hpp"
 
 #include <fmt/format.h>
@@ -67,12 +68,7 @@ void replace_file(const fs::path& file, std::string_view contents)
         ::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640)};
     if (!to.is_open()) fail_to("create", temporary);
     if (fs::exists(target)) fs::permissions(temporary, fs::status(target).permissions());
-    while (!contents.empty()) {
-        const auto count = ::write(to.get(), contents.data(), contents.size());
-        if (count <= 0) fail_to("write", temporary);
-        contents.remove_prefix(static_cast<std::size_t>(count));
-    }
-    if (::fsync(to.get()) != 0) fail_to("flush", temporary);
+    if (!config::write_and_flush(to.get(), contents)) fail_to("write", temporary);
     fs::rename(temporary, target);
     flush_path(target.parent_path());
 }

@@ -18,6 +18,8 @@ inline constexpr std::string_view temporary_prefix = "pgtorii_rejoin";
 /// Returns at most `size` bytes; none if the file does not exist.
 std::string read_bytes(const fs::path& file, std::uint64_t offset = 0, std::size_t size = 16 << 20);
 /// Creates or replaces a file atomically. It follows a symbolic link, and keeps the permissions.
+/// Unlike config::replace_file, it gives a new file the data directory's mode, fails if the
+/// directory cannot be flushed, and uses a temporary name that a resumed rejoin recognizes.
 void replace_file(const fs::path& file, std::string_view contents);
 /// Creates or replaces a symbolic link atomically.
 void replace_link(const fs::path& link, const fs::path& target);

@@ -44,17 +44,6 @@ std::string target_of(const std::string& path)
     return resolved ? std::string(resolved.get()) : path;
 }
 
-bool write_all(int descriptor, std::string_view content)
-{
-    while (!content.empty()) {
-        const auto count = ::write(descriptor, content.data(), content.size());
-        if (count < 0 && errno == EINTR) continue;
-        if (count <= 0) return false;
-        content.remove_prefix(static_cast<std::size_t>(count));
-    }
-    return true;
-}
-
 /// Gives the new file the owner, group and mode of the old one.
 bool dress_like(int descriptor, const std::string& old_path)
 {
@@ -91,13 +80,24 @@ std::optional<problem> replace(const std::string& target, std::string_view conte
     };
     if (file.get() < 0) return refuse("create a temporary file for");
     if (!dress(file.get())) return refuse("preserve the owner and permissions of");
-    if (!write_all(file.get(), content) || ::fsync(file.get()) != 0) return refuse("write");
+    if (!write_and_flush(file.get(), content)) return refuse("write");
     if (::rename(temporary.c_str(), target.c_str()) != 0) return refuse("replace");
     sync_directory(target);
     return std::nullopt;
 }
 
 }  // namespace
+
+bool write_and_flush(int descriptor, std::string_view content)
+{
+    while (!content.empty()) {
+        const auto count = ::write(descriptor, content.data(), content.size());
+        if (count < 0 && errno == EINTR) continue;
+        if (count <= 0) return false;
+        content.remove_prefix(static_cast<std::size_t>(count));
+    }
+    return ::fsync(descriptor) == 0;
+}
 
 secret_file read_secret_file(const std::string& path, std::size_t bytes_max)
 {

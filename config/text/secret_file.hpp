@@ -23,6 +23,9 @@ struct secret_file {
 /// Reads the first `bytes_max` bytes.
 secret_file read_secret_file(const std::string& path, std::size_t bytes_max);
 
+/// Writes all of `content`, and calls fsync. Returns false and sets errno if that fails.
+bool write_and_flush(int descriptor, std::string_view content);
+
 /// Puts `content` in the place of the file in one step: whoever reads it sees the old one or the
 /// new one, whole. Owner and mode stay; a new file is its owner's alone. A symbolic link stays and
 /// its target is replaced. Gives what went wrong; then nothing has changed.
