@@ -46,7 +46,7 @@ def open_deferred(client: wire.Wire, role: str = "seller") -> None:
 
 def require_unreported_role(cluster: harness.Cluster) -> None:
     if cluster.major < 14:
-        raise harness.NotApplicable("PostgreSQL 13 reports is_superuser at each change of role, which needs the primary")
+        raise harness.NotApplicable("PostgreSQL 13 reports is_superuser at each role change, which needs the primary")
 
 
 def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
