@@ -164,7 +164,7 @@ def test_installing(cluster):
     machine = Machine(cluster)
     for other in ("pool_hba.conf", ".pgpoolkey"):
         (machine.home / other).unlink()
-    _, _, configure, _ = blocks_of(ROOT / "docs/installing.md")
+    _, configure, _, _ = blocks_of(ROOT / "docs/installing.md")
     # The package and systemd make the service's directories.
     machine.run("mount -t tmpfs none /var/lib && mount -t tmpfs none /run && "
                 "install -d -o postgres /var/lib/pgtorii /run/pgtorii /run/postgresql")
@@ -179,12 +179,12 @@ def test_installing(cluster):
 
 def test_authentication(cluster):
     machine = Machine(cluster)
-    function, settings, rule, passwords, by_expression, names, more = blocks_of(ROOT / "docs/authentication.md")
+    (create, login, store, rotate, lock, terminate, function, settings, rule, by_expression,
+     names) = blocks_of(ROOT / "docs/authentication.md")
     (machine.home / ".pgpoolkey").unlink()
     machine.play(names)
     machine.play(settings)
-    machine.play(more)
-    for command in passwords.splitlines():
+    for command in ("pgtorii passwd -m -u server_user/reporter", "pgtorii passwd --scram -m -u alice"):
         machine.run(command, "wonderland\nwonderland\n")
     assert "alice:SCRAM-SHA-256$" in (machine.home / "pool_passwd").read_text()
     cluster.run(function)
@@ -194,6 +194,17 @@ def test_authentication(cluster):
     with machine.served("pgtorii -n -f pgpool.conf"):
         assert not machine.does("PGPASSWORD=wrong psql -U alice -d postgres -c 'SELECT 1'")
         assert machine.run("PGPASSWORD=wonderland psql -U alice -d postgres -Atc 'SELECT current_user'") == "alice\n"
+        cluster.run(create)
+        assert "bob" in machine.run(f"PGPASSWORD=builder {login}")
+        cluster.run(rotate)
+        assert not machine.does(f"PGPASSWORD=builder {login}")
+        assert machine.does(f"PGPASSWORD=rotated {login}")
+        machine.run(store, "rotated\n")
+        assert "bob:AES" in (machine.home / "pool_passwd").read_text()
+        assert machine.does(f"PGPASSWORD=rotated {login}")
+        cluster.run(lock)
+        harness.wait_until(lambda: not machine.does(f"PGPASSWORD=rotated {login}"), "the user is locked out")
+        cluster.run(terminate)
 
 
 def test_routing(cluster):
@@ -255,13 +266,14 @@ def test_pcp(cluster):
 
 def test_configuration(cluster):
     machine = Machine(cluster)
-    init, _, check, faults, ask, _, verdicts, upgrade = blocks_of(ROOT / "docs/configuration.md")
+    init, _, reload, check, faults, ask, verdicts, secrets = blocks_of(ROOT / "docs/configuration.md")
     assert "CREATE ROLE" in machine.run(f"PGPORT=5432 {init}")
     machine.run(check)
     assert verdicts.splitlines()[-1] in machine.run(ask)
-    machine.write("OLD", "port = 9999\nwhite_function_list = ''\n")
-    machine.run(upgrade)
-    assert "read_only_function_list" in (machine.home / "NEW").read_text()
+    machine.play(secrets)
+    with machine.served():
+        machine.write("pgpool.conf", smallest_settings().replace("children = 20", "children = 17") + "\n")
+        assert " 17\n" in machine.run(reload)
     bad = "\n" * 11 + "port = 9999;\n" + "\n" * 17 + "enable_pool_hba = on\nwhite_function_list = ''\n"
     machine.write("pgpool.conf", bad)
     told = machine.run(f"{check} || true").replace(f"{machine.home}/", "")
@@ -278,9 +290,11 @@ def test_pages_of_settings(cluster):
                 "&& cp server.crt clients.crt && chmod 600 server.key && touch index && "
                 "openssl ca -gencrl -keyfile server.key -cert server.crt -out clients.crl -crldays 2 -config <("
                 "printf '[ca]\\ndefault_ca=a\\n[a]\\ndatabase=index\\ndefault_md=sha256\\n') 2>&1")
-    served, clients, _ = blocks_of(ROOT / "docs/tls.md")
+    served, clients, servers = blocks_of(ROOT / "docs/tls.md")
     machine.play(served)
     machine.play(f"{served}\n{clients}")
+    machine.run("cp server.crt root.crt")
+    machine.play(servers)
 
 
 def test_watchdog(cluster):
@@ -319,7 +333,7 @@ def test_migration(cluster):
     (home / "userlist.txt").write_text('"alice" "wonderland"\n')
     (home / "pgbouncer.ini").write_text("[databases]\nshop = host=db1 port=5432\n[pgbouncer]\nlisten_addr = *\n"
                                         "auth_type = md5\nauth_file = /etc/pgbouncer/userlist.txt\n")
-    bring, check, trial, _, _, look, ask, second_trial, _, _ = blocks_of(ROOT / "docs/migration.md")
+    bring, check, trial, _, _, look, upgrade, ask, second_trial, _, _ = blocks_of(ROOT / "docs/migration.md")
     machine.run(bring)
     machine.run(check)
     with machine.served(trial):
@@ -333,6 +347,9 @@ def test_migration(cluster):
     (home / "pgpool.conf").write_text(smallest_settings() + "\n")
     (home / "pgpool.conf").chmod(0o644)
     machine.run(look)
+    machine.write("OLD", "port = 9999\nwhite_function_list = ''\n")
+    machine.run(upgrade)
+    assert "read_only_function_list" in (machine.home / "NEW").read_text()
     machine.run(ask)
     write, start = second_trial.rsplit("\n", 1)
     machine.run(write)
