@@ -123,8 +123,11 @@ constexpr parameter failover_rows[] = {
         .at_reload(),
     row<&settings::auto_promote>(
         "auto_promote", "off",
+
         "Promotes a standby with SQL when the primary fails, and repoints the other standbys to "
-        "it. failover_command and follow_primary_command, if set, replace these steps.")
+        "it. failover_command and follow_primary_command, if set, replace these steps. "
+        "PostgreSQL logs their new primary_conninfo, so keep the replication password in a "
+        "passfile.")
         .at_reload()
         .ours(),
     row<&settings::failover_candidate>(

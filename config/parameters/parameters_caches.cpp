@@ -7,7 +7,8 @@ namespace {
 constexpr parameter query_cache_rows[] = {
     row<&settings::cache_safe_memqcache_table_list>(
         "cache_safe_memqcache_table_list", "",
-        "Patterns of views and unlogged tables whose results may be cached.")
+
+        "Patterns of unlogged tables whose results may be cached.")
         .at_reload(),
     row<&settings::cache_unsafe_memqcache_table_list>(
         "cache_unsafe_memqcache_table_list", "",

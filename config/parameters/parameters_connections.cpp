@@ -52,22 +52,28 @@ constexpr parameter connections_rows[] = {
         .ours(),
     row<&settings::user_client_limit_list>(
         "user_client_limit_list", "",
+
         "Per-user limits on client connections, as user:number. The name * applies to each user "
-        "that is not listed. Further clients are refused.")
+        "that is not listed. Further clients are refused. A client counts after authentication, "
+        "under the name that it has sent. The admin console is exempt.")
         .pairs_with_counts()
         .at_reload()
         .ours(),
     row<&settings::database_client_limit_list>(
         "database_client_limit_list", "",
-        "Per-database limits on client connections, as database:number. The name * applies to each "
-        "database that is not listed. Further clients are refused.")
+
+        "Per-database limits on client connections, as database:number. The name * applies to "
+        "each database that is not listed. Further clients are refused. An alias counts as a "
+        "database of its own.")
         .pairs_with_counts()
         .at_reload()
         .ours(),
     row<&settings::max_client_connections>(
         "max_client_connections", "0",
+
         "Maximum number of client connections. Further clients are refused, but cancel requests "
-        "are still accepted. With 0, only the system's open file limit applies.")
+        "are still accepted. With 0, only the system's open file limit applies. The server "
+        "connections and about 400 other files count against that limit.")
         .at_reload()
         .ours(),
     row<&settings::message_size_max>(
@@ -88,7 +94,9 @@ constexpr parameter connections_rows[] = {
         .ours(),
     row<&settings::application_name_add_host>(
         "application_name_add_host", "off",
-        "Appends the client's address and port to the application_name of its startup packet.")
+
+        "Appends the client's address and port to the application_name of its startup packet. In "
+        "transaction pooling, this costs a SET whenever a connection passes to another client.")
         .at_reload()
         .ours(),
     row<&settings::tcp_keepalives_idle>(

@@ -15,7 +15,9 @@ constexpr parameter pools_rows[] = {
         "memory growth of server processes; 0 disables it."),
     row<&settings::client_idle_limit>(
         "client_idle_limit", "0",
-        "Disconnects a client idle this long since its last query; 0 disables it.")
+
+        "Disconnects a client idle this long since its last query; 0 disables it. It also "
+        "applies in the middle of a message, but not during COPY FROM STDIN.")
         .in_session(),
     row<&settings::connection_cache>(
         "connection_cache", "on",
@@ -44,9 +46,11 @@ constexpr parameter pools_rows[] = {
         .from("4.4")
         .without_effect(
             "one process serves all clients: worker_threads sets the number of threads"),
-    row<&settings::num_init_children>("num_init_children", "32",
-                                      "Multiplied by max_pool, the maximum number of open server "
-                                      "connections. Further clients wait in a queue.")
+    row<&settings::num_init_children>(
+        "num_init_children", "32",
+
+        "Maximum number of connections to each server for one user and database; multiplied by "
+        "max_pool, for all of them. Further clients wait in a queue.")
         .at_reload()
         .range(1, int_max),
     row<&settings::process_management_mode>(
@@ -112,9 +116,12 @@ constexpr parameter pools_rows[] = {
         .ours(),
     row<&settings::backend_pid_source>(
         "backend_pid_source", "auto",
+
         "What SELECT pg_backend_pid() returns. session: the session ID. server: the ID of the "
-        "server process. auto: the session ID if pool_mode shares connections, otherwise the ID of "
-        "the server process.")
+        "server process. auto: the session ID if pool_mode shares connections, otherwise the ID "
+        "of the server process. In a condition or an expression, the function always returns the "
+        "ID of the server process; with auto, also if the query has other columns or clauses. "
+        "With auto and peer_hosts, standbys return the session ID in session pooling too.")
         .at_reload()
         .ours(),
     row<&settings::allow_empty_custom_settings>(

@@ -38,7 +38,9 @@ constexpr parameter load_balancing_rows[] = {
                                       "Allows read-only queries to be spread over the backends."),
     row<&settings::primary_routing_query_pattern_list>(
         "primary_routing_query_pattern_list", "",
-        "Patterns matched against the whole query text; a match sends the SELECT to the primary.")
+
+        "Patterns matched against the whole query text; a match sends the SELECT to the primary. "
+        "The text includes its comments.")
         .at_reload()
         .separated_by(';')
         .of_queries(),
@@ -49,7 +51,8 @@ constexpr parameter load_balancing_rows[] = {
         .at_reload(),
     row<&settings::statement_level_load_balance>(
         "statement_level_load_balance", "off",
-        "Chooses the load-balance node for every read statement instead of once per session.")
+
+        "Chooses the load balance node for each transaction instead of once per session.")
         .at_reload(),
     row<&settings::track_table_mutation_cold_start_duration>(
         "track_table_mutation_cold_start_duration", "2s",
@@ -78,8 +81,9 @@ constexpr parameter load_balancing_rows[] = {
         .from("master"),
     row<&settings::track_table_mutation_ttl_factor>(
         "track_table_mutation_ttl_factor", "5",
-        "A written table is read from the primary only for the measured replication lag multiplied "
-        "by this factor.")
+
+        "A written table is read from the primary only for the measured replication lag "
+        "multiplied by this factor. The slowest standby counts, and the time is at least 100 ms.")
         .at_reload()
         .range(1, 100)
         .from("master"),
@@ -91,12 +95,16 @@ constexpr parameter load_balancing_rows[] = {
         .from("4.5"),
     row<&settings::write_function_list>(
         "write_function_list", "",
-        "Patterns of functions known to write; SELECTs that call them go to the primary.")
+
+        "Patterns of functions known to write; SELECTs that call them go to the primary. If it "
+        "is set, unlisted functions are load balanced even if they are VOLATILE.")
         .at_reload(),
     row<&settings::load_balance_policy>(
         "load_balance_policy", "weighted",
+
         "Chooses the node for reads by weight (weighted), or for each transaction as the one of "
-        "two nodes that runs fewer requests for its weight (least_busy).")
+        "two nodes that runs fewer requests for its weight (least_busy). A redirect to a "
+        "particular node overrides it.")
         .at_reload()
         .ours(),
     row<&settings::causal_reads>(
@@ -106,9 +114,12 @@ constexpr parameter load_balancing_rows[] = {
         "to it). A standby serves a read only after it has replayed those writes.")
         .at_reload()
         .ours(),
-    row<&settings::causal_reads_by_table>("causal_reads_by_table", "off",
-                                          "Makes a causal read depend only on the writes to the "
-                                          "tables that it reads. If off, it depends on all writes.")
+    row<&settings::causal_reads_by_table>(
+        "causal_reads_by_table", "off",
+
+        "Makes a causal read depend only on the writes to the tables that it reads. If off, it "
+        "depends on all writes. So it does with pin_unknown_functions = trust, unless the query "
+        "cache or resolve_commits is on.")
         .at_reload()
         .ours(),
     row<&settings::causal_reads_poll>(
@@ -135,7 +146,10 @@ constexpr parameter load_balancing_rows[] = {
         .ours(),
     row<&settings::repair_memory_size>(
         "repair_memory_size", "1000",
-        "Maximum number of statements that are remembered as writes after a standby rejected them.")
+
+        "Maximum number of statements that are remembered as writes after a standby rejected "
+        "them. If this or repair_bytes_max is 0, a rejection that reaches the client keeps its "
+        "SQLSTATE instead of 40001.")
         .range(0, 1000000)
         .at_reload()
         .ours(),
@@ -146,8 +160,11 @@ constexpr parameter load_balancing_rows[] = {
         .ours(),
     row<&settings::defer_begin>(
         "defer_begin", "on",
-        "Answers BEGIN at once and sends it to the primary with the first statement that needs the "
-        "primary, starting with the fourth transaction of a session.")
+
+        "Answers BEGIN at once and sends it to the primary with the first statement that needs "
+        "the primary, starting with the fourth transaction of a session. BEGIN is not deferred "
+        "with READ WRITE or SERIALIZABLE, in a pinned session, or with log_per_node_statement. A "
+        "deferred BEGIN loses its comments.")
         .at_reload()
         .ours(),
     row<&settings::load_balance_after_set_config>(
