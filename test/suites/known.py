@@ -1,11 +1,9 @@
 """Tests of foreign suites that end otherwise through pgtorii than on a direct connection, and are meant to.
 
-docs/differences.md names each of them with the reason.
+docs/differences.md gives the reason for each.
 """
 
-from pathlib import Path
-
-PAGE = Path(__file__).parents[2] / "docs" / "differences.md"
+import differences
 
 # Of PostgreSQL's core suite: the lines in which the result may differ, as diff shows them. Which of them do depends on
 # the connection that a session gets.
@@ -55,9 +53,20 @@ DRIVERS = {
     "libpgjava": (),
 }
 
+# The phrase of the page that explains each test.
+REASONS = {
+    "stats": "does not increase the server's session count",
+    "create_index": "keep a concurrent VACUUM from marking pages all-visible",
+    "guc": "A library that an earlier session loaded stays loaded",
+    "temp": "may already have a temporary schema",
+    "test_listen_02": "notification carries the ID of the server process",
+    "test_listen_notletters": "notification carries the ID of the server process",
+    "test_executemany_server_failure_during_writes": "A server error can arrive later",
+}
+
 
 def check_page() -> None:
-    """Asserts that the page names all of them."""
-    text = PAGE.read_text()
-    missing = [name for names in (CORE, *DRIVERS.values()) for name in names if f"`{name}`" not in text]
-    assert not missing, f"{PAGE.name} doesn't say why {missing} differ"
+    """Asserts that the page explains all of them."""
+    explained = differences.documented(REASONS)
+    missing = [name for names in (CORE, *DRIVERS.values()) for name in names if name not in explained]
+    assert not missing, f"REASONS doesn't say why {missing} differ"

@@ -1,4 +1,4 @@
-"""Which named difference of docs/differences.md explains that a statement went elsewhere than with Pgpool-II."""
+"""Which named difference of differences.py explains that a statement went elsewhere than with Pgpool-II."""
 
 import re
 from collections.abc import Callable

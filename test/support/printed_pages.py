@@ -207,9 +207,51 @@ def test_authentication(cluster):
         cluster.run(terminate)
 
 
+def test_pooling(cluster):
+    settings, show, limits, pins, tenant, signals = blocks_of(ROOT / "docs/pooling.md")
+    machine = Machine(cluster)
+    machine.play(f"{settings}\n{limits}")
+    with machine.served():
+        machine.run("cp tried.conf pgpool.conf && pgtorii reload")
+        assert "transaction" in machine.play("PGPOOL SHOW pool_mode;")
+        assert machine.run(show).count("pool_pid") == 2
+        assert "(0 rows)" in machine.run(pins)
+        assert "(1 row)" in machine.run(pins.replace("-c", "-c 'CREATE TEMP TABLE pinning ()' -c"))
+        assert machine.play(tenant) == "17\n"
+        # The session terminates itself.
+        own = "SELECT pg_backend_pid() AS id \\gset\n" + re.sub(r"\d+", ":id", signals)
+        assert "terminating connection" in machine.run("psql -X || true", own)
+
+
+def test_reading_your_writes(cluster):
+    settings = "\n".join(blocks_of(ROOT / "docs/reading-your-writes.md"))
+    machine = Machine(cluster, settings)
+    machine.play(settings)
+    standby = cluster.standbys[0].session()
+    with machine.served():
+        standby.rows("SELECT pg_wal_replay_pause()")
+        try:
+            machine.run("psql -c 'INSERT INTO stock VALUES (1, 5)'")
+            assert machine.play("SELECT count FROM stock WHERE item = 1;") == "5\n"
+        finally:
+            standby.rows("SELECT pg_wal_replay_resume()")
+    cluster.wait_for_replay()
+
+
+def test_query_cache(cluster):
+    settings, queries, memcached = blocks_of(ROOT / "docs/query-cache.md")
+    # On a busy host, the standby may need more than the default time to report its replay LSN.
+    machine = Machine(cluster, settings, "causal_reads_timeout = 10s")
+    machine.play(settings)
+    machine.play(memcached)
+    with machine.served():
+        output = machine.play(queries)
+        assert output.splitlines()[-1].startswith("1|"), f"the second run is not a hit: {output}"
+
+
 def test_routing(cluster):
     machine = Machine(cluster)
-    statement, verdict, *settings = blocks_of(ROOT / "docs/routing.md")
+    statement, *settings, verdict = blocks_of(ROOT / "docs/routing.md")
     with machine.served():
         told = machine.play(statement)
         assert "node 1" in told and all(line in told for line in verdict.splitlines()), told
@@ -283,7 +325,7 @@ def test_configuration(cluster):
 def test_pages_of_settings(cluster):
     machine = Machine(cluster)
     machine.play(*blocks_of(ROOT / "docs/discovery.md"))
-    for name in ("pooling.md", "reading-your-writes.md", "query-cache.md", "patroni.md", "synchronous.md"):
+    for name in ("patroni.md", "synchronous.md"):
         for block in blocks_of(ROOT / "docs" / name):
             machine.play(block)
     machine.run("openssl req -x509 -newkey rsa:2048 -nodes -keyout server.key -out server.crt -subj /CN=db1 2>&1 "
@@ -361,7 +403,9 @@ def test_migration(cluster):
 
 def test_route(cluster):
     machine = Machine(cluster)
-    settings, script, *calls = blocks_of(ROOT / "docs/log-analysis.md")
+    script, *calls = blocks_of(ROOT / "docs/log-analysis.md")
+    settings = "\n".join(f"backend_hostname{n} = 'db{n + 1}'\nbackend_port{n} = 5432\nbackend_weight{n} = {n}"
+                         for n in (0, 1))
     machine.write("pgpool.conf", settings + "\n")
     machine.write("shop.sql", script + "\n")
     machine.environment |= {"PGHOST": "db1", "PGPORT": "5432"}
@@ -371,14 +415,15 @@ def test_route(cluster):
             machine.play(block)
         elif SETTING.match(block):
             machine.write("next.conf", f"{settings}\n{block}\n")
-        for command, printed in re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n?)*)", block, re.MULTILINE):
+        for command, printed in re.findall(r"^\$ (.*)\n((?:(?!\$ ).*\n?)*)", block + "\n", re.MULTILINE):
             if "/var/log" in command:
                 continue
-            told = machine.run(f"{command} || [ $? = 1 ]")
+            told = machine.run(f"{command} || [ $? = 1 ]" if "--against" in command else command)
             wanted = [line for line in printed.splitlines() if line and line != "..."]
             assert [line for line in wanted if line not in told.splitlines()] == [], f"{command}\n{told}"
             played += 1
-    assert played >= 5
+    assert played == 4
+    assert "catalog_unknown" in machine.run("pgtorii route --config pgpool.conf shop.sql")
 
 
 def test_servers_and_failover(cluster):

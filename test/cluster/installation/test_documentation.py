@@ -13,7 +13,7 @@ from run import Skip
 HERE = Path(__file__).parent
 TEST_LIMIT = 600
 # No block on these pages, or another test has them.
-OTHERS = {"architecture.md", "containers.md", "differences.md", "commits.md", "maintenance.md", "notifications.md",
+OTHERS = {"architecture.md", "containers.md", "differences.md", "commits.md", "maintenance.md",
           "load-balancers.md", "kubernetes.md", "parameters.md", "rejoin.md", "scripts.md", "testing.md",
           "three-hosts.md", "server-passwords.md", "troubleshooting.md", "upgrading.md", "commands.md"}
 ENTER = """set -e

@@ -1,4 +1,4 @@
-"""Each difference that docs/differences.md names, shown on the real Pgpool-II and on pgtorii, side by side.
+"""Each difference that differences.py names, shown on the real Pgpool-II and on pgtorii, side by side.
 
 A test shows what is wrong or worse with Pgpool-II, and that pgtorii does as PostgreSQL does. When a newer Pgpool-II no
 longer does so, its test here fails, and the page wants an edit.

@@ -1,6 +1,6 @@
 """Each program of PCP beside Debian's, asking the same of the same server; pg_md5 and pg_enc besides.
 
-Debian's programs are 4.3.5 or 4.6.1. What may differ is in a table of docs/differences.md, and shown here.
+Debian's programs are 4.3.5 or 4.6.1. What may differ is in docs/differences.md, and shown here.
 """
 
 import contextlib

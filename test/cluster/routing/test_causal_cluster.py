@@ -231,7 +231,7 @@ def test_reloads_apply_to_open_sessions(cluster):
 
 
 def test_samples_for_each_read(cluster):
-    """Prints the figures of docs/reading-your-writes.md. Polls are too rare to contribute."""
+    """Prints how many samples the primary runs for each read. Polls are too rare to contribute."""
     with Operated(cluster, causal_reads_poll="10s", num_init_children=34, max_pool=1, **PATIENT) as gate:
         gate.write_files({"read.sql": is_seen(0)})
         gate.one(is_seen(0))

@@ -1,7 +1,7 @@
 """Every case of routing-cases.tsv, seen on the real Pgpool-II, played through the gate on a real primary and standby.
 
 A case has the same outcome as on Pgpool-II, unless test/support/routing-differences.tsv gives another outcome and
-names the difference in docs/differences.md that explains it.
+names the difference in differences.py that explains it.
 """
 
 import itertools
