@@ -260,19 +260,46 @@ def test_routing(cluster):
 
 
 def test_operating(cluster):
-    machine = Machine(cluster)
-    user, requests, scraped, console, session, *lines = blocks_of(ROOT / "docs/operating.md")
-    machine.run(user)
+    commands, show, user, requests, scraped, session, *_, console, pools = blocks_of(ROOT / "docs/operating.md")
+    machine = Machine(cluster, "enable_pool_hba = on")
+    machine.write("pcp.conf", "")
     machine.play(console)
     machine.write("prometheus.yml", scraped + "\n")
     machine.run("promtool check config prometheus.yml")
-    assert len(lines) == 2, "a line as JSON, and one of the log"
     with machine.served():
+        harness.wait_until(lambda: machine.does("pgtorii status"), "the primary is found")
+        assert "db2" in machine.run(commands) and "db2" in machine.run(show)
+        machine.run(user, "secret\n")
         told = machine.play(session)
         assert "LOG:  DB node id: 1" in told and "DETAIL:  route: a read that may be balanced" in told, told
         for request in requests.splitlines():
-            if "promote" not in request:
-                assert machine.run(f"{request} -sSf").startswith(("{", "[")), request
+            assert machine.run(f"{request} -sSf").startswith(("{", "[")), request
+        machine.run("cat >> pgpool.conf && pgtorii reload", console + "\n")
+        assert "cl_active" in machine.run(pools)
+
+
+def test_load_balancers(cluster):
+    """haproxy.py runs the configuration of HAProxy."""
+    machine = Machine(cluster)
+    *_, restart = blocks_of(ROOT / "docs/load-balancers.md")
+    probe = "curl -sf http://localhost:9990/readyz/instance"
+    with machine.served():
+        assert machine.does(probe)
+        machine.run(restart.splitlines()[0])
+        assert not machine.does(probe)
+
+
+def test_managed_servers(cluster):
+    endpoint, patroni, discovery, *_ = blocks_of(ROOT / "docs/managed-servers.md")
+    machine = Machine(cluster)
+    for settings in (endpoint, patroni, f"{endpoint}\n{discovery}"):
+        machine.play(settings)
+    common = re.sub(r"(?m)^backend_\w+\d = .*", "", smallest_settings())
+    settings = f"{common}\n{endpoint}\n{discovery}\n"
+    machine.write("pgpool.conf", settings.replace("db-rw", "db1").replace("db-pods", "db2"))
+    _, explain = blocks_of(ROOT / "docs/troubleshooting.md")
+    with machine.served():
+        harness.wait_until(lambda: "node 1" in machine.play(explain), "the discovered standby gets reads")
 
 
 def test_performance(cluster):
@@ -293,14 +320,13 @@ def test_performance(cluster):
 
 def test_pcp(cluster):
     machine = Machine(cluster, "health_check_period = 1", f"backend_application_name1 = '{cluster.standbys[0].name}'")
-    first, look, form, passwords, *more = blocks_of(ROOT / "docs/pcp.md")
-    assert form == "host:port:user:password" and not more
-    machine.run(first.splitlines()[0], "secret\n")
+    *_, look, form, passwords, _, _ = blocks_of(ROOT / "docs/operating.md")
+    assert form == "host:port:user:password"
     for command in passwords.splitlines():
         machine.run(command, "wonderland\nwonderland\n")
     command, printed = look.removeprefix("$ ").split("\n")
     with machine.served():
-        machine.run(first.splitlines()[1])
+        machine.run(command.removesuffix(" 1"))
         machine.run("psql -c 'SELECT 1'")
         wanted = printed.split()[:-2]  # but for the time
         harness.wait_until(lambda: machine.run(command).split()[:-2] == wanted, "the node is described so")
@@ -324,8 +350,7 @@ def test_configuration(cluster):
 
 def test_pages_of_settings(cluster):
     machine = Machine(cluster)
-    machine.play(*blocks_of(ROOT / "docs/discovery.md"))
-    for name in ("patroni.md", "synchronous.md"):
+    for name in ("synchronous.md",):
         for block in blocks_of(ROOT / "docs" / name):
             machine.play(block)
     machine.run("openssl req -x509 -newkey rsa:2048 -nodes -keyout server.key -out server.crt -subj /CN=db1 2>&1 "

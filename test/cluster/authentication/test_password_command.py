@@ -173,7 +173,8 @@ def test_no_client_fails_while_the_password_changes_every_five_seconds(cluster):
 
 def test_a_new_password_keeps_the_pool_and_its_connections(cluster):
     store = Store(cluster)
-    example = printed_pages.blocks_of(printed_pages.ROOT / "docs/server-passwords.md")[0]
+    blocks = printed_pages.blocks_of(printed_pages.ROOT / "docs/managed-servers.md")
+    (example,) = (each for each in blocks if "/run/secrets" in each)
     lines = example.replace("/run/secrets", str(store.directory)).replace("'", "").splitlines()
     backend = WRITE + " RETURNING pg_backend_pid()"
     with store.gate(pool_mode="transaction", **dict(line.split(" = ") for line in lines)) as gate:

@@ -15,7 +15,7 @@ TEST_LIMIT = 600
 # No block on these pages, or another test has them.
 OTHERS = {"architecture.md", "containers.md", "differences.md", "commits.md", "maintenance.md",
           "load-balancers.md", "kubernetes.md", "parameters.md", "rejoin.md", "scripts.md", "testing.md",
-          "three-hosts.md", "server-passwords.md", "troubleshooting.md", "upgrading.md", "commands.md"}
+          "three-hosts.md", "troubleshooting.md", "upgrading.md"}
 ENTER = """set -e
 mount -t tmpfs none "$1"
 mkdir "$1"/new "$1"/work "$1"/run
