@@ -13,8 +13,8 @@
 namespace pgtorii::core {
 namespace {
 
-/// Spares sessions that have shown a sign of life since the host went silent, and an address that
-/// this node or the server has itself.
+/// Spares sessions that have been active since the host stopped responding, and sessions from the
+/// address of this node or of the server.
 constexpr std::string_view terminate_by_address_sql =
     "SET search_path = pg_catalog; SELECT count(pg_terminate_backend(pid))"
     " FROM pg_stat_activity WHERE backend_type = 'client backend'"
@@ -86,8 +86,9 @@ private:
         }
     }
 
-    /// Returns nothing if the host's kernel answers: it closes the connections of a dead process
-    /// itself, and other programs there may still use theirs.
+    /// Returns the addresses of an unreachable host. The list is empty if the host's kernel
+    /// responds: that kernel closes the connections of a dead process, and other programs may still
+    /// use theirs.
     runtime::awaitable<std::vector<std::string>>
     addresses_if_silent(const ha::watchdog_member& member)
     {

@@ -70,7 +70,7 @@ runtime::awaitable<> accept_from(const listening_socket& from,
                                  std::function<void(arrival)> hand_over)
 {
     const auto home = co_await asio::this_coro::executor;
-    // The descriptor is the listener's: released below, never closed by Asio.
+    // The listener owns the descriptor, so it is released below and never closed by Asio.
     asio::posix::basic_stream_descriptor<runtime::executor> watched{home, from.fd()};
     runtime::timer pause{home};
     const auto cancelled = co_await asio::this_coro::cancellation_state;

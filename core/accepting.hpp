@@ -10,13 +10,13 @@
 #include <optional>
 #include <string>
 
-/// Accepting clients, whatever they speak.
+/// Accepts client connections, for any protocol.
 namespace pgtorii::core {
 
-/// Where a client is.
+/// The address of a client.
 struct peer_address {
-    std::string host;  ///< "[local]" of a Unix socket.
-    int port = 0;      ///< 0 of a Unix socket.
+    std::string host;  ///< "[local]" for a Unix socket.
+    int port = 0;      ///< 0 for a Unix socket.
 };
 
 /// A client that has just connected. Its socket is non-blocking.
@@ -25,17 +25,17 @@ struct arrival {
     peer_address from;
 };
 
-/// So many in a row; then others have their turn: clients may come faster than they can be
-/// accepted.
+/// The acceptor yields after this many connections, because clients may arrive faster than they can
+/// be accepted.
 inline constexpr int accept_count_max = 16;
 /// How long to wait after an error of accept_next().
 inline constexpr std::chrono::milliseconds accept_pause{100};
 
-/// Takes the next client that waits at a listening socket; nullopt if there is none. Errors: files
-/// or memory are short, which has been logged.
+/// Accepts the next pending connection, or returns nullopt if there is none. Logs and returns an
+/// error if file descriptors or memory are exhausted.
 result<std::optional<arrival>> accept_next(int listener);
 
-/// Accepts until the task is cancelled, or `from` is closed. `hand_over` runs between two clients.
+/// Accepts until the task is cancelled, or `from` is closed. Calls `hand_over` for each client.
 /// `from` must outlive the task.
 runtime::awaitable<> accept_from(const listening_socket& from,
                                  std::function<void(arrival)> hand_over);

@@ -15,8 +15,9 @@ namespace pgtorii::core {
 /// Returns the address to which the client has connected, or nullopt for a Unix or closed socket.
 std::optional<config::ip_address> local_address_of(int socket);
 
-/// Prepares a captured SYN to `address` for sending: removes the link's padding, and sets the TCP
-/// checksum, which virtual interfaces leave out. Returns an empty span if its length is invalid.
+/// Prepares a captured SYN to `address` for sending: removes the link-layer padding, and sets the
+/// TCP checksum, which virtual interfaces leave out. Returns an empty span if its length is
+/// invalid.
 std::span<const std::uint8_t> prepare_captured_syn(std::span<std::uint8_t> packet,
                                                    const config::ip_address& address);
 

@@ -40,7 +40,7 @@ void refuse(int socket)
         ::send(socket, words.bytes().data(), words.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
-/// How soon an acceptor without room looks again.
+/// How long the acceptor waits before it checks again for a free client slot.
 constexpr std::chrono::milliseconds backlog_pause{10};
 
 }  // namespace

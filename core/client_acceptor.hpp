@@ -17,8 +17,8 @@ namespace pgtorii::core {
 /// Used on its worker only; created and destroyed while the worker does not run.
 class client_acceptor {
 public:
-    /// `all`: the homes of every worker. A client goes to one with the fewest sessions. Throws if a
-    /// socket can't be watched.
+    /// `all` has the context of every worker. A client goes to the worker with the fewest sessions.
+    /// Throws if a socket cannot be watched.
     client_acceptor(session_home& here, const std::vector<session_home*>& all,
                     const std::vector<listening_socket>& sockets);
 

@@ -1,4 +1,4 @@
-// Other settings, and other certificates, for a gate that runs.
+// Applies new settings and certificates to the running process.
 
 #include "core/gate.hpp"
 
@@ -14,8 +14,8 @@ using runtime::awaitable;
 
 namespace {
 
-/// Links of before would not be what the administrator has asked for since: not encrypted, or to a
-/// server that nobody has verified.
+/// Returns true if the TLS settings for servers have changed. Existing connections might then lack
+/// the encryption or verification that is required.
 bool has_other_tls_to_servers(const config::settings& before, const config::settings& after)
 {
     const auto wishes = [](const config::settings& of) {
@@ -44,7 +44,7 @@ awaitable<ha::outcome> gate::install(settings_ptr settings, login_rules_ptr logi
         co_return refused;
     co_await synchronize_workers();
     if (needs_new_connections) {
-        // No worker opens a connection in the old way any more.
+        // By now, no worker opens connections with the old settings.
         cluster_->renew_connections();
         co_await synchronize_workers();
     }

@@ -169,7 +169,7 @@ awaitable<ha::outcome> leader_handover::hand_over()
         co_await disconnect_clients();
     }
     if (co_await process_.watchdog.step_aside(why)) {
-        // Requests keep arriving here until the neighbours have received the gratuitous ARP.
+        // Requests keep arriving here until the other hosts have received the gratuitous ARP.
         for (int i = 0; hold && i < forwarding_rounds && !has_address(); ++i) {
             co_await pause();
             hold->forward();
@@ -199,7 +199,7 @@ awaitable<> leader_handover::wait_for_transactions(std::optional<config::ip_addr
 awaitable<> leader_handover::disconnect_clients()
 {
     // A transaction that is old already is unlikely to end soon. Under a steady load of younger
-    // ones, the wait goes as far as new connections can be held within a second.
+    // ones, wait as long as possible without holding new connections for more than a second.
     const session_test is_old =
         [address = address_, since = clock::now() - steady_load_grace](hosted_session& session) {
             return session.is_busy_since(since) && local_address_of(session.socket()) == address;

@@ -71,7 +71,7 @@ private:
     bool is_running_ = false;                          // a handover is in progress or requested
     bool is_impaired_ = false;
     bool interrupts_failover_ = false;
-    bool had_address_ = false;  // since another node was last the leader
+    bool had_address_ = false;  // this node has held the virtual IP since another node last led
     ha::outcome last_outcome_;
     runtime::timer wake_;
     runtime::task_group tasks_;

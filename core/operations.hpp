@@ -19,8 +19,8 @@
 
 namespace pgtorii::core {
 
-/// What an administrator can ask of the process, which is a `gate` or a `witness`. Control thread
-/// only. A function returns at once unless it is an awaitable.
+/// The administrative operations on the process, which is a proxy (`gate`) or a `witness`. Control
+/// thread only. A function returns at once unless it is an awaitable.
 class operations {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
@@ -38,7 +38,8 @@ public:
     /// Reads the configuration files again, as SIGHUP does, and applies all of them or none.
     /// Returns when new connections use the result. The reasons may quote authentication files.
     virtual runtime::awaitable<reload_result> reload() = 0;
-    /// The result of the last reload, without such quotations; `applied` before the first one.
+    /// Returns the result of the last reload, without quotations from authentication files. It is
+    /// `applied` before the first one.
     virtual const reload_result& last_reload() const = 0;
     /// The result of the last check for changed certificates and passwords.
     virtual secret_failures last_secret_check() const { return {}; }

@@ -42,7 +42,8 @@ std::optional<config::diagnostic> redacted_error(const login_rules_outcome& logi
     return std::nullopt;
 }
 
-/// A start tolerates an invalid URL. The message does not quote it, as it may contain a password.
+/// A reload rejects a new invalid URL, although startup tolerates one. The message does not quote
+/// it, as it may contain a password.
 void check_new_patroni_urls(config::config_file& fresh, const config::settings& running)
 {
     for (const auto& url : fresh.loaded.values.patroni_urls) {

@@ -49,7 +49,7 @@ public:
     secret_failures failures() const;
 
 private:
-    /// What the files contain now. Reading stops at the first file with an error.
+    /// The current contents of the files. Reading stops at the first file with an error.
     struct candidate {
         config::config_file file;
         config::settings wanted{};  // with the passwords of pool_passwd

@@ -67,7 +67,8 @@ awaitable<> reloader::watch_secrets()
         const auto [stopped] = co_await pause.async_wait(runtime::tuple_token);
         if (stopped) co_return;
         const bool is_changing = certificates_.is_changing() || passwords_.is_changing();
-        // The command may write new secrets at each run, so its last ones must settle first.
+        // The command may write new secrets at each run, so the files of its previous run must
+        // settle first.
         const bool is_due =
             clock::now() >= checked + settings_->secret_check_period && !(was_due && is_changing);
         was_due = is_due;
@@ -87,7 +88,7 @@ awaitable<> reloader::run_refresh_command(std::string text)
 {
     if (text.empty()) co_return command_failure_.clear();
     runtime::shell_command command;
-    // Its messages would otherwise be logged at each check.
+    // Capture the command's error output, which would otherwise be logged at each check.
     command.text = "exec 2>&1 >/dev/null; " + text;
     command.time_limit = refresh_command_limit;
     command.output_bytes_max = 512;

@@ -11,7 +11,7 @@ namespace pgtorii::core {
 
 /// The files that secret_check_period follows. An error in one group does not hold up the other.
 struct secret_digests {
-    file_digests certificates;  ///< With keys and revocation lists.
+    file_digests certificates;  ///< Includes keys and revocation lists.
     file_digests passwords;     ///< pool_passwd, its key, and the files of include_secrets.
 };
 

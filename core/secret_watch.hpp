@@ -10,8 +10,8 @@
 
 namespace pgtorii::core {
 
-/// What a file contained when it was read. Times and inodes are left out, because they can change
-/// without the content, and the content without them.
+/// A digest of a file's contents when it was read. Times and inodes are left out, because they can
+/// change without the content, and the content without them.
 struct file_digest {
     int failure = 0;  ///< An errno value, or 0.
     std::size_t hash = 0;
@@ -34,7 +34,7 @@ public:
     /// Returns true if the files should be loaded: they have changed, and the previous call has
     /// seen the same contents.
     bool observe(const file_digests& found, clock::time_point now);
-    /// The files of the last observe() cannot be used.
+    /// Records that the files of the last observe() cannot be used.
     void reject(std::string reason, clock::time_point now);
 
     /// Whether the last observe() has seen a change that the next one must confirm.

@@ -17,7 +17,7 @@ namespace {
 constexpr int first_given = 3;
 constexpr int given_count_max = 100;
 
-/// A number in an environment variable; 0: there is none.
+/// Returns the number in an environment variable, or 0.
 int number_in(const char* variable)
 {
     const char* const text = std::getenv(variable);
@@ -36,7 +36,7 @@ void tell_service_manager(std::string_view state)
     const std::string_view name = path ? path : "";
     if (name.empty() || name.size() >= sizeof address.sun_path) return;
     std::ranges::copy(name, address.sun_path);
-    if (name.front() == '@') address.sun_path[0] = '\0';  // an abstract one
+    if (name.front() == '@') address.sun_path[0] = '\0';  // the abstract namespace
     const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + name.size());
     const runtime::descriptor line{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
     [[maybe_unused]] const auto sent =

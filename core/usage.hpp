@@ -6,23 +6,23 @@
 
 namespace pgtorii::core {
 
-/// A way to call the program. --help, the manual page and the shell's completion are made of these
+/// One form of the command line. --help, the man page and shell completion are generated from these
 /// rows.
 struct call_form {
-    std::string_view verb;     ///< Empty: the program starts.
-    std::string_view options;  ///< Those that stand before the verb.
-    std::string_view rest;     ///< What stands behind it.
+    std::string_view verb;     ///< The subcommand. Empty for starting the server.
+    std::string_view options;  ///< The options before the subcommand.
+    std::string_view rest;     ///< The arguments after the subcommand.
     std::string_view meaning;
     bool is_control = false;  ///< See verb::control.
 };
 
-/// An option of the program itself. getopt_long works from these rows, too.
+/// A global command-line option. The table for getopt_long is also built from these rows.
 struct option_row {
-    int code;              ///< Its letter; from 256 on it has none.
+    int code;              ///< The short option, or 256 and above if there is none.
     const char* name;      ///< Without the dashes.
-    const char* argument;  ///< What its value is called; null if it takes none.
+    const char* argument;  ///< The placeholder for the value, or null if there is none.
     std::string_view meaning;
-    std::string_view file;  ///< Which file of the configuration directory it stands for.
+    std::string_view file;  ///< The default file in the configuration directory, if any.
 };
 
 inline constexpr int option_check_config = 256;
@@ -33,7 +33,7 @@ inline constexpr int option_witness = 259;
 std::span<const call_form> call_forms();
 std::span<const option_row> option_rows();
 
-/// The usage text; `program` is the name that it was called by, with or without a path.
+/// Returns the text of --help. `program` is argv[0], with or without a path.
 std::string usage_text(const std::string& program);
 
 }  // namespace pgtorii::core

@@ -22,7 +22,7 @@ void log_of_witness(std::string_view message)
     runtime::log::write(config::message_level::log, {}, {.message = message});
 }
 
-/// It votes, and never leads: nor does it need the address.
+/// A witness votes but never leads, so it needs no virtual IP either.
 ha::watchdog_config as_witness(ha::watchdog_config config)
 {
     config.consensus.is_witness = true;

@@ -17,16 +17,16 @@
 
 namespace pgtorii::core {
 
-/// The process as `pgtorii --witness`: a member of the watchdog that votes, and has neither servers
-/// nor clients. One thread. Administrators can ask it for the watchdog, and have it reload and
-/// stop; it refuses what needs a server.
+/// The process of `pgtorii --witness`: a watchdog node that votes, but has neither servers nor
+/// clients. Single-threaded. It supports the commands for watchdog status, reload and stop, and
+/// rejects those that need a server.
 class witness final : public operations {
 public:
-    /// Throws listen_failure if the other members can't reach it.
+    /// Throws listen_failure if it cannot listen for the other watchdog nodes.
     witness(settings_ptr settings, const ha::watchdog_config& config, ha::watchdog_board& board,
             startup_files files);
 
-    /// Takes part until a signal ends it. `ready` runs once it does.
+    /// Runs until the process is stopped. Calls `ready` once the watchdog has started.
     void run(const std::function<void()>& ready);
 
     cluster_operations* cluster() const override { return nullptr; }
@@ -60,7 +60,7 @@ private:
     ha::watchdog watchdog_;
     watchdog_acceptor watchdog_acceptor_;
     std::optional<stop_mode> stopping_;
-    runtime::tls_contexts tls_;  // only that of wd_ssl
+    runtime::tls_contexts tls_;  // only the contexts for wd_ssl
 };
 
 }  // namespace pgtorii::core

@@ -16,7 +16,7 @@ struct proxy_header {
         need_more,
         missing,  ///< The connection begins with something else.
         invalid,  ///< See error.
-        local,    ///< It has no client's IP address, so the sender's own applies.
+        local,    ///< The header has no client address, so the sender's applies.
         proxied,  ///< See host and port.
     };
 
@@ -25,7 +25,7 @@ struct proxy_header {
     std::size_t size = 0;
     std::string host{};  ///< In canonical form. An IPv4-mapped address is given as IPv4.
     int port = 0;
-    std::string_view error{};  ///< A literal.
+    std::string_view error{};  ///< Points to a string literal.
 
     bool operator==(const proxy_header&) const = default;
 };

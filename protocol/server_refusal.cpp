@@ -10,8 +10,9 @@ refusal refusal_of(std::string_view code)
         code == sqlstate::crash_shutdown) {
         return refusal::closed;
     }
-    // insufficient_resources: too_many_connections, those of a role or a database too, which are
-    // counted by each server; out_of_memory, disk_full.
+    // Class 53 (insufficient resources) has too_many_connections, out_of_memory and disk_full. The
+    // connection limits of a role or database also belong here, since each server counts
+    // separately.
     if (code.starts_with("53")) return refusal::full;
     return refusal::of_client;
 }

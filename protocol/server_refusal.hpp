@@ -5,19 +5,19 @@
 
 namespace pgtorii::protocol {
 
-/// What a server's error at a login speaks of.
+/// The cause for which a server rejects a login.
 enum class refusal : std::uint8_t {
-    of_client,  ///< This user, password or database: waiting and other servers don't help.
-    closed,     ///< The server itself: it starts, recovers or ends, and lets nobody in.
-    full,       ///< The server itself: it has no connection or memory left now.
+    of_client,  ///< The user, password or database. Neither a retry nor another server helps.
+    closed,     ///< The server is starting up, recovering or shutting down.
+    full,       ///< The server is out of connections or memory.
 };
 
-/// The one place that knows these SQLSTATEs. An unknown or empty one is the client's matter, so
-/// that he hears of it.
-/// Source: PostgreSQL, process_startup_packet and InitPostgres; appendix "Error Codes".
+/// Classifies the SQLSTATE of a failed login. An unknown or empty code is attributed to the client,
+/// so that the client receives the error. Source: PostgreSQL, process_startup_packet and
+/// InitPostgres; appendix "Error Codes".
 refusal refusal_of(std::string_view sqlstate);
 
-/// Whether another server, or this one a little later, may let the same client in.
+/// Returns true if another server, or this one a little later, may accept the same client.
 inline bool speaks_of_server(std::string_view sqlstate)
 {
     return refusal_of(sqlstate) != refusal::of_client;

@@ -9,7 +9,7 @@
 
 namespace pgtorii {
 
-/// A count that one thread changes and any thread reads: a plain load and store, and nobody waits.
+/// A counter that one thread changes and any thread reads. It needs only a plain load and store.
 class tally {
 public:
     void add(std::uint64_t by = 1)
@@ -26,16 +26,15 @@ private:
     std::atomic<std::uint64_t> value_{0};
 };
 
-/// How many durations fell into each of a few classes, as Prometheus' histograms want it.
+/// A histogram of durations, for Prometheus.
 struct duration_counts {
-    /// The classes end at 64 us and four times that, again and again, to 268 s. The last one has no
-    /// end.
+    /// The upper bounds grow by a factor of four from 64 us to 268 s. The last bucket is unbounded.
     static constexpr std::size_t class_count = 13;
 
     std::array<std::uint64_t, class_count> of_class{};
     std::chrono::microseconds sum{};
 
-    /// Upper end of a class but the last.
+    /// Returns the upper bound of any bucket except the last.
     static constexpr std::chrono::microseconds end_of(std::size_t which)
     {
         return std::chrono::microseconds{64LL << (2 * which)};
@@ -68,7 +67,7 @@ struct duration_counts {
     }
 };
 
-/// The same, changed by one thread and read by any.
+/// A histogram of durations that one thread changes and any thread reads.
 class duration_tally {
 public:
     void add(std::chrono::nanoseconds length)

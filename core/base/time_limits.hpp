@@ -12,7 +12,7 @@ struct time_limits {
 
     /// How long BEGIN is deferred.
     milliseconds deferred_begin = from("PGTORII_TEST_DEFERRED_BEGIN_MS", 10);
-    /// The same for a transaction that reads from a standby.
+    /// How long BEGIN is deferred in a transaction that reads from a standby.
     milliseconds deferred_read = from("PGTORII_TEST_DEFERRED_READ_MS", 200);
     /// The pause after which a session that runs much DDL releases its connections.
     milliseconds ddl_pause = from("PGTORII_TEST_DDL_PAUSE_MS", 20);

@@ -7,14 +7,14 @@
 
 namespace pgtorii::core {
 
-/// Limits what one worker spends on results that may never be read again. Pure.
+/// Limits what one worker spends on results that may never be read again. No I/O.
 class cache_admission {
 public:
-    /// Results for each second that are cached at the first run of their query.
+    /// At most this many results per second are cached at the first run of their query.
     static constexpr int first_runs_max = 200;
-    /// In the long run, reads wait for standbys during one part in so many of the time.
+    /// On average, reads spend at most 1/wait_ratio of the time waiting for standbys.
     static constexpr int wait_ratio = 100;
-    /// Waits of this total length may follow each other at once.
+    /// A burst of waits may have this total length.
     static constexpr std::chrono::milliseconds wait_burst{200};
 
     /// Returns true if the result of a query that has not run recently may be cached.
@@ -41,7 +41,7 @@ public:
 private:
     clock::time_point second_ends_at_{};
     int first_runs_ = 0;
-    clock::time_point paid_at_{};  // when the waits so far are within wait_ratio
+    clock::time_point paid_at_{};  // when the past waits will again be within wait_ratio
 };
 
 }  // namespace pgtorii::core

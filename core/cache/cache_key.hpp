@@ -9,12 +9,12 @@
 
 namespace pgtorii::core {
 
-/// Whose a cached result is: everything that decides on it, in parts that each stand behind their
-/// length, so that no two lists of parts make the same key.
+/// The key of a cached result: all inputs that determine the result. Each part is prefixed with its
+/// length, so different lists of parts never produce the same key.
 class cache_key {
 public:
-    /// What all keys of this text begin with, whatever its parameters and the settings. `room`:
-    /// where the key is built, and stands until the next one.
+    /// Builds the prefix that all keys of this SQL text share, regardless of parameters and
+    /// settings. The key is stored in `buffer`, and is valid until that buffer is reused.
     cache_key(std::string& room, std::string_view database, std::string_view user,
               std::string_view sql)
         : room_(room)

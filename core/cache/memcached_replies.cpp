@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::string_view line_end = "\r\n";
 
-/// The last word of `VALUE <name> <flags> <bytes>`, and the name.
+/// Parses `VALUE <name> <flags> <bytes>`, and returns the name and the size.
 std::optional<std::pair<std::string_view, std::size_t>> read_head(std::string_view line)
 {
     if (!line.starts_with("VALUE ")) return std::nullopt;

@@ -10,18 +10,18 @@
 
 namespace pgtorii::core {
 
-/// What memcached answers to one `get` of its text protocol. Pure.
+/// Parses memcached's response to one `get` of its text protocol. No I/O.
 class memcached_answer {
 public:
     using values = std::unordered_map<std::string, std::string>;
 
-    /// Takes its part of `input` away. False: more has to come.
+    /// Consumes the response from `input`. Returns false if the response is incomplete.
     bool take(std::string& input);
-    /// It has said something else; the connection is of no use any more.
+    /// Returns true after a protocol violation, which makes the connection unusable.
     bool is_broken() const { return is_broken_; }
     const values& found() const { return found_; }
 
-    /// More than memcached keeps in one item.
+    /// This exceeds the size of any memcached item.
     static constexpr std::size_t value_bytes_max = std::size_t{16} * 1024 * 1024;
 
 private:
@@ -29,15 +29,15 @@ private:
     bool is_broken_ = false;
 };
 
-/// The name of an item that belongs to a generation. `kind`: 'r' a result, 'v' a table's version,
-/// 'w' its count of writers, 'm' the list of members, 'l' a member's lease.
+/// Returns the name of an item in a generation. `kind` is 'r' for a result, 'v' for a table's
+/// version, 'w' for its count of writers, 'm' for the list of members, or 'l' for a member's lease.
 std::string item_name(std::string_view generation, char kind, std::string_view rest);
 /// Returns null if memcached has not sent this item.
 const std::string* value_of(const memcached_answer::values& found, const std::string& name);
 
-/// `set`, which is not answered. `seconds`: zero: until there is no room.
+/// Returns a `set` command with noreply. With zero `seconds`, the item stays until it is evicted.
 std::string set_command(std::string_view name, std::string_view value, long seconds = 0);
-/// `add`, `append`, `incr` and `decr`, which are not answered either.
+/// These return `add`, `append`, `incr` and `decr` commands with noreply.
 std::string add_command(std::string_view name, std::string_view value);
 std::string append_command(std::string_view name, std::string_view value);
 std::string count_command(std::string_view name, bool is_up, std::uint64_t by = 1);

@@ -24,7 +24,7 @@ query_cache::~query_cache() = default;
 void query_cache::forget_all()
 {
     {
-        pending_writes everything;  // ends what is on its way here, too
+        pending_writes everything;  // also invalidates results that are still being recorded
         everything.add(tables.of({}, {}));
         everything.begin();
     }
@@ -77,7 +77,7 @@ cache_report query_cache::report() const
 bool query_cache::forget(std::string_view database, std::string_view user, std::string_view sql)
 {
     if (shared) {
-        shared->forget_all();  // memcached finds nothing by a part of its name
+        shared->forget_all();  // memcached cannot search by a key prefix
         return true;
     }
     std::string room;

@@ -22,23 +22,24 @@ namespace pgtorii::core {
 
 class shared_results;
 
-/// For administrators.
+/// The statistics of the query cache, for administrators.
 struct cache_report {
     bool is_on = false;
-    std::chrono::system_clock::time_point began{};  ///< Of the counts.
+    std::chrono::system_clock::time_point began{};  ///< When counting began.
     std::uint64_t hits = 0;
-    /// By cache_refusal; `none`: nobody had asked before, or what was known held no more.
+    /// Indexed by cache_refusal. `none` counts results that were missing or no longer valid.
     std::array<std::uint64_t, routing::cache_refusal_count> misses{};
     result_store::figures store{};
 
     std::uint64_t miss_count() const;
 };
 
-/// Answers without a server: what sessions of all workers have read, as long as nothing that it was
-/// made from has been written. Any thread, but for what is counted by a worker.
+/// The query cache, which all workers share. A result is valid until one of its tables is written.
+/// Thread-safe, except that a function with a `worker` argument must run on that worker.
 class query_cache {
 public:
-    /// Null when memory_cache_enabled is off. `ticket_now`: asks the causal board.
+    /// Returns null if memory_cache_enabled is off. `ticket_now` returns the current ticket (a
+    /// logical timestamp) of ha::causal_board.
     static std::unique_ptr<query_cache> make(const config::settings& settings, int worker_count,
                                              std::function<std::uint64_t()> ticket_now);
     query_cache(const result_store::limits& bounds, int worker_count,
@@ -47,8 +48,10 @@ public:
 
     table_versions tables;
     result_store results;
-    std::unique_ptr<shared_results> shared;  ///< Then `results` stays empty; null: no memcached.
-    recent_writers writers;                  ///< Their notifications announce no unknown writes.
+    /// Null without memcached. With memcached, `results` stays empty.
+    std::unique_ptr<shared_results> shared;
+    /// A notification from these backends implies no unknown write.
+    recent_writers writers;
 
     void count_hit(int worker) { of(worker).hits.add(); }
     void count_miss(int worker, routing::cache_refusal why)
@@ -56,7 +59,7 @@ public:
         of(worker).misses[static_cast<std::size_t>(why)].add();
     }
 
-    /// Whether this worker has met the key lately, by its hash.
+    /// Records the hash of a key. Returns true if this worker has seen that hash recently.
     bool has_met(int worker, std::uint64_t hash)
     {
         auto& place = of(worker).met[hash % met_count];
@@ -69,17 +72,17 @@ public:
     std::uint64_t& replayed_ticket(int worker, int node) { return of(worker).replayed[node]; }
 
     cache_report report() const;
-    /// What anybody has been told for this text, with whatever parameters and settings. False: it
-    /// is not known.
+    /// Removes the cached results of this SQL text, for all parameters and settings. Returns false
+    /// if there are none.
     bool forget(std::string_view database, std::string_view user, std::string_view sql);
     void forget_all();
-    /// Anything in a database may have been written, here or elsewhere; in any, if it is empty.
-    /// `ticket`: see table_version.
+    /// Invalidates all results of a database, also in memcached. An empty name means all databases.
+    /// For `ticket`, see table_version.
     void invalidate(std::string_view database, std::uint64_t ticket);
 
 private:
     static constexpr std::size_t met_count = 64 * 1024;
-    /// One worker writes, all read.
+    /// Written by one worker, and read by any thread.
     struct alignas(64) worker_counts {
         std::array<std::uint32_t, met_count> met{};
         cache_admission admission;
@@ -93,16 +96,16 @@ private:
     const std::chrono::system_clock::time_point began_ = std::chrono::system_clock::now();
 };
 
-/// The part of query_cache::invalidate() that others hear of. Any thread.
+/// Performs the memcached part of query_cache::invalidate(). Any thread.
 void invalidate_shared(shared_results& shared, std::string_view database);
 
-/// Null: it is off.
+/// `cache` is null if the query cache is off.
 cache_report report_of(const query_cache* cache);
 
-/// What a session has written and no server has committed yet. Home worker only.
+/// The tables that a session has written but not yet committed. Only the session's worker uses it.
 ///
-/// Invariant: while a server may commit it, nothing that depends on its tables is given out or
-/// kept.
+/// Invariant: while a server may commit the writes, no result that depends on these tables is
+/// returned or stored.
 class pending_writes {
 public:
     pending_writes() = default;
@@ -115,15 +118,17 @@ public:
     void suspend(table_versions::pointer version);
     /// Turns every add() into suspend(), because nothing has run.
     void cancel();
-    /// What is about to be sent may commit.
+    /// Must be called before sending a request that may commit the writes.
     void begin();
-    /// It has, or may have, or is rolled back. `ticket`: see table_version.
+    /// Ends the writes after a commit, a rollback or an unknown outcome. For `ticket`, see
+    /// table_version.
     void end(std::uint64_t ticket);
     bool is_empty() const { return written_.empty() && announced_.empty(); }
-    /// begin() without end().
+    /// Returns true between begin() and end().
     bool may_be_committed() const { return begun_count_ > 0; }
 
-    /// Those who share `where` know that these are written. `begun`: see shared_results.
+    /// Records that writes to `tables` have been announced in memcached. `write_id` comes from
+    /// shared_results::begin_writes().
     void note_announced(shared_results& where, std::vector<std::string> tables, std::string begun);
     bool is_announced(const std::string& table) const;
 
@@ -133,7 +138,7 @@ private:
         bool keeps_results;
     };
     std::vector<write> written_;
-    std::size_t begun_count_ = 0;  // of them, at the head
+    std::size_t begun_count_ = 0;  // the leading elements of written_ that have begun
     struct announcement {
         shared_results* where;
         std::vector<std::string> tables;

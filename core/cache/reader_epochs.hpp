@@ -8,15 +8,15 @@
 
 namespace pgtorii::core {
 
-/// Tells when nobody can look any more at something that was taken out of a structure without
-/// locks. A reader only notes that it reads; who takes things out sees from that when they may be
-/// destroyed. All operations are in one order (the default of std::atomic): a reader that is not
-/// seen to read does not see what was taken out before.
+/// Epoch-based reclamation: determines when an object that was removed from a lock-free structure
+/// can be destroyed. Each reader publishes the epoch at which it began. All operations are
+/// sequentially consistent, so a reader that appears inactive cannot see an object that was removed
+/// earlier.
 class reader_epochs {
 public:
     explicit reader_epochs(std::size_t reader_count) : readers_(reader_count) {}
 
-    /// While it lives, what this reader finds stays. One at a time for each reader.
+    /// Protects the objects that a reader finds from destruction. A reader has at most one guard.
     class reading {
     public:
         reading(reader_epochs& all, std::size_t reader) : place_(all.readers_[reader].since)
@@ -31,9 +31,9 @@ public:
         std::atomic<std::uint64_t>& place_;
     };
 
-    /// Something has just been taken out. Returns what may_destroy() is to be asked with.
+    /// Records that an object has just been removed. Returns the epoch to pass to may_destroy().
     std::uint64_t note_taken_out() { return now_.fetch_add(1); }
-    /// Whether all readers have begun since, or read nothing.
+    /// Returns true if every reader is inactive or began after that epoch.
     bool may_destroy(std::uint64_t taken_out) const
     {
         for (const auto& each : readers_) {

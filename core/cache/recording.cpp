@@ -34,7 +34,8 @@ std::optional<cached_result> recording::finish()
         case '2':
         case '3':
         case 'Z': break;
-        default: return std::nullopt;  // a notice, a setting: told once, to one
+        // A notice or ParameterStatus must not be replayed to other clients.
+        default: return std::nullopt;
         }
         rest = rest.subspan(header->total());
     }

@@ -12,12 +12,12 @@
 
 namespace pgtorii::core {
 
-/// What a server answers to a read, on its way into the cache. Pure.
+/// Collects a server's response to a read, for the query cache. No I/O.
 ///
-/// Invariant: only an answer that came whole, with nothing in it but a result, becomes one.
+/// Invariant: a response is cached only if it is complete and contains nothing but a result.
 class recording {
 public:
-    /// `node` is the one that is to answer.
+    /// `node` is the server that will run the read.
     recording(std::string key, int node, cached_result begun, std::size_t bytes_max)
         : key_(std::move(key)),
           node_(node),
@@ -26,16 +26,17 @@ public:
     {
     }
 
-    std::vector<std::string> versions{};  ///< As memcached knows the tables; empty: it isn't used.
+    /// The table versions in memcached; empty without memcached.
+    std::vector<std::string> versions{};
     /// The causal ticket that the node must replay before the read is sent; nullopt if it has.
     std::optional<std::uint64_t> awaited_ticket{};
 
-    /// More of the answer.
+    /// Appends bytes of the response.
     void add(std::span<const std::byte> bytes);
     int node() const { return node_; }
     bool is_too_large() const { return is_too_large_; }
     const std::string& key() const { return key_; }
-    /// The result, once; nothing: it can't be kept.
+    /// Moves the result out. Returns nullopt if the response cannot be cached.
     std::optional<cached_result> finish();
 
 private:

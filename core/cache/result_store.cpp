@@ -10,7 +10,7 @@ namespace pgtorii::core {
 
 namespace {
 
-/// What an entry takes besides its texts.
+/// The memory overhead of an entry, besides its strings.
 constexpr std::size_t entry_bytes = 400;
 constexpr std::size_t bucket_count_max = std::size_t{1} << 20;
 
@@ -20,7 +20,7 @@ result_store::result_store(const limits& bounds, std::size_t reader_count, std::
     : limits_(bounds),
       seed_(seed),
       epochs_(reader_count),
-      // A result of any use takes a kilobyte.
+      // A useful result takes at least a kilobyte.
       buckets_(std::bit_ceil(std::clamp<std::size_t>(
           std::min(bounds.count_max, bounds.bytes_max / 1024), 64, bucket_count_max)))
 {
@@ -31,7 +31,7 @@ result_store::~result_store()
     for (auto* const each : order_) delete each;
 }
 
-/// Sixteen bytes at a time, mixed as wyhash does: the halves of a product.
+/// Mixes sixteen bytes at a time as wyhash does, by folding the halves of a 128-bit product.
 std::uint64_t result_store::hash_of(std::string_view key) const
 {
     const auto mix = [](std::uint64_t one, std::uint64_t other) {
@@ -62,7 +62,7 @@ void result_store::take_out(entry& gone)
 {
     auto* before = &bucket_of(gone.hash);
     while (before->load() != &gone) before = &before->load()->next;
-    // Who stands at it goes on by its own `next`, which stays.
+    // The entry's own `next` stays intact, so a reader that has reached the entry can continue.
     before->store(gone.next.load());
     order_.erase(gone.place);
     bytes_ -= gone.bytes;
@@ -74,10 +74,10 @@ void result_store::destroy_taken_out()
     while (!gone_.empty() && epochs_.may_destroy(gone_.front().taken_out)) gone_.pop_front();
 }
 
-/// Those that nobody has used since the last look go first.
+/// Second-chance eviction: entries that were not used since the last pass are evicted first.
 void result_store::make_room()
 {
-    // Where all are in use, a look at each would hold up who adds one.
+    // If all entries are in use, examining each one would delay the caller.
     int spares_left = 100;
     while (bytes_ > limits_.bytes_max || order_.size() > limits_.count_max) {
         auto& oldest = *order_.front();

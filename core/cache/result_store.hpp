@@ -19,7 +19,7 @@
 
 namespace pgtorii::core {
 
-/// A table as it was when a result was asked for.
+/// The version that a table had when a query was sent.
 struct seen_table {
     table_versions::pointer version;
     table_version::state state = 0;
@@ -27,15 +27,16 @@ struct seen_table {
     bool is_unchanged() const { return version->now() == state; }
 };
 
-/// The answer to a read, and what it was made from.
+/// The response to a read, and the table versions that it depends on.
 struct cached_result {
     /// ParameterDescription and RowDescription, each if the server was asked for it.
     std::string description;
     std::string rows;  ///< DataRows and CommandComplete.
     std::vector<seen_table> made_from;
-    std::uint64_t ticket = 0;  ///< The causal board's of the moment before it was asked for.
+    /// The ticket of ha::causal_board from just before the query was sent.
+    std::uint64_t ticket = 0;
     clock::time_point made_at{};
-    /// It reflects all commits of this ha::wal_position::snapshot. Zero if that is unknown.
+    /// The result reflects all commits of this ha::wal_position::snapshot. Zero if that is unknown.
     std::uint64_t snapshot = 0;
 
     bool holds() const
@@ -47,38 +48,38 @@ struct cached_result {
     }
 };
 
-/// Results by whole keys, within a number of bytes. To find one takes no lock; to keep one takes a
-/// mutex. Any thread, as long as each reader has a number of its own.
+/// A hash table of cached results with a size limit. Lookups are lock-free, and changes take a
+/// mutex. Thread-safe if each reader uses its own index.
 ///
 /// Invariants:
-/// - A result is given out only for an equal key, and only while no table that it was made from was
-///   written since.
-/// - What is found stays until its reader is done with it.
+/// - A result is returned only for an equal key, and only if none of its tables has been written
+///   since.
+/// - A result is not destroyed while a reader uses it.
 class result_store {
 public:
     struct limits {
         std::size_t bytes_max = 0;
         std::size_t count_max = 0;
-        std::chrono::seconds life_time{0};  ///< Zero: until a table is written.
+        std::chrono::seconds life_time{0};  ///< Zero means that results do not expire.
     };
-    /// `seed`: clients choose the texts that are hashed.
+    /// `seed` should be random, because clients choose the texts that are hashed.
     result_store(const limits& bounds, std::size_t reader_count, std::uint64_t seed);
     ~result_store();
     result_store(const result_store&) = delete;
     result_store& operator=(const result_store&) = delete;
 
-    /// False: there is nothing with this hash_of().
+    /// Returns false if no entry has this hash.
     bool may_have(std::uint64_t hash) const
     {
         return buckets_[hash & (buckets_.size() - 1)].load(std::memory_order_relaxed) != nullptr;
     }
-    /// Calls `use` with the result, if there is one that holds. False: there is none.
+    /// Calls `use` with the result. Returns false if there is no valid result, or if `use` does.
     template <class Use>
     bool find(std::size_t reader, std::string_view key, clock::time_point now, Use use)
     {
         return find(reader, key, hash_of(key), now, std::move(use));
     }
-    /// The same where hash_of() has been called.
+    /// This overload takes the hash_of() of the key.
     template <class Use>
     bool find(std::size_t reader, std::string_view key, std::uint64_t hash, clock::time_point now,
               Use use)
@@ -93,11 +94,11 @@ public:
         return false;
     }
     std::uint64_t hash_of(std::string_view key) const;
-    /// Replaces an older one of that key. Ignores what is larger than all the room.
+    /// Replaces any result with the same key. Ignores a result that is larger than the whole store.
     void add(std::string key, cached_result result);
     void erase(std::string_view key);
-    /// Those whose key `is_meant`. False: there are none. Others may add meanwhile, and wait only
-    /// for a moment.
+    /// Erases the results whose key satisfies `matches`, and returns false if there are none.
+    /// Releases the mutex between batches, so that add() is blocked only briefly.
     template <class Predicate>
     bool erase_if(Predicate is_meant)
     {
@@ -135,7 +136,7 @@ private:
         std::string key;
         cached_result result;
         clock::time_point ends_at{};
-        mutable std::atomic<bool> was_used{false};  // since it was last looked at for eviction
+        mutable std::atomic<bool> was_used{false};  // since eviction last examined the entry
         std::atomic<entry*> next{nullptr};
         std::list<entry*>::iterator place{};
         std::size_t bytes = 0;
@@ -157,10 +158,11 @@ private:
     const limits limits_;
     const std::uint64_t seed_;
     reader_epochs epochs_;
-    std::vector<std::atomic<entry*>> buckets_;  // as many as a power of two
-    mutable std::mutex mutex_;                  // for all changes, and for what follows
-    std::list<entry*> order_;                   // the next to be looked at for eviction first
-    std::deque<gone_entry> gone_;               // readers may still look at these
+    std::vector<std::atomic<entry*>> buckets_;  // the size is a power of two
+    // Serializes all changes, and protects the members below.
+    mutable std::mutex mutex_;
+    std::list<entry*> order_;      // the next candidate for eviction comes first
+    std::deque<gone_entry> gone_;  // removed entries that readers may still use
     std::size_t bytes_ = 0;
     std::uint64_t evicted_count_ = 0;
 };

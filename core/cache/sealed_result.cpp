@@ -35,7 +35,7 @@ void add(std::string& to, std::string_view part)
     to.append(part);
 }
 
-/// The next text; nothing: there is none.
+/// Consumes a length-prefixed string. Returns nullopt if the input is too short.
 std::optional<std::string_view> take(std::string_view& from)
 {
     if (from.size() < 4) return std::nullopt;

@@ -20,7 +20,7 @@ namespace {
 
 constexpr std::string_view generation_item = "pgtorii:generation";
 constexpr std::chrono::seconds rest_after_failure{1};
-/// Keeps the connection below the shortest idle_timeout of memcached, and shows when it is closed.
+/// Heartbeats prevent even the shortest idle_timeout of memcached, and detect a closed connection.
 constexpr std::chrono::milliseconds beat_period{500};
 static_assert(beat_period * 10 < write_leases::lease_life);
 constexpr std::chrono::minutes absence_reminder{1};
@@ -41,8 +41,8 @@ std::vector<std::string> short_names(const std::vector<std::string>& tables)
     return names;
 }
 
-/// A statement of a dead pgtorii may still run, and commit at any time: the versions of its tables
-/// change each minute.
+/// Returns a version suffix that changes every minute if a lease has expired. A statement of a dead
+/// pgtorii process may still be running, and may commit at any time.
 std::string lapse_mark(const std::string& lapsed)
 {
     if (lapsed.empty()) return {};
@@ -50,13 +50,13 @@ std::string lapse_mark(const std::string& lapsed)
     return fmt::format("/{}/{}", lapsed, std::chrono::floor<std::chrono::minutes>(now).count());
 }
 
-/// Behind commands that are not answered, so that there is an answer to wait for.
+/// This command follows those with noreply, so that there is a response to wait for.
 std::string ask_generation()
 {
     return fmt::format("get {}\r\n", generation_item);
 }
 
-/// More than 30 days would be taken for a date.
+/// memcached would interpret more than 30 days as a Unix time.
 long life_time_of(const config::settings& settings)
 {
     constexpr std::chrono::seconds longest = std::chrono::days{30};
@@ -100,12 +100,12 @@ void shared_results::stop()
 void shared_results::add(errand what)
 {
     boost::asio::post(control_, [this, what = std::move(what)]() mutable {
-        // Whoever is not heard may be one who writes: then all has to be forgotten.
+        // A dropped request may be a write, so reconnect, which invalidates the whole cache.
         if (errands_.size() >= errand_count_max) {
             is_silent_ = true;
             give_up();
         }
-        // memcached may be back, and the other pgtorii may have found it first.
+        // memcached may be up again, and other pgtorii processes may already be using it.
         const bool may_connect = !is_silent_ && (what.is_write || is_reachable());
         if (tasks_.is_stopped() || (!connection_ && !may_connect)) {
             abandon(what);
@@ -131,7 +131,7 @@ void shared_results::look(std::vector<std::string> tables, std::string item,
     auto text = [this, names, item](const std::string& generation, bool is_again) {
         std::string commands;
         for (const auto& each : *names) {
-            // That nobody has written lately, or that had to make room.
+            // A version is missing if the table was not written recently, or after an eviction.
             if (is_again) commands += add_command(item_name(generation, 'v', each), random_word());
         }
         commands += "get";
@@ -189,8 +189,8 @@ void shared_results::begin_writes(std::vector<std::string> tables,
          .is_write = true});
 }
 
-/// The new version first: who finds no write under way finds that. A generation that is new since
-/// the write began may know results from before its end.
+/// Sets the new versions first, so a reader that sees no write in progress also sees them. A
+/// generation that began during the write may contain results from before its end.
 void shared_results::end_writes(std::vector<std::string> tables, std::string begun)
 {
     auto text = [this, names = short_names(tables)](const std::string& generation, bool) {
@@ -212,8 +212,8 @@ void shared_results::forget_all()
     }});
 }
 
-/// Renews the lease. In a new generation it is asked again at once, and so announces the writes
-/// under way there.
+/// Renews the lease. In a new generation the request is retried at once, which announces the writes
+/// in progress there.
 shared_results::errand shared_results::heartbeat()
 {
     auto text = [this](const std::string& generation, bool) {
@@ -253,7 +253,7 @@ awaitable<> shared_results::serve()
     }
 }
 
-/// A new errand ends the rest.
+/// A new request interrupts the sleep.
 awaitable<> shared_results::rest_until(clock::time_point until)
 {
     wake_.expires_at(until);
@@ -261,8 +261,8 @@ awaitable<> shared_results::rest_until(clock::time_point until)
     static_cast<void>(woken);
 }
 
-/// Asks the errands at the head of the queue, and a heartbeat if one is due. Returns false if the
-/// connection has failed; errands without an answer are in the queue again then.
+/// Sends the requests at the head of the queue, and a heartbeat if one is due. If the connection
+/// fails, requeues the unanswered requests and returns false.
 awaitable<bool> shared_results::ask_next()
 {
     is_unhurried_ = errands_.empty();
@@ -285,7 +285,8 @@ awaitable<bool> shared_results::ask_next()
     co_return false;
 }
 
-/// Whatever was written while it could not be reached is unknown to the others.
+/// Connects and starts a new generation, because the other processes have missed any writes made
+/// while this one was disconnected.
 awaitable<bool> shared_results::open()
 {
     const auto began = clock::now();
@@ -308,7 +309,7 @@ awaitable<bool> shared_results::open()
     generation_ = random_word();
     std::deque<errand> first;
     first.push_back({.text = [this](const std::string& generation, bool) {
-        // The writes under way are there before another pgtorii uses the generation.
+        // Announce the writes in progress before another process can use the generation.
         return leases_.tell(generation) + set_command(generation_item, generation) +
                ask_generation();
     }});
@@ -329,8 +330,8 @@ void shared_results::tell_of_absence(std::string_view why)
         "Reads bypass the query cache until the connection is established.");
 }
 
-/// Sends all at once and takes their answers in order. False: the connection is of no use any more,
-/// and `some` are without an answer.
+/// Pipelines the requests and reads their responses. Returns false if the connection has failed;
+/// `batch` then holds the unanswered requests.
 awaitable<bool> shared_results::ask(std::deque<errand>& some)
 {
     const auto with = connection_;
@@ -368,14 +369,14 @@ awaitable<bool> shared_results::read_answer(memcached_answer& into)
     co_return true;
 }
 
-/// It counts only if it was asked under the generation that is there: else once more.
+/// Delivers a response if its request used the current generation, and otherwise retries.
 void shared_results::settle(errand done, const values& found, const std::string& asked)
 {
     const auto* const now = value_of(found, std::string{generation_item});
     if (now) generation_ = *now;
     if (generation_ != asked) beat_at_ = {};
     leases_.note_members(asked, found);
-    if (!now) forget_all();  // memcached has forgotten it, and perhaps more
+    if (!now) forget_all();  // memcached has lost the generation, and perhaps other items
     if (!done.told || (now && *now == asked && done.told(asked, &found))) return;
     if (now && ++done.tries < try_count_max) {
         errands_.push_front(std::move(done));

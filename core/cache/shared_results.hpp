@@ -21,27 +21,27 @@
 
 namespace pgtorii::core {
 
-/// Results and versions of tables in memcached, which several pgtorii share. One connection, on the
-/// control thread; any thread may ask.
+/// Stores results and table versions in a memcached that several pgtorii processes share. The one
+/// connection runs on the control thread, and any thread may submit requests.
 ///
-/// A table has two items: its version, a random word that each write replaces, and the number of
-/// writes that a server may commit at this moment (see write_leases). Who reads looks at the number
-/// first, so that no write can end between the two unseen. The names of all items hold a
-/// *generation*: who starts, or finds memcached again, makes a new one, since it may have written
-/// unseen.
+/// A table has two items: its version, a random token that each write replaces, and the number of
+/// writes that a server may currently commit (see write_leases). A reader fetches the number first,
+/// so it cannot miss a write that ends between the two fetches. All item names contain a
+/// *generation*. A process starts a new generation when it connects, because its earlier writes may
+/// not have invalidated the cache.
 ///
 /// Invariants:
-/// - Nothing is given out that depends on a table while somebody may commit a write of it.
+/// - No result is returned while a write to one of its tables may commit.
 /// - No step that a session waits for exceeds time_limits::memcached, whatever memcached does.
-/// - A write goes unheard only if memcached has just refused a connection, or is silent.
+/// - A write stays unannounced only if memcached has just refused a connection, or is unresponsive.
 class shared_results {
 public:
-    /// What is in memcached at one moment.
+    /// The result of lookup().
     struct sight {
         enum class kind : std::uint8_t { unreachable, being_written, known };
         kind what = kind::unreachable;
-        std::vector<std::string> versions{};  ///< Of the tables that were asked for, in order.
-        std::string result{};                 ///< Sealed; empty: there is none.
+        std::vector<std::string> versions{};  ///< One for each requested table, in order.
+        std::string result{};                 ///< The output of seal(), or empty on a miss.
     };
 
     shared_results(boost::asio::io_context& control, const config::settings& settings);
@@ -50,17 +50,18 @@ public:
     void stop();
     runtime::awaitable<void> join() { return tasks_.join(); }
 
-    // Any thread. `told` is called on the control thread.
+    // Any thread may call the functions below. Callbacks run on the control thread.
 
-    /// `tables`: as table_versions names them, with their database. `item`: short_name() of a key.
+    /// Fetches a result and the versions of its tables. `tables` come from
+    /// table_versions::name_of(), and `item` is the short_name() of the cache key.
     void look(std::vector<std::string> tables, std::string item, std::function<void(sight)> told);
     void keep(std::string item, std::string sealed);
-    /// A server may commit a write of them from now on. `told` gets the name of this write, also if
-    /// memcached can't be reached: the write is announced again in each new generation, until
-    /// end_writes() is called with that name.
+    /// Announces that a server may commit a write to these tables. The callback receives an ID for
+    /// the write, even if memcached is unreachable. The write is announced again in each new
+    /// generation, until end_writes() is called with that ID.
     void begin_writes(std::vector<std::string> tables, std::function<void(std::string)> told);
-    /// It has, or may have, or never will. `begun`: what begin_writes() has told; with an
-    /// empty one the tables only get new versions.
+    /// Ends a write, whatever its outcome. `write_id` comes from begin_writes(); if it is empty,
+    /// the tables only get new versions.
     void end_writes(std::vector<std::string> tables, std::string begun);
     void forget_all();
 
@@ -69,16 +70,17 @@ public:
 
 private:
     using values = memcached_answer::values;
-    /// Something to ask: commands without an answer, then one `get`.
+    /// A request to memcached: commands with noreply, followed by one `get`.
     struct errand {
-        /// `generation`: before all names. `is_again`: it was asked before, in vain.
+        /// Builds the commands for a generation. `is_retry` is true after an unsuccessful attempt.
         std::function<std::string(const std::string& generation, bool is_again)> text;
-        /// Null: memcached can't be reached. False: it is to be asked again. Empty: nobody waits,
-        /// and no generation is better than another.
+        /// Receives the items, or null if memcached is unreachable, and returns false to retry. It
+        /// is empty if no caller waits and the request is valid in any generation.
         std::function<bool(const std::string& generation, const values* found)> told{};
-        /// Runs once: before the first `text`, or when the errand is given up.
+        /// Runs once: before the first call of `text`, or when the request is abandoned.
         std::function<void()> first{};
-        bool is_write = false;  ///< Without a connection, it is worth an attempt to make one.
+        /// A write justifies a connection attempt if there is no connection.
+        bool is_write = false;
         int tries = 0;
     };
 
@@ -102,13 +104,14 @@ private:
     ha::address_source addresses_;
     const std::string hostname_;
     const int port_;
-    std::shared_ptr<runtime::control_connection> connection_;  // null: there is none
-    std::atomic<bool> is_reachable_{false};                    // there is one
-    /// memcached was too slow or made no sense, or has not been tried: no session waits for it.
+    std::shared_ptr<runtime::control_connection> connection_;  // null while disconnected
+    std::atomic<bool> is_reachable_{false};                    // the connection is established
+    /// memcached has timed out, has violated the protocol, or has not been tried yet. Sessions do
+    /// not wait for it then.
     bool is_silent_ = true;
-    bool is_unhurried_ = false;  // a heartbeat is under way, and no session waits behind it
+    bool is_unhurried_ = false;  // only a heartbeat is in progress, and no session is waiting
     clock::time_point beat_at_{};
-    clock::time_point quiet_until_{};  // the log has told that there is no connection
+    clock::time_point quiet_until_{};  // no connection failure is logged before this time
     write_leases leases_;
     std::atomic<std::uint64_t> write_count_{0};
     std::string input_;

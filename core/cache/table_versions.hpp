@@ -14,21 +14,25 @@
 
 namespace pgtorii::core {
 
-/// How often a table was written, and how many writes of it are under way, in one word. Any thread.
+/// Counts the finished writes to a table, and those in progress, in one atomic word. Any thread.
+///
+/// A ticket is a logical timestamp from ha::causal_board. A standby that has replayed the ticket of
+/// a table shows all writes to that table.
 class table_version {
 public:
-    /// Between two equal states at which nobody writes nothing was written.
+    /// If two states are equal and have no write in progress, nothing was written between them.
     using state = std::uint64_t;
 
-    /// `ticket`: the causal board's of now. What was written before is not known.
+    /// `ticket` is the current ticket, because earlier writes are unknown.
     explicit table_version(std::uint64_t ticket) : ticket_(ticket) {}
 
     state now() const { return state_.load(); }
     static bool is_quiet(state at) { return (at & writers) == 0; }
 
-    /// Before a server may commit.
+    /// Must be called before a server may commit the write.
     void begin_write() { state_.fetch_add(1); }
-    /// When it has, or may have, and before anybody is told. `ticket`: the causal board's of now.
+    /// Must be called after the write may have committed, and before a client learns of the commit.
+    /// `ticket` is the current ticket.
     void end_write(std::uint64_t ticket)
     {
         raise_ticket(ticket);
@@ -36,10 +40,12 @@ public:
     }
     /// Ends a write that has changed no row.
     void cancel_write() { state_.fetch_sub(1); }
-    /// Another pgtorii has written it: `word` stands for what memcached says of it.
+    /// Stores a hash of the table's version in memcached. Returns true if the hash has changed, as
+    /// it does after a write by another pgtorii process.
     bool is_new_elsewhere(std::uint64_t word) { return elsewhere_.exchange(word) != word; }
     void note_written_elsewhere(std::uint64_t ticket) { raise_ticket(ticket); }
-    /// That of the last write. Read after now(), it belongs to that state or to a later one.
+    /// Returns the ticket of the last write. If it is read after now(), it belongs to that state or
+    /// to a later one.
     std::uint64_t ticket() const { return ticket_.load(); }
 
 private:
@@ -58,21 +64,21 @@ private:
     std::atomic<std::uint64_t> elsewhere_{0};
 };
 
-/// The versions of all tables that anybody has read or written lately, and of whole databases,
-/// which stand for what can't be known. Any thread.
+/// The versions of all recently read or written tables. A whole database also has a version, for
+/// writes to unknown tables. Any thread.
 ///
-/// Invariant: while somebody holds a version, it is the only one of its table.
+/// Invariant: a table never gets a second version object while the first one is referenced.
 class table_versions {
 public:
     using pointer = std::shared_ptr<table_version>;
 
-    /// `ticket_now`: asks the causal board.
+    /// `ticket_now` returns the current ticket of ha::causal_board.
     explicit table_versions(std::function<std::uint64_t()> ticket_now)
         : ticket_now_(std::move(ticket_now))
     {
     }
 
-    /// `table`: "schema.name"; empty: the whole database.
+    /// `table` is "schema.name", or empty for the whole database.
     static std::string name_of(std::string_view database, std::string_view table)
     {
         std::string name;
@@ -82,7 +88,7 @@ public:
     pointer of(std::string_view database, std::string_view table);
     std::size_t count() const;
 
-    /// More are forgotten as soon as nobody holds them.
+    /// Above this count, unreferenced versions are removed.
     static constexpr std::size_t count_max = 64 * 1024;
 
 private:

@@ -10,8 +10,7 @@ namespace {
 
 constexpr std::string_view any_table = "*";
 
-/// memcached leaves blanks where a number has become shorter. A text that is no number counts as a
-/// write.
+/// memcached pads a decremented number with spaces. A value that is not a number counts as a write.
 std::uint64_t writer_count_in(const std::string* text)
 {
     if (!text) return 0;
@@ -20,7 +19,7 @@ std::uint64_t writer_count_in(const std::string* text)
     return count;
 }
 
-/// Its names become part of commands.
+/// The list must be validated because its names become part of commands.
 bool is_member_list(std::string_view text)
 {
     return text.size() % write_leases::name_bytes == 0 &&
@@ -115,7 +114,7 @@ write_leases::verdict write_leases::judge(const std::string& generation, const s
     const auto count = writer_count_in(value_of(found, item_name(generation, 'w', table)));
     verdict made{.is_written = count % member_share != 0};
     if (count < member_share) return made;
-    // The share may be that of a member whose lease was not asked for.
+    // The share may belong to a member whose lease was not fetched.
     const auto* const list = value_of(found, item_name(generation, 'm', {}));
     if (!list || *list != members_) return {.is_written = true};
     for (std::size_t at = 0; at < members_.size(); at += name_bytes) {

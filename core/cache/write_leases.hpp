@@ -13,57 +13,57 @@
 
 namespace pgtorii::core {
 
-/// The writes that a server may commit, as the pgtorii of one memcached tell each other. Pure: it
-/// makes commands and reads answers.
+/// Lets the pgtorii processes that share a memcached announce the writes that a server may commit.
+/// No I/O: this class builds commands and interprets responses.
 ///
-/// Each process is a *member* of the generation and has a *lease*: an item that names the tables
-/// which it is writing, and that expires unless it is renewed. Each table has a count that never
-/// expires. A member adds `member_share` to it while it writes the table. A pgtorii of a release
-/// without leases adds 1, and takes any count but zero for a write.
+/// Each process is a *member* of the generation and has a *lease*: an item that lists the tables
+/// being written, and that expires unless it is renewed. Each table has a count that never expires.
+/// A member adds `member_share` to the count while it writes the table. An older release without
+/// leases adds 1, and treats any nonzero count as a write.
 ///
 /// Invariants:
-/// - A process takes from a count only what it has added, so a dead writer ends no other's write.
+/// - A process subtracts only what it has added, so a dead process cannot end the write of another.
 /// - A share is in a count only while its member is listed and its lease names the table, or after
 ///   that lease has expired.
 class write_leases {
 public:
-    /// `own_name`: `name_bytes` hexadecimal digits that no other process has.
+    /// `own_name` is unique to this process, and has `name_bytes` hexadecimal digits.
     explicit write_leases(std::string own_name) : own_name_(std::move(own_name)) {}
 
     static constexpr std::size_t name_bytes = 16;
     static constexpr std::chrono::seconds lease_life{8};
     static constexpr std::uint64_t member_share = std::uint64_t{1} << 32;
-    /// A lease for more tables names none, and stands for all that have a share in their count.
+    /// Above this number of tables, a lease is a wildcard for all tables whose count has a share.
     static constexpr std::size_t named_count_max = 32;
     static constexpr std::size_t member_count_max = 256;
 
-    /// A write of these tables (short names) begins. `write`: a text that no other write has.
+    /// Begins a write to `tables`, each given as its short_name(). `write` is a unique ID.
     void begin(const std::string& write, std::vector<std::string> tables);
     /// Does nothing for a write that has not begun.
     void end(const std::string& write);
     /// Returns the commands that renew the lease and bring the counts up to date. They must reach
     /// memcached, or else this generation must not be used again.
     std::string tell(const std::string& generation);
-    /// Takes an answer to a `get` of items() that was sent behind tell(): if memcached has lost
-    /// the list of members, the next tell() enters this one again.
+    /// Checks the response to a `get` of items() that followed renew(). If memcached has lost the
+    /// list of members, the next renew() adds this process again.
     void check_listing(const std::string& generation, const memcached_answer::values& found);
 
-    /// Returns the names for a `get` of the list of members and of their leases, each behind a
-    /// blank. They belong behind the counts and before the versions.
+    /// Returns the item names of the member list and of the leases, each preceded by a space. A
+    /// `get` must have them after the counts and before the versions.
     std::string items(const std::string& generation) const;
-    /// Takes the list of members from an answer. items() follows it from the next
-    /// follow_members() on.
+    /// Reads the list of members from a response. items() uses it after the next follow_members().
     void note_members(const std::string& generation, const memcached_answer::values& found);
-    /// Must not be called between items() and judge() of its answer.
+    /// Must not be called between items() and the judge() call for that response.
     void follow_members();
 
     struct verdict {
         bool is_written = false;
-        /// The members without a lease, if one of them may have written the table. Its write may
-        /// have been committed without a new version.
+        /// The members whose lease has expired, if one of them may have written the table. Such a
+        /// write may have committed without a new version.
         std::string lapsed{};
     };
-    /// `found`: the answer to a `get` of the table's count and items().
+    /// Determines whether a table is being written. `found` is the response to a `get` of the
+    /// table's count and items().
     verdict judge(const std::string& generation, const std::string& table,
                   const memcached_answer::values& found) const;
 
@@ -74,9 +74,9 @@ private:
     std::map<std::string, std::vector<std::string>> writes_;
     std::map<std::string, std::size_t> write_counts_;  // by table; never zero
     std::string told_generation_;
-    bool is_listed_ = false;         // in that generation
-    std::set<std::string> counted_;  // tables with a share of ours in that generation
-    std::string members_;            // their names, one behind the other, as items() asks for them
+    bool is_listed_ = false;         // this process is in the member list of that generation
+    std::set<std::string> counted_;  // tables whose count has our share in that generation
+    std::string members_;            // the concatenated member names that items() uses
     std::string newest_members_;
 };
 

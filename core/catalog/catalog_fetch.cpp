@@ -46,16 +46,16 @@ std::string_view catalog_encoding(const server_link& link)
 }
 
 /// Some releases of PostgreSQL lose the role when they undo SET SESSION AUTHORIZATION, so SET LOCAL
-/// does not serve for that.
+/// cannot be used for it.
 void reset_user(internal_connection& connection)
 {
-    // This keeps the prepared lookups.
+    // Unlike DISCARD ALL, this keeps the prepared lookup statements.
     if (connection.link()->is_fresh()) return connection.query("SET SESSION AUTHORIZATION DEFAULT");
     connection.query("DISCARD ALL");
     connection.link()->note_discard_all();
 }
 
-/// Returns the settings under which names are read. A return to the savepoint undoes them.
+/// Returns the settings under which names are read. A rollback to the savepoint undoes them.
 std::string name_settings(const server_link& link)
 {
     return fmt::format(
@@ -72,7 +72,7 @@ void begin_lookup_transaction(internal_connection& connection, bool commits = fa
     auto sql = fmt::format(
         "{}BEGIN ISOLATION LEVEL READ COMMITTED, READ ONLY; SET LOCAL statement_timeout = {};",
         commits ? "COMMIT; " : "", connection.time_limit().count());
-    // What a login event trigger has set is not the default.
+    // A role that a login event trigger has set is not the default.
     if (!link.is_fresh()) sql += " SET LOCAL role TO DEFAULT;";
     if (link.settings) sql += " SET LOCAL idle_in_transaction_session_timeout = 0;";
     connection.query(
@@ -93,8 +93,8 @@ void add_query(internal_connection& connection, entry_kind kind,
                        query_of_kind(kind), parameters, query_tag(kind));
 }
 
-/// Runs under the settings of `space`, between two returns to the savepoint. Returns false if it
-/// has had to end the transaction.
+/// Adds the search path query, which runs under the settings of `space`, between two rollbacks to
+/// the savepoint. Returns false if it has had to end the transaction.
 bool add_path_query(internal_connection& connection, const routing::catalog_namespace& space)
 {
     const auto& link = *connection.link();

@@ -13,14 +13,14 @@ using fetched_rows = std::map<routing::entry_key, std::vector<routing::catalog_r
 
 /// Reads the rows of all keys of `into` in one round trip. At most one key is a search path, which
 /// is that of `space`. The queries run in a transaction that stays open for the next call, and
-/// whose end restores the settings that sessions have left on the connection. Its server may not
-/// update its caches meanwhile. A function that uses them, such as pg_get_userbyid(), can miss a
-/// change until the next catalog check.
+/// whose end restores the settings that sessions have left on the connection. The server might not
+/// refresh its catalog caches during that transaction. A function that uses them, such as
+/// pg_get_userbyid(), can miss a change until the next catalog check.
 runtime::task<internal_connection::outcome> fetch_rows(internal_connection& connection,
                                                        const routing::catalog_namespace& space,
                                                        fetched_rows& into);
 
-/// Returns the tag that a failure has if the query for this kind has caused it.
+/// Returns the tag that identifies the query for this kind, in its rows and errors.
 inline std::uint32_t query_tag(routing::entry_kind kind)
 {
     if (kind == routing::entry_kind::relation_writes) kind = routing::entry_kind::relation;

@@ -21,7 +21,7 @@ using failure_kind = internal_connection::error::kind;
 
 namespace {
 
-/// Two intervals are the longest life of an entry.
+/// An entry lives for at most two intervals.
 clock::duration check_interval(const config::settings& settings)
 {
     const clock::duration interval = settings.catalog_check_interval;
@@ -53,7 +53,7 @@ void log_lookup(config::message_level level, const pool& of, const std::string& 
 
 catalog_reader::~catalog_reader()
 {
-    // The worker stops. The sessions of other workers go on after catalog_wait_timeout.
+    // The worker is stopping. The sessions of other workers continue after catalog_wait_timeout.
     while (!has_stopped_ && !catalog_.lookups.try_stop()) catalog_.lookups.take(0);
 }
 
@@ -93,11 +93,11 @@ bool catalog_reader::must_begin_check()
     return true;
 }
 
-/// Returns what the first lookups lack, and finishes those that lack nothing.
+/// Returns the keys that the oldest lookups still need, and finishes the lookups that need none.
 std::vector<entry_key> catalog_reader::missing_keys()
 {
     constexpr std::size_t batch_max = 32;
-    constexpr unsigned round_count_max = 2000;  // each level of calls takes two
+    constexpr unsigned round_count_max = 2000;  // each level of nested calls takes two rounds
     std::vector<entry_key> keys;
     for (std::size_t i = 0; i < std::min(lookups_.size(), batch_max);) {
         auto& each = lookups_[i];
@@ -115,7 +115,7 @@ std::vector<entry_key> catalog_reader::missing_keys()
     return keys;
 }
 
-/// Without a primary any server will do, so that reads go on.
+/// Without a primary, any server is acceptable, so that reads can continue.
 int catalog_reader::choose_node(bool wants_primary) const
 {
     const auto& view = *home_.view;
@@ -153,7 +153,7 @@ task<catalog_reader::outcome> catalog_reader::connect(const lookup_request& requ
                                                       bool wants_primary)
 {
     node_ = choose_node(wants_primary);
-    // The transaction holds locks on catalogs.
+    // Commit regularly, because the transaction holds locks on catalogs.
     if (clock::now() - committed_at_ > std::chrono::milliseconds{100}) co_await commit();
     const auto* const link = connection_.link();
     if (link && link->home() == request.pool && link->node() == node_) co_return std::nullopt;
@@ -202,7 +202,8 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     };
     connection_.query(routing::queries::snapshot, 1);
     connection_.query(routing::queries::load_time, 3);
-    // Counters that precede all entries spare the first statement with unknown effects a suspicion.
+    // Read the statistics counters before the first entry. Without that baseline, the first
+    // statement with unknown effects would be suspected of DDL.
     if (!catalog_.peek({}) && request.space->failure_count == 0)
         connection_.query(routing::queries::effect_check, 2);
     auto failure = co_await connection_.exchange(take_snapshot);
@@ -250,7 +251,7 @@ task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request
     constexpr std::size_t check_batch_max = 256;
     const auto purpose =
         keys.empty() ? query_purpose::catalog_check : query_purpose::catalog_lookup;
-    // A standby must not replace what the primary has said.
+    // Rows from a standby must not replace entries that were read from the primary.
     const bool wants_primary = check_ || std::ranges::any_of(keys, [this](const auto& each) {
                                    return catalog_.peek(each) != nullptr;
                                });
@@ -279,7 +280,8 @@ task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request
     for (const auto& [key, found] : rows) {
         entries.emplace_back(key, routing::make_entry(key, found, catalog_.peek(key)));
         if (clock::now() < yield_at) continue;
-        (void)co_await connection_.pause(std::chrono::milliseconds{1});  // analysis takes time
+        // Parsing is slow, so yield.
+        (void)co_await connection_.pause(std::chrono::milliseconds{1});
         yield_at = clock::now() + std::chrono::milliseconds{2};
     }
     store(std::move(entries), read_at);
@@ -325,7 +327,7 @@ task<bool> catalog_reader::step()
     auto keys = begins_check ? std::vector<entry_key>{} : missing_keys();
     if (keys.empty() && checks_.empty()) co_return false;
     wake_finished();
-    // Not in the middle of a lookup, which may need more than the limit.
+    // Do not evict in the middle of a lookup, which may need more memory than the limit.
     if (!keys.empty() && lookups_.front().round_count == 1 &&
         catalog_.trim(catalog_bytes_max(*home_.settings)))
         observers_.invalidate_results(database_);
@@ -344,7 +346,7 @@ task<bool> catalog_reader::step()
 }
 
 /// Returns true if the connection is worth keeping for a moment. It has the plans of the queries,
-/// and one beyond the limits would be closed.
+/// and would be closed on release if it exceeds a limit.
 bool catalog_reader::expects_more()
 {
     constexpr std::size_t few = 4;
@@ -366,7 +368,8 @@ task<> catalog_reader::run()
             if (co_await connection_.pause(std::chrono::milliseconds{20})) continue;
         }
         co_await commit();
-        // Only now, so that a session finds the connection in the pool and opens no other.
+        // Release the connection before waking the sessions, so that they reuse it and open no
+        // other.
         connection_.release();
         wake_finished();
         has_stopped_ = catalog_.lookups.try_stop();

@@ -11,16 +11,17 @@
 
 namespace pgtorii::core {
 
-/// What a catalog_reader reports to.
+/// The counters and callbacks that a catalog_reader notifies.
 struct catalog_observers {
     node_counters& counters;
-    /// New results may be cached only from a server that has what the primary has now.
+    /// After this call, results are cached only from servers that have replayed the primary's
+    /// current WAL.
     std::function<void()> require_replay;
     std::function<void(std::string_view database)> invalidate_results;
 };
 
 /// Serves the lookup_queue of one database until it is empty. It does not depend on the sessions
-/// that wait, so a slow lookup finishes without them. Home worker only.
+/// that wait, so a slow lookup finishes without them. Only its own worker may use it.
 class catalog_reader {
 public:
     catalog_reader(link_home& home, internal_connection& connection, catalog_generations& all,
@@ -72,7 +73,7 @@ private:
     const catalog_observers& observers_;
     std::deque<pending> lookups_;
     std::deque<pending> checks_;
-    std::optional<database_catalog::check> check_;  // under way
+    std::optional<database_catalog::check> check_;  // the check in progress
     std::vector<std::function<void()>> finished_;
     clock::time_point committed_at_ = clock::now();
     int node_ = -1;

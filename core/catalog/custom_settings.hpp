@@ -15,15 +15,16 @@ namespace pgtorii::core {
 /// The custom settings ("app.user") that the code of one database names. PostgreSQL does not list
 /// them, so a session state check asks for each by name. Any thread.
 ///
-/// Analyzed code adds its names before it runs. A survey of all sources adds those of code that
-/// runs unseen, from dynamic SQL or DO.
+/// Analyzed code adds its names before it runs. A scan of all source code in the database adds the
+/// names of code that runs without analysis, from dynamic SQL or DO.
 class custom_settings {
 public:
     struct known {
-        std::string sql;  ///< The part of the state check, with a leading comma.
-        /// Asks which of them the server has defined, separated by \\x01. Empty if there are none.
+        std::string sql;  ///< The expression for the session state check, with a leading comma.
+        /// A query for the names that the server has defined, separated by \\x01. Empty if there
+        /// are no names.
         std::string names_sql;
-        bool has_computed_name = false;  ///< Some code sets one that is not among them.
+        bool has_computed_name = false;  ///< Some code computes the name of a setting.
         bool are_too_many = false;
     };
     using known_ptr = std::shared_ptr<const known>;
@@ -31,12 +32,12 @@ public:
     /// Returns the equivalent of known::sql for these names.
     static std::string values_sql(std::span<const std::string_view> names);
 
-    /// Returns null if a survey is due.
+    /// Returns null if the sources must be scanned first.
     known_ptr find(clock::time_point now) const;
     /// Takes the DataRow bodies of queries::setting_sources, which was sent at `began`.
     known_ptr add_survey(std::span<const std::string> rows, clock::time_point began);
     void add_analyzed(std::span<const std::string> names, bool has_computed_name);
-    /// Makes a survey due once the last one is `age` old.
+    /// Requires a new scan of the sources once the last one is `age` old.
     void expire(clock::duration age);
 
 private:

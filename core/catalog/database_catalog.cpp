@@ -117,7 +117,7 @@ bool database_catalog::note_reload_count(std::uint64_t count)
 
 void database_catalog::rely_on()
 {
-    // Until now no session has reported anything.
+    // No session has reported catalog changes so far.
     if (!is_relied_on_.exchange(true)) doubt();
 }
 
@@ -185,7 +185,7 @@ void database_catalog::add_stale(std::vector<routing::entry_key>& keys)
     if (std::ranges::none_of(keys,
                              [this](const auto& each) { return store_.peek(each) != nullptr; }))
         return;
-    // A migration misses a few after each statement, and never needs the rest.
+    // A migration misses a few entries after each statement, and never needs the rest.
     constexpr std::size_t few = 8;
     constexpr std::size_t batch_size = 256;
     if (++stale_miss_count_ > few) store_.add_stale(batch_size, keys);

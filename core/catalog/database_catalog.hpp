@@ -17,12 +17,12 @@
 
 namespace pgtorii::core {
 
-/// What this process knows of one database's catalog, and whether it still holds. Any thread.
+/// The catalog cache of one database, and its validity. Any thread.
 ///
 /// Invariants:
 /// - Facts and cached results are used only while is_confirmed().
-/// - A request notes revision() when it begins. Its facts reflect every change known by then. A
-///   later change overtakes it, which has_changed_since() tells at the end of its transaction.
+/// - A request records revision() when it begins. Its facts reflect every change known by then.
+///   has_changed_since() detects later changes at the end of its transaction.
 class database_catalog : public catalog_signs {
 public:
     lookup_queue lookups;
@@ -55,36 +55,37 @@ public:
 
     // Reports of changes.
 
-    /// DDL has been committed, or may have been.
+    /// Records that DDL has been committed, or may have been.
     void changed(routing::ddl_scope scope, routing::name_mask names);
-    /// A write has ended while DDL may have been committed, but not yet reported.
+    /// Records a write that ended while DDL may have been committed but not yet reported.
     void note_concurrent_write(routing::name_mask names) { concurrent_writes_ |= names; }
-    /// Returns true if such a write has used one of these names. The caller then invalidates all
-    /// results, which accounts for the other writes too.
+    /// Returns true if a concurrent write has used one of these names. The caller then invalidates
+    /// all results, which accounts for the other writes too.
     bool take_concurrent_writes(routing::name_mask names)
     {
         const bool is_used = routing::overlap(concurrent_writes_, names);
         if (is_used) concurrent_writes_ = 0;
         return is_used;
     }
-    /// Code may have run DDL.
+    /// Records that user code may have run DDL.
     void suspect(routing::ddl_scope scope);
-    /// Returns what the connection that ran this check may have changed.
+    /// Returns the scope of the DDL that the checked connection may have run.
     routing::ddl_scope changes_in(const routing::effect_check& said) const;
     /// Records counters whose changes have been reported.
     void keep_counters(const routing::effect_check::counters& counters);
-    /// Has entries read again before their next use, without overtaking any request.
+    /// Marks entries as stale, without affecting the requests in progress.
     void reread(routing::ddl_scope scope = routing::ddl_scope::database);
     void reread_roles();
     /// Works like reread(), for a change that may precede the requests under way.
     void doubt();
-    /// `version`: what memcached says of all databases. Another one means DDL through any pgtorii.
+    /// `version` is the memcached version that covers all databases. A change means that some
+    /// pgtorii process has run DDL.
     void note_shared_version(std::string_view version);
     /// Returns true, and has search paths read again, if a server has reloaded since the last call.
     bool note_reload_count(std::uint64_t count);
 
-    /// Some session's safety or routing depends on its facts, so every session has to report what
-    /// may change it. Otherwise no server is queried for that.
+    /// Returns true if the safety or routing of any session depends on this cache. Every session
+    /// must then report possible catalog changes; otherwise no server is queried for them.
     bool is_relied_on() const { return is_relied_on_.load(std::memory_order_relaxed); }
     void rely_on();
 
@@ -103,10 +104,12 @@ public:
         clock::duration interval;
         std::string snapshot;  ///< See queries/snapshot.sql.
         clock::duration path_lifetime = std::chrono::minutes{1};
-        routing::revision since = 0;             ///< Older entries are stale when it ends.
-        std::vector<routing::entry_key> keys{};  ///< To be read, from the back.
+        /// Older entries become stale when the check ends.
+        routing::revision since = 0;
+        std::vector<routing::entry_key> keys{};  ///< The keys still to be read, last first.
     };
-    /// Completes `made`. If the catalog was not confirmed, entries are stale at once, and it is.
+    /// Fills in the rest of the check. If the catalog is not confirmed, marks possibly changed
+    /// entries as stale at once, and confirms it.
     void begin_check(check& made);
     /// Confirms the catalog for two intervals. The next check is due after one.
     void end_check(const check& done);
@@ -149,7 +152,7 @@ private:
     routing::catalog_store store_;
     routing::revision all_changed_at_ = 0;  // the last change that may concern any name
     std::size_t stale_miss_count_ = 0;      // since the last invalidation
-    std::string snapshot_;                  // was taken before every fresh entry was read
+    std::string snapshot_;                  // predates the reading of every fresh entry
     routing::effect_check::counters counters_;
     std::string shared_version_;
     std::uint64_t reload_count_ = 0;

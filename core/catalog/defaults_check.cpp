@@ -9,7 +9,7 @@ runtime::task<> check_pool_defaults(internal_connection& connection, link_pool& 
     auto& history = of->family->history;
     auto failure = co_await connection.open_soon(of, primary);
     const auto known = history.at(primary);
-    bool is_confirmed = !failure && !known.defaults;  // the server does not tell
+    bool is_confirmed = !failure && !known.defaults;  // the defaults cannot be read
     if (!failure && known.defaults) {
         login_query query{known.way, false};
         const auto take_row = [&query](std::uint32_t, std::span<const std::byte> body) {

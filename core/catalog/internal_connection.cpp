@@ -56,7 +56,7 @@ task<bool> internal_connection::pause(clock::duration length)
     co_return is_interrupted;
 }
 
-/// Returns false if the time is over, or the server is down.
+/// Returns false after a timeout, or if the server is down.
 task<bool> internal_connection::wait()
 {
     (void)co_await events_;
@@ -187,7 +187,7 @@ task<internal_connection::outcome> internal_connection::read_replies(const row_h
             co_return error{error::kind::query_failed, "The result is too large."};
         received_.insert(received_.end(), scratch.data(), scratch.data() + *got);
         if (auto failure = take_messages(on_row)) co_return failure;
-        // The worker's clients have their turn between the parts of a long result.
+        // Yield to the worker's clients between the parts of a long result.
         if (*got > 0) events_.yield(event_in);
         if (!co_await wait()) co_return no_server("The server did not answer.");
     }

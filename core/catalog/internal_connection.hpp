@@ -16,8 +16,8 @@
 
 namespace pgtorii::core {
 
-/// A pool's server connection, checked out for internal queries that belong to no session. Home
-/// worker only. Destroying it closes the connection and returns the pool slot.
+/// A pool's server connection, checked out for internal queries that belong to no session. Only its
+/// own worker may use it. Destroying it closes the connection and returns the pool slot.
 class internal_connection {
 public:
     struct error {
@@ -30,7 +30,7 @@ public:
         kind what;
         std::string message;
         std::string sqlstate{};
-        std::uint32_t tag = 0;  ///< Of the query.
+        std::uint32_t tag = 0;  ///< Identifies the failed query.
     };
     using outcome = std::optional<error>;
     /// Takes the body of a DataRow. Returns false if it is malformed.
@@ -45,16 +45,16 @@ public:
     runtime::task<outcome> open(std::shared_ptr<pool> of, int node, bool must_be_new = false);
     /// Works like open(), but waits a moment if a connection limit is reached.
     runtime::task<outcome> open_soon(std::shared_ptr<pool> of, int node);
-    /// Returns null if none is checked out.
+    /// Returns null if no connection is checked out.
     server_link* link() const { return link_.get(); }
 
     // These collect messages for the next exchange().
     void query(std::string_view sql, std::uint32_t tag = 0);
-    /// Prepares the statement, unless it has a name under which the connection has it, and runs it.
+    /// Runs a statement. Prepares it first, unless the connection already has it under `name`.
     void execute(const std::string& name, std::string_view sql,
                  std::span<const std::optional<std::string_view>> parameters, std::uint32_t tag);
     void sync();
-    /// One round trip. Closes the connection after a failure.
+    /// Sends the collected messages and reads the replies. Closes the connection after a failure.
     runtime::task<outcome> exchange(row_handler on_row = {});
 
     /// Returns the connection to its pool if it is idle, and otherwise closes it.
@@ -64,7 +64,7 @@ public:
     /// Waits for that time, or until interrupt(). Returns false if the time has passed.
     runtime::task<bool> pause(clock::duration length);
     void interrupt();
-    /// Ends the wait for a server that is down: one that hangs would never say so.
+    /// Ends the wait if the server is marked down, since a hung server would never respond.
     void on_view_changed();
     /// The limit for opening and for each exchange.
     std::chrono::milliseconds time_limit() const;

@@ -32,10 +32,10 @@ public:
     enum class outcome : std::uint8_t {
         refused,  ///< The queue is full, or the reader has waited for its server for too long.
         queued,
-        needs_reader,  ///< It is queued, and the caller must start the reader.
+        needs_reader,  ///< The request is queued, and the caller must start the reader.
     };
 
-    /// `notify` belongs to the reader that the caller would start. Later calls use it.
+    /// `notify` wakes the reader that the caller would start. Later calls use it.
     outcome add(lookup_request request, clock::duration wait_max, std::function<void()> notify)
     {
         constexpr std::size_t request_count_max = 10'000;
@@ -62,7 +62,7 @@ public:
         return std::exchange(requests_, {});
     }
 
-    /// Ends the reader's duty and returns true, unless requests have arrived.
+    /// Unregisters the reader and returns true, unless requests have arrived.
     bool try_stop()
     {
         const std::lock_guard guard{mutex_};

@@ -22,9 +22,9 @@ struct bound_session {
     std::string address{};
     std::string application{};
     std::string reason{};
-    bool is_blocking = false;  ///< It is not expected to leave within the time limit.
+    bool is_blocking = false;  ///< The session is not expected to leave within the time limit.
     bool is_terminated = false;
-    /// Of its transaction or statement. Zero if waiting for its end is pointless.
+    /// The age of the transaction or statement. Zero if waiting for its end is pointless.
     std::chrono::milliseconds age{};
 
     bool is_same_session(const bound_session& other) const
@@ -38,7 +38,7 @@ struct bound_query {
     int node = -1;                      ///< The primary.
     std::chrono::milliseconds limit{};  ///< A transaction that is older is blocking.
     bool terminates = false;            ///< Ends the blocking sessions.
-    std::uint32_t after_pid = 0;        ///< Continues a list.
+    std::uint32_t after_pid = 0;        ///< For paging: only higher process IDs are listed.
     friend bool operator==(const bound_query&, const bound_query&) = default;
 };
 

@@ -18,7 +18,7 @@ using runtime::awaitable;
 
 namespace {
 
-/// node_connection_limit_list, which was checked when it was read.
+/// Parses node_connection_limit_list, which was validated when it was loaded.
 std::unordered_map<int, std::size_t> node_limits_of(const config::settings& settings)
 {
     std::unordered_map<int, std::size_t> limits;
@@ -189,7 +189,7 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
         *running, *login_,
         [this](const credential& gone, std::string_view user) { pool_.retire(gone, user); });
     roles_.reconfigure(settings_);
-    discovery_->reconfigure(settings_);  // and the monitor
+    discovery_->reconfigure(settings_);  // also reconfigures the monitor
     failover_->reconfigure(*settings_);
     causal_watch_->reconfigure(settings_);
     tables_.set_limits(table_limits_of(*settings_));
@@ -224,7 +224,7 @@ void cluster::publish_view()
 {
     const auto view = allowed_view();
     if (!publish_to_listeners(view)) return;
-    bool is_other_server = false;  // at the primary's address
+    bool is_other_server = false;  // a different server now has the primary's address
     for (const auto& node : view->nodes) {
         const auto id = static_cast<std::size_t>(node.id);
         const auto& before = id < view_->nodes.size() ? view_->nodes[id] : node;
@@ -246,7 +246,7 @@ void cluster::publish_view()
     if (is_another) cache_->forget_all();
     view_ = view;
     pool_.set_primary(view->primary);
-    causal_watch_->on_view(*view);  // before sessions see it: see causal_watch
+    causal_watch_->on_view(*view);  // must precede the sessions; see causal_watch
     users_.on_view(view);
     roles_.on_view(view);
     on_each_context([view, ended = is_another ? cache_.get() : nullptr](cluster_context& context) {

@@ -26,7 +26,7 @@ class discovery;
 
 namespace pgtorii::core {
 
-/// What a cluster publishes for the SHOW commands, which read it on any thread.
+/// The status that a cluster publishes for the SHOW commands, which read it on any thread.
 struct cluster_status {
     node_counters counters;
     pin_board pins;
@@ -36,9 +36,9 @@ struct cluster_status {
     ha::failover_board failovers;
 };
 
-/// What exists once for a primary and its standbys: the view, monitoring, failover and recovery,
-/// the connection pool and the query cache. Control thread only, unless a function says otherwise.
-/// Each worker has a cluster_context, to which this class posts every change.
+/// Owns the components for a primary and its standbys: the view, monitoring, failover and recovery,
+/// the connection pool and the query cache. Control thread only, unless a function is marked
+/// otherwise. Each worker has a cluster_context, to which this class posts every change.
 class cluster final : public cluster_operations {
 public:
     /// The parts of the process that a cluster uses. They outlive it.
@@ -82,7 +82,7 @@ public:
     static constexpr std::chrono::seconds sweep_period{1};
     void resume_all();
 
-    // For the watchdog.
+    // Returns this process's observations of the servers, for the watchdog.
     ha::cluster_evidence evidence() const { return monitor_->state().evidence(); }
     /// Publishes the monitor's view, as far as the watchdog permits writes.
     void publish_view();

@@ -18,7 +18,7 @@ constexpr std::chrono::milliseconds poll_period{50};
 
 constexpr std::chrono::milliseconds short_poll_period{5};
 
-/// The time for open transactions in a forced promotion.
+/// How long a forced promotion waits for open transactions.
 constexpr std::chrono::milliseconds forced_promotion_limit{10'000};
 
 constexpr std::chrono::seconds settling_limit{10};
@@ -31,7 +31,7 @@ constexpr std::chrono::minutes promotion_limit{10};
 /// Session state that lasts this long, such as an advisory lock, blocks a switchover.
 constexpr std::chrono::milliseconds blocker_patience{1'000};
 
-/// The time for open transactions in a switchover that may terminate them.
+/// How long a switchover waits for open transactions before it terminates them.
 constexpr std::chrono::milliseconds termination_patience{2'000};
 
 /// An error message names at most this many sessions.
@@ -269,7 +269,7 @@ awaitable<ha::outcome> cluster::recover(int node)
     co_return co_await recovery_->recover(view_, settings_, node);
 }
 
-/// Chooses the candidate, and finds the blocking sessions. Holds no client.
+/// Chooses the candidate, and finds the blocking sessions. Does not pause any client.
 awaitable<promotion_result> cluster::check_promotion(promotion_request request, bound_query query)
 {
     const auto preview = failover_->preview(request.node.value_or(-1));
@@ -278,7 +278,7 @@ awaitable<promotion_result> cluster::check_promotion(promotion_request request, 
     // Otherwise the failover machine decides, on fresh probes.
     const bool is_final = request.is_dry_run || !request.node ||
                           (request.is_switchover_only && !preview.is_switchover);
-    if (request.node == view_->primary) {  // while this request waited
+    if (request.node == view_->primary) {  // the node was promoted while this request waited
         result.refused = ha::already_primary(view_->primary);
     } else if (is_final && (preview.refused || !preview.is_switchover)) {
         result.refused = preview.refused.value_or(ha::not_promotable(
@@ -309,7 +309,7 @@ awaitable<promotion_result> cluster::check_promotion(promotion_request request, 
 awaitable<promotion_result> cluster::promote(promotion_request request)
 {
     co_await settle();
-    // Held back until a quorum returns, the request would change the primary unexpectedly.
+    // If the request waited indefinitely for a quorum, it would change the primary unexpectedly.
     const auto until = clock::now() + decision_limit;
     runtime::timer pause{process_.control.get_executor()};
     while (process_.watchdog && !process_.watchdog->has_leader()) {
@@ -344,8 +344,8 @@ awaitable<promotion_result> cluster::promote(promotion_request request)
     co_return result;
 }
 
-/// Waits, in a switchover, until no session is bound to the node. Returns why not, or an empty
-/// string. The view already admits no new transaction there.
+/// Waits, in a switchover, until no session is bound to the node. Returns the reason for a failure,
+/// or an empty string. The view already admits no new transaction there.
 awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseconds limit)
 {
     co_await wait_for_listeners();  // an earlier switchover may be holding the view back

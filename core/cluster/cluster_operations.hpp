@@ -26,7 +26,7 @@
 
 namespace pgtorii::core {
 
-/// What the process knows about its servers besides the view.
+/// Information about the servers that the cluster view does not contain.
 struct cluster_details {
     ha::cluster_evidence seen{};
     ha::cluster_record record{};
@@ -37,7 +37,7 @@ struct cluster_details {
 };
 
 struct promotion_request {
-    std::optional<int> node{};  ///< Without one, the best standby.
+    std::optional<int> node{};  ///< If unset, the best standby is chosen.
     bool is_graceful = false;   ///< Open transactions get recovery_timeout instead of ten seconds.
     bool terminates = false;    ///< Ends the sessions that block a switchover.
     bool is_dry_run = false;
@@ -52,8 +52,8 @@ struct promotion_result {
     bound_list bound{};  ///< Blocking or terminated sessions; in a dry run, also open transactions.
 };
 
-/// What an administrator can ask of a cluster, through PCP, REST or the console. Control thread
-/// only. A function returns at once unless it is an awaitable.
+/// The administrative operations on a cluster, for PCP, REST and the console. Control thread only.
+/// A function returns at once unless it is an awaitable.
 class cluster_operations {
 public:
     virtual ~cluster_operations() = default;

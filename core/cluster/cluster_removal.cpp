@@ -13,7 +13,8 @@ using runtime::awaitable;
 
 namespace {
 
-/// The time for open transactions. A cluster-wide reload waits five seconds for each node.
+/// How long a removal waits for open transactions. A cluster-wide reload waits five seconds for
+/// each node.
 constexpr std::chrono::seconds removal_limit{3};
 constexpr std::chrono::milliseconds removal_poll_period{10};
 

@@ -11,7 +11,7 @@
 
 namespace pgtorii::core {
 
-/// Decides when a full pool is logged, and words the entry. No I/O.
+/// Decides when a full pool is logged, and formats the entry. No I/O.
 class full_pool_log {
 public:
     /// Shorter waits are normal where clients share connections.

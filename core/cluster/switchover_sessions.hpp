@@ -20,12 +20,12 @@ public:
                         ha::watchdog* watchdog, std::function<void(int node)> evict_idle);
 
     /// Waits for the sessions that are bound now, and returns those that remain. Gives up after
-    /// `patience` if one is blocking, and after `limit` in any case. Holds no client.
+    /// `patience` if one is blocking, and after `limit` in any case. Does not pause any client.
     runtime::awaitable<bound_list> observe(bound_query query, clock::duration patience,
                                            clock::duration limit);
 
-    /// Waits, while new transactions are held, until no session is bound to the node. Returns why
-    /// not, or an empty string.
+    /// Waits, while new transactions are held, until no session is bound to the node. Returns the
+    /// reason for a failure, or an empty string.
     runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);
 
     /// Terminates the blocking sessions once new transactions are held, and all bound sessions

@@ -27,19 +27,20 @@ struct commit_mark {
     static std::optional<commit_mark> read(std::span<const std::byte> row);
 };
 
-/// One run of a primary: from its start, promotion or crash recovery to the next. Times are by a
-/// server's clock, and zero if NULL.
+/// One uninterrupted run of a primary: from its start, promotion or crash recovery to the next.
+/// Times are by a server's clock, and zero if NULL.
 struct primary_run {
     using time = std::chrono::microseconds;
 
     std::uint64_t system = 0;
     std::uint64_t timeline = 0;
-    time started{};                  ///< The postmaster, which survives the crash of a backend.
+    /// The start of the postmaster, which survives the crash of a backend.
+    time started{};
     std::uint64_t recovery_end = 0;  ///< Zero after a clean start.
     time statistics_reset{};         ///< Each crash recovery changes it.
     time last_replayed_commit{};     ///< By the previous primary's clock.
     time seen_at{};                  ///< The run lasted at least until then.
-    bool has_streamed = false;       ///< It was a standby, and has not crashed since.
+    bool has_streamed = false;       ///< The server was a standby, and has not crashed since.
     bool allows_marks = false;       ///< Every role may call the functions of the mark.
 
     int node = -1;
@@ -81,7 +82,7 @@ enum class commit_outcome : std::uint8_t { committed, rolled_back, unknown, in_p
 
 struct commit_finding {
     commit_outcome outcome = commit_outcome::unknown;
-    std::string_view reason{};  ///< A sentence that says why it is unknown.
+    std::string_view reason{};  ///< A sentence that explains an unknown outcome.
 };
 
 /// Judges a transaction that got `mark` in the run `before`, by the report of the run `now`.

@@ -87,7 +87,7 @@ commit_tracker::step commit_tracker::before_sync(bool commits)
 {
     if (!request_.is_provable || request_.commits || !may_have_xid_) return step::none;
     request_.commits = commits;
-    // Behind the first write of a block, the mark costs no round trip.
+    // After the first write of a block, the mark costs no round trip.
     return commits || (request_.writes_rows && mark_.xid == 0) ? take_mark() : step::none;
 }
 
@@ -96,7 +96,7 @@ void commit_tracker::on_mark(std::optional<commit_mark> mark)
     request_.awaits_mark = false;
     if (!mark) return give_up();
     mark_ = *mark;
-    // Behind a COMMIT, the request may have written in another transaction.
+    // After a COMMIT, the request may have written in another transaction.
     if (!request_.commits) may_have_xid_ = mark_.xid != 0;
 }
 

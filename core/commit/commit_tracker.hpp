@@ -16,10 +16,11 @@ namespace pgtorii::core {
 /// arrived before the committing message left. Where needed, that message is withheld until then.
 class commit_tracker {
 public:
-    /// What must precede the next message.
+    /// The action that must precede the next message.
     enum class step : std::uint8_t { none, mark, mark_and_withhold };
 
-    /// A request arrives outside a transaction. The setting holds until the next one does.
+    /// Call it when a request arrives outside a transaction. `is_enabled` applies until the next
+    /// call.
     void begin_transaction(bool is_enabled)
     {
         if (is_enabled || is_enabled_) *this = {};
@@ -29,20 +30,22 @@ public:
     bool is_enabled() const { return is_enabled_; }
 
     void begin_request();
-    /// A statement is sent to be run, other than a COMMIT that before_commit() has announced.
+    /// Records a statement that is sent, other than a COMMIT that was passed to before_commit().
     void note_statement(const routing::statement_facts& facts);
     void note_verdict(const routing::verdict& found);
-    /// A Parse, Bind or Describe is sent that does not belong to a COMMIT.
+    /// Records a Parse, Bind or Describe that does not belong to a COMMIT.
     void note_message();
-    /// The request may commit in a way that cannot be followed.
+    /// Records that the request may commit in a way that cannot be tracked.
     void give_up() { request_.is_provable = false; }
 
-    /// A COMMIT without AND CHAIN is next.
+    /// Call it before sending a COMMIT without AND CHAIN.
     step before_commit();
-    /// The end of the request is next. It `commits` a write if no transaction block is open.
+    /// Call it before sending the end of the request. `commits` is true for a write outside a
+    /// transaction block.
     step before_sync(bool commits);
 
-    /// The mark was answered, or with nullopt has failed or was skipped. Nothing stays withheld.
+    /// Handles the result of the mark query, which is nullopt if the query failed or was skipped.
+    /// No message is withheld afterwards.
     void on_mark(std::optional<commit_mark> mark);
     bool awaits_mark() const { return request_.awaits_mark; }
 
@@ -52,16 +55,16 @@ public:
     const commit_mark& mark() const { return mark_; }
     const side_effects& effects() const { return effects_; }
 
-    /// The client has been told of a parameter value that may end with the transaction.
+    /// The client has received a ParameterStatus that may be reverted when the transaction ends.
     bool has_reported_parameter = false;
 
 private:
     struct request {
         bool is_provable = true;
-        bool has_results = false;  // which could not be made up after a loss
+        bool has_results = false;  // results cannot be reconstructed after a connection loss
         bool writes_rows = false;
         bool commits = false;
-        bool awaits_mark = false;  // and if it commits, that is withheld
+        bool awaits_mark = false;  // a committing message is withheld meanwhile
     };
 
     step take_mark();

@@ -63,7 +63,7 @@ protocol::pg_error unconfirmed_commit_error()
 std::string with_error_for_completion(std::string_view held, const protocol::pg_error& error)
 {
     protocol::message_buffer out;
-    std::string last;  // from the latest completion on
+    std::string last;  // the latest completion and the messages after it
     auto rest = std::as_bytes(std::span{held});
     while (const auto header = protocol::peek_header(rest)) {
         const auto message = rest.first(std::min(rest.size(), header->total()));

@@ -9,7 +9,8 @@
 namespace pgtorii::core {
 
 /// PostgreSQL reports success for a commit whose wait for synchronous standbys was canceled. This
-/// class follows one request, and decides which replies are held back for that reason. No I/O.
+/// class follows one request, and decides which replies are held back for that reason. They wait
+/// for a barrier: a later commit that the standbys must confirm. No I/O.
 class commit_wait {
 public:
     /// The signs of a canceled wait, the weakest first. client_min_messages can hide the warning.
@@ -19,15 +20,16 @@ public:
     struct reply {
         char type = 0;
         std::string_view text{};  ///< The command tag, the SQLSTATE, or the transaction status.
-        bool ends_query = false;  ///< It belongs to the last statement of a Query.
+        bool ends_query = false;  ///< The reply belongs to the last statement of a Query.
         bool is_of_sync = false;
         bool has_failed = false;
-        /// False if the client may need it to end the request, or if too much is held.
+        /// False if the client may need the reply to end the request, or if too many bytes are
+        /// held.
         bool can_wait = true;
     };
     enum class action : std::uint8_t {
-        pass,     ///< Send what is held, and this reply.
-        hold,     ///< Hold it until a barrier has confirmed the commit.
+        pass,     ///< Send the held replies and this one.
+        hold,     ///< Hold the reply until a barrier has confirmed the commit.
         give_up,  ///< No barrier can run: end the session.
     };
 
@@ -52,7 +54,7 @@ private:
     bool is_holding_ = false;
     bool has_later_replies_ = false;
     bool ends_with_commit_ = false;
-    bool was_cancel_used_ = false;  // on a statement, which has failed
+    bool was_cancel_used_ = false;  // the cancel request has aborted a statement
 };
 
 /// Returns the error for a commit that no barrier has confirmed.

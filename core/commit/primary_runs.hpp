@@ -8,7 +8,7 @@
 namespace pgtorii::core {
 
 /// Numbers the runs of a cluster's primaries in the order in which any session sees them. A session
-/// can then tell that others have written in a run that it has missed. Any thread.
+/// can then detect that other sessions have written in a run that it has missed. Any thread.
 class primary_runs {
 public:
     /// A run that is seen again after another gets a new number, which can only prevent a proof.

@@ -15,19 +15,19 @@
 #include <string>
 #include <vector>
 
-// The records of a pool_budget, which alone changes them.
+// The data structures of a pool_budget. Only that class changes them.
 
 namespace pgtorii::core {
 
 struct budget_limit;
 
-/// A client's place in a queue.
+/// A client's request for a pool slot, which can wait in a queue.
 struct slot_request {
-    pool_slot slot;  ///< The slot that it asks for.
+    pool_slot slot;  ///< The requested slot.
     clock::time_point since{};
     /// A server has yet to authenticate the client.
     bool is_unauthenticated = false;
-    /// The client has another server to go to, and leaves soon. A full queue accepts it.
+    /// The client can use another server, and waits only briefly. Even a full queue accepts it.
     bool is_brief = false;
 
 private:
@@ -67,7 +67,8 @@ struct slot_queue {
     budget_limit* blocked_by = nullptr;  ///< An exhausted limit; null if the queue is empty.
     /// When a smaller pool first kept a slot from the first request.
     std::optional<clock::time_point> passed_over_at;
-    unsigned miss_count = 0;      ///< How often the first request found room in one limit only.
+    /// How often the first request was within its user's limit but not its database's.
+    unsigned miss_count = 0;
     bool has_user_claim = false;  ///< The first request already counts against its user's limit.
     boost::intrusive::set_member_hook<> in_limit;
     boost::intrusive::set_member_hook<> in_budget;
@@ -88,7 +89,7 @@ struct budget_limit {
     bool is_exhausted() const { return slot_count >= count_max; }
 };
 
-/// One pool's part in one server's budget. Any thread may call the public functions.
+/// The limits and queues of one pool on one server. Any thread may call the public functions.
 class budget_account {
 public:
     int server() const { return server_; }

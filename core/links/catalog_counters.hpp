@@ -25,8 +25,9 @@ public:
     }
     /// Records DDL, TRUNCATE or a temporary table, which pgtorii has accounted for by its text.
     void note_known_write(clock::time_point now) { expires_at_ = now; }
-    /// Returns true if a reading before unknown code would keep other writes from counting as its.
-    /// That ends after a while, so that ordinary requests are not examined for such code forever.
+    /// Returns true if the counters should be read before unknown code runs, so that earlier writes
+    /// are not attributed to it. This expires, so that ordinary requests are not examined for such
+    /// code forever.
     bool wants_baseline(clock::time_point now) const
     {
         return now >= expires_at_ && now - expires_at_ < std::chrono::seconds{10};

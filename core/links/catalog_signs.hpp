@@ -7,14 +7,14 @@
 
 namespace pgtorii::core {
 
-/// What a shared link has to know of its database's catalog. Any thread.
+/// The part of a database's catalog state that pooled connections need. Any thread.
 struct catalog_signs {
-    /// Grows with every change that is noticed.
+    /// Incremented for every detected catalog change.
     std::atomic<std::uint64_t> generation{0};
 };
 
-/// The names by whose catalog facts the statements on a connection were judged, since its settings
-/// were last reset because of DDL.
+/// The object names whose catalog facts were used to classify the statements on a connection, since
+/// its settings were last reset because of DDL.
 class judged_names {
 public:
     void add(routing::name_mask names) { names_ |= names; }
@@ -22,7 +22,7 @@ public:
 private:
     friend class database_catalog;
     routing::name_mask names_ = 0;
-    std::uint64_t valid_at_ = 0;  // a revision
+    std::uint64_t valid_at_ = 0;  // a revision of the database_catalog
 };
 
 }  // namespace pgtorii::core

@@ -11,11 +11,12 @@
 
 namespace pgtorii::core {
 
-/// Lists what a server connection may carry besides its recorded settings and statements.
+/// The kinds of state that a server connection may have besides its recorded settings and
+/// statements.
 enum class residue : std::uint8_t {
     client_secret,  ///< The client has authenticated directly with the server.
     login_trigger,  ///< A login event trigger may have run. No reset restores what it has set.
-    broken,         ///< An exchange has failed, or its record is no longer true.
+    broken,         ///< An exchange has failed, or the recorded state is wrong.
     lost,           ///< Nothing more can be sent or received.
     unfinished_login,
     closing,            ///< The server expects no further message, not even Terminate.
@@ -25,26 +26,26 @@ enum class residue : std::uint8_t {
     unknown_state,      ///< See connection_residue::doubt().
     pinning_state,      ///< Possible state since the last state check. It pins the session.
     names_by_code,      ///< User code may have defined custom settings.
-    names_by_triggers,  ///< So may triggers that the catalog cache did not know.
+    names_by_triggers,  ///< Triggers unknown to the catalog cache may have defined some.
     hidden_settings,    ///< Custom settings whose names a state check cannot guess.
-    foreign_settings,   ///< The same of an earlier client. They need RESET ALL.
+    foreign_settings,   ///< The hidden_settings of an earlier client. They need RESET ALL.
     private_plans,      ///< Plans with constants that depend on the session's settings.
-    foreign_plans,      ///< The same of an earlier client. They need DISCARD PLANS.
+    foreign_plans,      ///< The private_plans of an earlier client. They need DISCARD PLANS.
     own_sequences,      ///< The session has called nextval() since its checkout.
     foreign_sequences,  ///< currval() may return a wrong value. That needs DISCARD SEQUENCES.
 };
 
-/// What becomes of a connection between two transactions. A later value overrides an earlier one.
+/// How a connection is treated between transactions. A later enumerator overrides an earlier one.
 enum class disposal : std::uint8_t { share, close, keep };
 
-/// What ends a residue at the latest. With `close`, nothing ends it earlier.
+/// The event that removes a residue at the latest. With `close`, no earlier cleanup is possible.
 enum class residue_end : std::uint8_t { discard_all, names_query, login, close };
 
 struct residue_rule {
     residue what;
     disposal after_transaction;
     residue_end end;
-    std::optional<residue> for_next_client{};  ///< What it is to another client.
+    std::optional<residue> for_next_client{};  ///< Replaces the residue when the client changes.
 };
 
 // A connection that has failed is kept, so that its session handles the loss.
@@ -109,7 +110,7 @@ public:
         return had;
     }
 
-    /// Records that the connection may have state that no record holds, until a state check.
+    /// Records that the connection may have untracked state, until a session state check.
     void add_unknown_state(routing::doubt why, bool is_standby)
     {
         doubt_ = std::max(doubt_, why);
@@ -118,7 +119,7 @@ public:
     }
     /// Returns the strongest reason for residue::unknown_state.
     routing::doubt doubt() const { return doubt_; }
-    /// Returns true if it has unknown state that arose while its server was a standby.
+    /// Returns true if the connection has unknown state that arose while its server was a standby.
     bool has_unknown_standby_state() const { return has(residue::unknown_state) && was_standby_; }
 
     disposal after_transaction() const
@@ -126,7 +127,7 @@ public:
         if ((bits_ & ~disposed_by<disposal::share>) == 0) return disposal::share;
         return (bits_ & disposed_by<disposal::keep>) != 0 ? disposal::keep : disposal::close;
     }
-    /// Returns true if the reset at the end of a session makes it fit for another one.
+    /// Returns true if the reset at the end of a session makes the connection reusable.
     bool can_be_reset() const
     {
         return (bits_ & (ended_by<residue_end::close> | ended_by<residue_end::login>)) == 0;

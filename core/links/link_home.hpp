@@ -22,11 +22,11 @@ namespace pgtorii::core {
 
 using awaited_keys = runtime::awaited_value<result<protocol::scram_client_keys>>;
 
-/// What links of one worker are opened with, and where its idle ones are. Lives and is used on that
-/// worker; the control plane reaches it by posted functions.
+/// A worker's context for opening server connections, and its idle connections. Only that worker
+/// uses it; the control thread posts functions to the worker.
 class link_home {
 public:
-    /// `calculations`: where keys are derived.
+    /// SCRAM keys are derived on the threads of `calculations`.
     link_home(runtime::worker& worker_loop, link_pool& shared_links,
               runtime::side_threads& calculations, settings_ptr first_settings,
               runtime::tls_contexts first_tls, ha::cluster_view_ptr first_view);
@@ -41,12 +41,13 @@ public:
     idle_leases idle;
     ha::password_source* passwords = nullptr;  ///< Set before the worker runs.
 
-    /// Where to reach a node; without addresses when there is none, or its name does not resolve.
+    /// Returns the endpoint of a node. It has no addresses if the node does not exist or its name
+    /// does not resolve.
     server_place place_of(int node) const;
-    /// Where a link goes: a cancel request must reach the same server.
+    /// Returns the endpoint of an open connection. A cancel request must reach the same server.
     server_place place_of(const server_link& link) const;
-    /// The keys of a password for a server's salt: at once when they are known, else from where
-    /// nobody waits.
+    /// Delivers the SCRAM keys of a password for a server's salt: at once if they are cached, and
+    /// otherwise from a background thread.
     void derive_keys(const credential_ptr& known, const protocol::scram_client::derivation& wanted,
                      const awaited_keys& into);
     /// Returns the same credential for each use of a password from `passwords`, so that its keys

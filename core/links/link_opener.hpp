@@ -14,34 +14,34 @@
 
 namespace pgtorii::core {
 
-/// The way from nothing to a link that is ready for queries: the connection, TLS, the login. Never
-/// waits itself: its owner calls go_on() at first and after each event, and sets the time limits.
-/// Home worker only.
+/// Opens a server connection: connects, negotiates TLS and logs in. It never blocks: the owner
+/// calls go_on() initially and after each event, and enforces the timeouts. Only its own worker
+/// may use it.
 ///
-/// Invariants: nothing but what link_login says goes to the server, and nothing of it to a client
-/// but by `asks` and `tells`.
+/// Invariants: the server receives only what link_login produces, and a client receives messages
+/// only through the steps `prompt_client` and `notify_client`.
 class link_opener {
 public:
     enum class step : std::uint8_t {
         waits,
-        asks,   ///< message() is for a client, whose answer is to be sent before the next call.
-        tells,  ///< message() is for the client, too, who has nothing to answer.
-        over,   ///< outcome() says how.
+        asks,   ///< Send message() to the client, and forward its response before the next call.
+        tells,  ///< Send message() to the client, which does not respond.
+        over,   ///< See outcome().
     };
 
-    /// `packet`: the start-up message. `key_bit` is raised when keys or a password arrive.
-    /// `relays`: see link_login. All but the packet must outlive it.
+    /// `packet` is the startup message. `key_bit` is raised when keys or a password arrive. For
+    /// `relays`, see link_login. All arguments except the packet must outlive this object.
     link_opener(link_home& home, server_link& link, const server_dial::listener& told,
                 std::uint32_t key_bit, std::string packet, std::string_view user, bool relays);
 
-    /// Accepts the role and defaults that the server gives, and moves the link to the pool that has
-    /// them. Otherwise the link gets those of its pool. Call it before go_on().
+    /// Accepts the role and defaults that the server gives, and moves the connection to the pool
+    /// that has them. Otherwise the connection gets those of its pool. Call it before go_on().
     void open_for_new_session() { is_for_new_session_ = true; }
 
     step go_on();
-    /// The server has taken the connection.
+    /// Returns true once the server has accepted the connection.
     bool is_connected() const { return login_.has_value(); }
-    /// Of the last step. Valid until the next call that isn't const.
+    /// Returns the message of the last step, which is valid until the next non-const call.
     std::span<const std::byte> message() const { return login_->message(); }
     const opening& outcome() const { return outcome_; }
 
@@ -78,13 +78,14 @@ private:
     credential::server_secrets secrets_;
     std::shared_ptr<command_login> command_;  // null without server_password_command
     std::optional<server_dial> dial_;         // never empty
-    std::optional<link_login> login_;         // once it is connected: TLS is part of some proofs
+    // Created after connecting, since channel binding needs TLS.
+    std::optional<link_login> login_;
     std::optional<awaited_keys> keys_;
     ha::identity_check identity_;  // each login gets a copy
     opening outcome_;
     std::optional<login_attempts> attempts_;
     bool is_for_new_session_ = false;
-    bool is_closing_ = false;  // before the next attempt
+    bool is_closing_ = false;  // the connection is being closed before the next attempt
 };
 
 }  // namespace pgtorii::core

@@ -9,12 +9,12 @@
 
 namespace pgtorii::core {
 
-/// `worker` is the calling one, or negative. The caller holds the mutex.
+/// `worker` is the calling worker, or negative for another thread. The caller holds the mutex.
 void link_pool::apply_effects(int worker)
 {
     const auto wake = [worker](waiting_session& who) {
         who.wake(who.slot.worker == worker);
-        // From here on its session may destroy it, without the mutex.
+        // After this store, the session may destroy the waiter without the mutex.
         who.is_queued.store(false, std::memory_order_release);
     };
     auto& due = budget_.pending();
@@ -133,7 +133,7 @@ bool link_pool::leave_queue(waiting_session& who)
 bool link_pool::is_queued(const waiting_session& who) const
 {
     if (!who.is_queued.load(std::memory_order_acquire)) return false;
-    // It may be in the middle of being granted.
+    // Another thread may be granting the slot right now.
     const std::lock_guard guard{mutex_};
     return who.is_queued.load(std::memory_order_relaxed);
 }
@@ -153,9 +153,9 @@ void link_pool::return_look_up_turn(pool& of, int worker, look_up_turn which)
     budget_.release_extra();
 }
 
-/// If `change` more connections would exceed a limit of the account, moves the oldest parked link
-/// that counts against it to `closed`. Returns false if it has moved none. The caller holds the
-/// mutex.
+/// If `change` more connections would exceed a limit of the account, moves the oldest idle
+/// connection that counts against it to `closed`. Returns false if it has moved none. The caller
+/// holds the mutex.
 bool link_pool::evict_for(const budget_account& account, std::ptrdiff_t change, link_list& closed)
 {
     return std::ranges::any_of(
@@ -194,7 +194,7 @@ void link_pool::evict_surplus(link_list& closed)
 
 std::unique_ptr<server_link> link_pool::make(const std::shared_ptr<pool>& home, int node)
 {
-    link_list closed;  // destroyed after the guard, and before the new link connects
+    link_list closed;  // destroyed after the guard, and before the new connection opens
     const std::lock_guard guard{mutex_};
     budget_account* account = nullptr;
     if (home->family) {
@@ -226,7 +226,8 @@ bool link_pool::must_close(const server_link& link, clock::time_point now, bool 
            pool_budget::would_exceed(*link.counted_in_, -extra);
 }
 
-/// Returns true if a session of the same worker has got the link, which then needs no system call.
+/// Returns true if the connection was passed to a session of the same worker, which needs no system
+/// call.
 bool link_pool::pass_locally(std::unique_ptr<server_link>& link)
 {
     const auto slot = link->slot;
@@ -294,7 +295,7 @@ turn_bound link_pool::bound_of(const budget_account& of) const
 
 [[gnu::noinline]] void link_pool::note_failed_checkout(const waiting_session& who)
 {
-    // A client that leaves the queue sooner has another reason than the wait.
+    // A client that leaves the queue sooner does not leave because of the wait.
     constexpr std::chrono::milliseconds wait_min{100};
     constexpr std::size_t listed_pool_count_max = 100;
     const auto& of = *who.of;

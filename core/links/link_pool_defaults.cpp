@@ -78,7 +78,7 @@ void link_pool::note_defaults(const std::shared_ptr<pool>& of, const login_defau
     if (family.current && (!is_primary || began < family.current_at)) return;
     if (is_primary) family.current_at = began;
     if (family.current == found) return;
-    // Also after a reload, which may have changed what the server reports.
+    // Also drop the cached startup parameters after a reload, which may have changed them.
     if (family.current) current_sibling(of)->welcome.reset();
     family.current = found;
     family.current_id = found->id();

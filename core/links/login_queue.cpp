@@ -48,7 +48,8 @@ void login_queue::entry::reject(const opening& outcome)
     const auto shared = std::make_shared<const opening>(outcome);
     const std::lock_guard guard{queue_->mutex_};
     if (state_ != state::leading) return;
-    // A later client may have created the role or the database after the server has looked.
+    // A later client may have created the role or the database after the server rejected the
+    // leader.
     while (!queue_->waiters_.empty() && queue_->waiters_.front()->round_ < queue_->round_) {
         queue_->waiters_.front()->rejection_ = shared;
         queue_->wake_first(state::released);

@@ -45,7 +45,7 @@ public:
         const std::shared_ptr<login_queue> queue_;
         const std::function<void()> wake_;
         state state_ = state::released;
-        std::uint64_t round_ = 0;  // of the queue, on arrival
+        std::uint64_t round_ = 0;  // the queue's round_ when this entry arrived
         std::list<entry*>::iterator place_;
         std::shared_ptr<const opening> rejection_;
     };

@@ -4,11 +4,11 @@
 
 namespace pgtorii::core {
 
-/// Counts a server's messages of one kind in a row: log_backend_messages = terse tells a run of
-/// them in two lines.
+/// Counts consecutive server messages of one type. log_backend_messages = terse logs such a run in
+/// two lines.
 class message_run {
 public:
-    /// Whether a message of this type only makes the run longer. Else it begins the next one.
+    /// Counts the message and returns true if it continues the current run.
     bool takes(char type)
     {
         if (type != type_) return false;

@@ -9,8 +9,8 @@
 
 namespace pgtorii::core {
 
-/// Bytes on their way out that the socket did not take at once. Bounded by its users: nobody reads
-/// more input for it while it holds something.
+/// Output that the socket has not accepted yet. Its size is bounded because callers read no more
+/// input while it is not empty.
 class pending_output {
 public:
     bool is_empty() const { return begin_ == bytes_.size(); }
@@ -29,7 +29,7 @@ private:
     std::size_t begin_ = 0;
 };
 
-/// The same for a client, of whom there are many: it takes no memory while it is empty.
+/// A pending_output that is allocated only while it is not empty, because clients are numerous.
 class rare_output {
 public:
     bool is_empty() const { return !pending_; }
@@ -53,7 +53,7 @@ public:
     void clear() { pending_.reset(); }
 
 private:
-    std::unique_ptr<pending_output> pending_;  // null: nothing
+    std::unique_ptr<pending_output> pending_;  // null if empty
 };
 
 }  // namespace pgtorii::core

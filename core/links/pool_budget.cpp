@@ -172,7 +172,7 @@ void pool_budget::unlist(slot_queue& queue)
     queues_[kind].erase(queues_[kind].iterator_to(queue));
 }
 
-/// A queue without an obstacle stays at its last limit, where serve() finds it.
+/// A queue that no limit blocks stays at its last limit, where serve() finds it.
 void pool_budget::list(slot_queue& queue)
 {
     if (queue.requests.empty()) {
@@ -310,7 +310,7 @@ pool_budget::outcome pool_budget::take_or_queue(slot_request& request)
 void pool_budget::leave(slot_request& request)
 {
     dequeue(request);
-    serve(*request.slot.account);  // it may have had a claim
+    serve(*request.slot.account);  // the request may have counted against its user's limit
 }
 
 void pool_budget::release(pool_slot slot)

@@ -30,11 +30,11 @@ struct slot_recall {
 class pool_budget {
 public:
     static constexpr std::size_t extra_count_max = 2;
-    /// A client that can use a released connection as it is may pass those that are this much
-    /// older.
+    /// A client on the worker that releases a connection may overtake clients that have waited at
+    /// most this much longer.
     static constexpr std::chrono::milliseconds local_preference{5};
-    /// A pool keeps its connections from a larger pool, unless that one's queue has not advanced
-    /// for this long.
+    /// A pool does not give up its connections to a larger pool, unless the larger pool's queue has
+    /// not advanced for this long.
     static constexpr std::chrono::milliseconds stall_max{100};
     static constexpr std::chrono::seconds spare_life{2};
 
@@ -50,7 +50,8 @@ public:
     const turn_limits& limits() const { return limits_; }
     /// Slots beyond a lowered limit stay valid until they are released.
     void set_limits(turn_limits limits);
-    /// Applies this node's own limit to the primary's budget. Negative: there is no primary.
+    /// Applies this node's own limit to the primary's budget. `node` is negative if there is no
+    /// primary.
     void set_primary(int node);
 
     /// The caller must keep the result while the pool has slots, requests or connections.
@@ -58,7 +59,7 @@ public:
     budget_account& account(pool_accounts& of, int server);
     void forget_unused_pools();
 
-    // Slots and queues
+    // Slots and queues.
     /// Returns the narrowest limit that has no slot left for the account, or null.
     static const budget_limit* exhausted_limit(const budget_account& of);
     /// Takes the slot if it is free. No waiting client could have used it then.
@@ -98,7 +99,7 @@ public:
     static void allow_spare(budget_account& of, clock::time_point now);
     void expire_spares(clock::time_point now);
 
-    // Reports
+    // Reports.
     /// Clients that have left from the middle of the queue may still be counted.
     static std::size_t count_ahead_of(const slot_request& request);
     /// Names the workers that hold the slots for which a queued request waits.
@@ -130,10 +131,11 @@ private:
     turn_limits limits_;
     int primary_ = -1;
     std::vector<std::shared_ptr<pool_accounts>> pools_;
-    // By server, index in an account, and name.
+    // The limits that pools share, by server, index in budget_account::limits_, and name.
     std::map<std::tuple<int, std::size_t, std::string>, std::shared_ptr<budget_limit>> shared_;
     std::unique_ptr<budget_limit> unauthenticated_ = std::make_unique<budget_limit>();
-    clock::time_point unauthenticated_place_{};  // clients that began to wait by then go first
+    // Clients that arrived by this time precede the unauthenticated ones.
+    clock::time_point unauthenticated_place_{};
     clock::time_point newest_arrival_{};
     std::array<slot_queue::set<&slot_queue::in_budget, slot_queue::longer>, 2> queues_;
     std::array<std::size_t, 2> waiting_{};

@@ -9,17 +9,17 @@ namespace pgtorii::core {
 
 /// The limits on the slots and connections of each server.
 struct turn_limits {
-    std::size_t count_max = 1;          ///< num_init_children * max_pool: links of a node.
+    std::size_t count_max = 1;          ///< num_init_children * max_pool, for each node
     std::size_t count_max_of_pool = 1;  ///< num_init_children
-    std::size_t queue_count_max = 0;    ///< Who may wait; zero: everybody.
-    /// Those of some users and databases, by name.
+    std::size_t queue_count_max = 0;    ///< The limit on waiting clients. Zero means no limit.
+    /// The limits of individual users and databases, by name.
     std::unordered_map<std::string, std::size_t> of_users{};
     std::unordered_map<std::string, std::size_t> of_databases{};
-    /// Links of single nodes, by id.
+    /// The limits of individual nodes, by ID.
     std::unordered_map<int, std::size_t> of_nodes{};
 };
 
-/// What keeps a session waiting: the limit that is reached, and what it allows.
+/// The limit that keeps a session waiting, and its value.
 struct turn_bound {
     enum class kind : std::uint8_t {
         all,       ///< num_init_children * max_pool
@@ -30,7 +30,7 @@ struct turn_bound {
     };
     kind what = kind::all;
     std::size_t count = 0;
-    int standby = -1;  ///< Where it is reached. Negative: on the primary.
+    int standby = -1;  ///< The node on which the limit is reached, or negative for the primary.
 };
 
 }  // namespace pgtorii::core

@@ -6,8 +6,8 @@ namespace pgtorii::core {
 
 class budget_account;
 
-/// A budget is named by a standby's node ID, or by this. The primary's budget follows the role, so
-/// that its slots and its queue outlast a failover.
+/// A budget is identified by a standby's node ID, or by this constant. The primary's budget follows
+/// the role, so that its slots and its queue outlast a failover.
 inline constexpr int primary_budget = -1;
 inline constexpr std::size_t budget_count_max = 129;
 constexpr std::size_t index_of_budget(int server)
@@ -17,8 +17,8 @@ constexpr std::size_t index_of_budget(int server)
 
 /// The right to use one connection of a pool to one server.
 struct pool_slot {
-    budget_account* account = nullptr;  ///< Null: no slot.
-    int worker = 0;                     ///< Holds the slot until it is released.
+    budget_account* account = nullptr;  ///< Null if no slot is held.
+    int worker = 0;                     ///< The worker that holds the slot.
     explicit operator bool() const { return account != nullptr; }
 };
 

@@ -65,7 +65,8 @@ void role_monitor::reconfigure(settings_ptr settings)
 void role_monitor::watch(std::weak_ptr<pool> of, role_login login, std::uint32_t oid)
 {
     boost::asio::post(control_, [this, of = std::move(of), login = std::move(login), oid] {
-        // Without an OID, only an early check can tell the role from a later one of its name.
+        // Without an OID, only an early check can distinguish the role from a later one with the
+        // same name.
         if (oid == 0 && std::ranges::count(watched_, login, &watched_pool::login) == 0)
             next_check_at_ = {};
         else if (watched_.empty())
@@ -145,8 +146,8 @@ awaitable<bool> role_monitor::connect()
     co_return false;
 }
 
-/// A name that is invalid in the database's encoding fails the query. Halving finds it, so that the
-/// other names are still checked.
+/// A name that is invalid in the database's encoding fails the query. Bisection finds it, so that
+/// the other names are still checked.
 awaitable<> role_monitor::read(std::span<const role_login> logins, statuses& found)
 {
     std::vector<std::span<const role_login>> parts(1, logins);

@@ -20,7 +20,8 @@ using pool_set = std::set<std::shared_ptr<pool>>;
 
 /// Finds the pools whose users have been locked out. A session may have no process on the primary
 /// that an administrator could terminate. One query in each role_check_period covers all pools that
-/// have sessions or admit clients without a server. Belongs to the control thread, but for watch().
+/// have sessions or admit clients without a server. Belongs to the control thread, except for
+/// watch().
 ///
 /// Invariant: only a result from the primary ends sessions, never a failure.
 class role_monitor {
@@ -46,10 +47,10 @@ private:
         std::weak_ptr<pool> of;
         role_login login;
         core::lockout lockout;
-        bool is_due = false;  // the running check covers it
+        bool is_due = false;  // the running check covers this pool
     };
     using statuses = std::map<role_login, role_status>;
-    /// After a server's error, which would otherwise fill its log.
+    /// The pause after a server error. Immediate retries would fill the server's log.
     static constexpr std::chrono::seconds failure_pause{10};
 
     runtime::awaitable<> run();

@@ -15,7 +15,7 @@ lockout::state lockout::note(const role_status& status, clock::time_point at)
     if (!needs_role_ && oid_ == 0) return state::none;
     if (!since_) since_ = at;
     if (is_same_role && at < *since_ + grace) return state::suspected;
-    // Later sessions have logged in anew. If the pool has a known role, they have the same one.
+    // Later sessions have passed a new login. If the pool has a known role, they have that role.
     oid_ = login_oid_;
     since_.reset();
     return state::confirmed;

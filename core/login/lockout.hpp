@@ -14,7 +14,7 @@ struct role_login {
     auto operator<=>(const role_login&) const = default;
 };
 
-/// What the primary's catalog says about a role_login.
+/// The status of a role_login in the primary's catalog.
 struct role_status {
     std::uint32_t oid = 0;  ///< Zero if no role has the name.
     bool can_log_in = false;

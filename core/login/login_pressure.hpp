@@ -18,7 +18,7 @@ public:
     static constexpr std::chrono::seconds check_period{1};
     /// How long a client may take for a step while the limit is exceeded.
     static constexpr std::chrono::seconds stall_limit{10};
-    /// The same while new connections cannot be accepted.
+    /// Replaces stall_limit while new connections cannot be accepted.
     static constexpr std::chrono::seconds urgent_stall_limit{2};
 
     void begin_wait() { ++count_; }

@@ -18,7 +18,7 @@ public:
     bool is_watched() const { return is_watched_; }
     /// Returns true for the first caller, which must register the pool with the role_monitor.
     bool begin_watch() { return !is_watched_.exchange(true); }
-    /// As of the last role check.
+    /// Returns the result of the last role check.
     bool can_be_superuser() const { return can_be_superuser_; }
     void note_role_check(bool can_be_superuser) { can_be_superuser_ = can_be_superuser; }
 

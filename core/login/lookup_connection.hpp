@@ -17,7 +17,7 @@ public:
 
     // These return false if the connection has failed, and failure() has the reason.
     runtime::awaitable<bool> connect(runtime::tls_context_ptr tls);
-    /// Completes the login, or the query that talk() has been given.
+    /// Completes the login, or the query that was started through talk().
     runtime::awaitable<bool> exchange();
     void close();
 

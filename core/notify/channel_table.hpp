@@ -44,7 +44,8 @@ private:
     std::map<std::string, channel> channels_;
     std::set<std::string> changed_channels_;
     std::uint64_t update_count_ = 0;
-    std::map<subscription*, std::uint64_t> pending_;  // with the update that activates each
+    // Maps each subscription to the update that activates it.
+    std::map<subscription*, std::uint64_t> pending_;
 };
 
 }  // namespace pgtorii::core

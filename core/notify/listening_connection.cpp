@@ -23,7 +23,7 @@ constexpr std::uint32_t listening_event = 1;
 /// Limits a drain, and a login with its first LISTEN. A switchover holds writers back for both.
 constexpr std::chrono::seconds listening_step_limit{5};
 constexpr std::chrono::seconds listening_query_limit{30};
-/// PostgreSQL's longest notification has a page, which is at most 32 kB.
+/// PostgreSQL's longest notification fills one page, which is at most 32 kB.
 constexpr std::size_t listening_message_bytes_max = 64 * 1024;
 
 std::string listening_startup_message(const pool& as)

@@ -25,7 +25,7 @@ public:
     void refund(std::string_view host);
 
 private:
-    // A bucket is the time at which it will be empty.
+    // Each bucket is stored as the time at which it will be empty.
     std::map<std::string, clock::time_point> by_address_;
     clock::time_point total_{};
     clock::time_point next_sweep_{};

@@ -22,7 +22,7 @@ struct cancel_forwarder::search {
     clock::time_point deadline = began + fixed_limits.peer_cancel;
     std::set<std::string> asked{};
     std::set<std::string> unanswered{};
-    std::string awaited_name{};  // not resolved since `began`
+    std::string awaited_name{};  // a host name that has not been resolved since `began`
     std::string error{};
     bool is_found = false;
 };
@@ -98,7 +98,8 @@ runtime::awaitable<> cancel_forwarder::serve(request what)
 
 runtime::awaitable<cancel_outcome> cancel_forwarder::find_owner(search_ptr state)
 {
-    // The address of a replaced instance may never answer, so the lookup does not wait for all.
+    // The address of a replaced instance may never respond, so names are resolved again before all
+    // peers have answered.
     const auto lookup_at = state->began + std::chrono::milliseconds{100};
     while (!state->is_found && clock::now() < state->deadline) {
         ask_new_peers(state);

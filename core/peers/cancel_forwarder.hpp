@@ -25,7 +25,7 @@ namespace pgtorii::core {
 
 struct cancel_outcome {
     cancel_result result = cancel_result::unknown;
-    std::string error{};  ///< If it has failed or was throttled.
+    std::string error{};  ///< Set if the request has failed or was throttled.
 };
 
 /// Sends a cancel request for an unknown session to all other instances, until one has the session.

@@ -33,7 +33,7 @@ std::int64_t decimal_value(std::string_view digits)
 /// Converts a number such as -12.50. Source: PostgreSQL, numeric_send() in numeric.c.
 std::string binary_numeric(std::string_view text)
 {
-    constexpr std::size_t width = 4;  // of a digit to the base 10000
+    constexpr std::size_t width = 4;  // decimal digits in one base-10000 digit
     const bool is_negative = text.starts_with('-');
     if (is_negative) text.remove_prefix(1);
     const auto whole = text.substr(0, text.find('.'));

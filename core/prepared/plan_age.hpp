@@ -8,7 +8,7 @@
 
 namespace pgtorii::core {
 
-/// Tells whether the cached plans of a server connection may still use an object that a newer one
+/// Tracks whether the cached plans of a server connection may still use an object that a newer one
 /// of the same name hides. PostgreSQL does not replan for that. `hidden_at` is always
 /// database_catalog::name_hidden_at().
 class plan_age {

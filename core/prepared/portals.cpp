@@ -7,7 +7,7 @@ namespace pgtorii::core {
 
 namespace {
 
-/// A journal whose answered head is at least so long is moved up.
+/// The journal is compacted only if at least this many entries are answered.
 constexpr std::size_t move_count_min = 1024;
 
 }  // namespace

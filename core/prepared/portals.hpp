@@ -16,11 +16,11 @@ class command_portal;
 
 /// A portal of the client, and the server that has it.
 struct portal {
-    /// It was bound in the segment that is being read: its server is not decided yet.
+    /// The Bind has been read, but not yet routed to a node.
     static constexpr int unplaced = -1;
-    /// The client has not closed it, but its server no longer has it.
+    /// The client has not closed the portal, but its server no longer has it.
     static constexpr int lost = -2;
-    /// It runs a command that pgtorii answers itself.
+    /// The portal runs a command that pgtorii answers itself.
     static constexpr int local = -3;
 
     prepared_ptr statement;
@@ -39,24 +39,25 @@ struct portal_loss {
     bool is_recovery_conflict = false;
 };
 
-/// What one great unit has needed is not kept for the small ones that follow: the longest list that
-/// is.
+/// A list with a larger capacity is freed after use, so that one large request does not hold memory
+/// during the small ones that follow.
 inline constexpr std::size_t kept_count_max = 256;
 
-/// The portals that a client has open, by name. Outside of a transaction none outlives its unit.
+/// The portals that a client has open, by name. Outside a transaction, no portal outlives its
+/// request.
 ///
-/// A Bind or Close counts from the moment it is read. After an error a server skips those that
-/// follow, and a segment may have to be read again: so a journal keeps what each name meant before,
-/// until the answer comes. Messages are read, sent and answered in one order, so each step costs
-/// the same however many are under way.
+/// A Bind or Close takes effect here as soon as it is read. But a server skips messages after an
+/// error, and unsent messages may have to be read again. So a journal keeps the previous portal of
+/// each name until the reply arrives. Messages are read, sent and answered in the same order, so
+/// each step takes constant time.
 class portals {
 public:
     /// Returns null if no portal of that name is open. Valid until the next change.
     const portal* find(std::string_view name) const;
     bool is_empty() const { return named_.empty() && !unnamed_.is_open; }
-    /// A portal is open on another server than `main`.
+    /// Returns true if a portal is open on a node other than `main`.
     bool has_away(int main) const { return !statements_away(main).empty(); }
-    /// What those portals run.
+    /// Returns the statements of the portals that are open on nodes other than `main`.
     std::vector<prepared_ptr> statements_away(int main) const;
     bool has_named() const { return !named_.empty() && has_open_named(); }
     bool has_named_on(int node) const;
@@ -79,29 +80,31 @@ public:
     void open_command(std::string_view name, prepared_ptr statement,
                       std::shared_ptr<command_portal> command);
     void close(std::string_view name);
-    /// The end of a transaction closes all of them.
+    /// Closes all portals, as the end of a transaction does.
     void close_all();
-    /// The portals that were opened since the last call are on this server.
+    /// Assigns the portals that were opened since the last call to this node.
     void place(int node);
     /// Marks the portals of a server as lost. They no longer count as open.
     void lose(portal_loss loss);
-    /// The client may have closed the portals of this server.
+    /// Forgets the portals of this node, because the client may have closed them.
     void forget(int node);
-    /// A transaction has ended on this server, and with AND CHAIN another has begun: no portal of
-    /// before is left on others. Here some may be newer, and the server knows itself which it has.
+    /// Forgets the portals of all other nodes, after COMMIT or ROLLBACK AND CHAIN on `node`. The
+    /// portals of `node` stay: some may belong to the new transaction, and the server rejects the
+    /// rest.
     void forget_elsewhere(int node);
 
-    /// For the journal. `type` is that of the message: 'B' or 'C'.
+    /// Saves the current portal of this name in the journal, before a Bind ('B') or Close ('C').
     void keep(char type, std::string_view name);
-    /// The oldest message of the journal that was not sent goes to `node`, as `number` of its type.
+    /// Records that the oldest unsent message of the journal goes to `node`. `number` is its
+    /// sequence number among the messages of its type.
     void note_sent(char type, int node, std::uint32_t number);
     void note_answered(char type, std::uint32_t number);
-    /// The unit has failed, and its transaction is still there: names mean what they meant before
-    /// the messages that were not answered.
+    /// Undoes the unanswered messages after a request has failed in a transaction that is still
+    /// open.
     void bring_back();
     void forget_journal();
 
-    /// The messages of the journal that were not sent will be read again: nothing is left of them.
+    /// Undoes the unsent messages, which will be read again.
     void go_back();
 
     void clear();
@@ -121,8 +124,8 @@ private:
     std::unordered_map<std::string, portal> named_;
     std::vector<std::string> unplaced_;
     std::vector<change> journal_;
-    std::size_t answered_count_ = 0;  // at the head of the journal
-    std::size_t sent_count_ = 0;      // likewise, the answered ones included
+    std::size_t answered_count_ = 0;  // the leading journal entries that are answered
+    std::size_t sent_count_ = 0;      // the leading journal entries that are sent or answered
     portal_loss last_loss_;
 };
 

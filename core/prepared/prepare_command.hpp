@@ -4,7 +4,7 @@
 
 namespace pgtorii::core {
 
-/// What a replay needs to know about `PREPARE name [(types)] AS query`.
+/// The parts of `PREPARE name [(types)] AS query` that are needed to replay it.
 struct prepare_command {
     std::string_view query;
     bool infers_types = false;  ///< The query may have a parameter without a declared type.

@@ -9,31 +9,32 @@
 
 namespace pgtorii::core {
 
-/// What names of prepared statements mean at a place of a unit that is being read: what the unit
-/// makes and closes comes before what servers have accepted from the session.
+/// Resolves the names of prepared statements while a request is being read. The request's own Parse
+/// and Close messages override the statements that servers have accepted earlier.
 ///
-/// Invariant: a segment that has to be read again finds every name as before it was read first.
+/// Invariant: if a segment (the part of a request for one node) is read again, every name resolves
+/// as it did the first time.
 class unit_names {
 public:
-    /// Null: it means nothing.
+    /// Returns null if no statement has this name.
     prepared_ptr find(const std::string& name, const prepared_statements& accepted) const;
-    /// The one that the unit has made; null: none.
+    /// Returns the statement that this request has prepared under the name, or null.
     const prepared_ptr& made(const std::string& name) const { return made_.get(name); }
-    /// All that are named and mean something.
+    /// Returns all named statements that currently exist.
     std::vector<prepared_ptr> all(const prepared_statements& accepted) const;
 
     void make(const prepared_ptr& statement);
     void close(std::string_view name) { closed_.emplace(name); }
-    /// A server has run DEALLOCATE.
+    /// Removes a statement after a server has run DEALLOCATE.
     void forget(const std::string& name) { made_.erase(name); }
     void forget_named() { made_.clear_named(); }
 
-    /// The segment at hand is about to change this name.
+    /// Saves the state of a name that the current segment is about to change.
     void keep(std::string_view name);
     void begin_segment() { before_.clear(); }
-    /// The segment will be read again, when more is known.
+    /// Undoes the changes of the current segment, which will be read again.
     void go_back();
-    /// Another unit begins.
+    /// Resets the object for the next request.
     void clear();
 
 private:
@@ -45,7 +46,7 @@ private:
 
     statements_by_name made_;
     std::unordered_set<std::string> closed_;
-    std::vector<name_before> before_;  // in the order in which the segment has changed them
+    std::vector<name_before> before_;  // the undo log of the current segment, oldest first
 };
 
 }  // namespace pgtorii::core

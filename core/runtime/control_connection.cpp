@@ -17,7 +17,7 @@ void control_connection::limit_to(clock::time_point deadline)
     timer_.expires_at(deadline);
     timer_.async_wait([weak = weak_from_this()](error_code failure) {
         const auto self = weak.lock();
-        // A wait that had ended already when the limit was moved is no limit any more.
+        // Ignore a timer that had already fired when the deadline was changed.
         if (failure || !self || clock::now() < self->deadline_) return;
         self->is_late_ = true;
         self->drop();

@@ -16,15 +16,14 @@
 
 namespace pgtorii::runtime {
 
-/// Errands whose threads have not ended yet: the process must not tear down what they use.
+/// The number of job threads that are still running. The process must not destroy what they use.
 inline std::atomic<int> errands_under_way{0};
 
-/// One piece of work on a thread of its own, for the control plane: what may take long, or hang for
-/// as long as it likes, as a resolver does. Nobody waits for its end but who wants the value:
-/// destroyed before that, the errand leaves its thread behind, which touches nothing any more but
-/// what `work` has captured by value.
+/// Runs one function on its own thread, for control-plane work that may block indefinitely, such as
+/// name resolution. The destructor does not wait: the thread keeps running, and then uses only what
+/// `work` has captured by value.
 ///
-/// Belongs to the thread of `home`; must go before its io_context.
+/// Only the thread of `home` may use the job, which must be destroyed before that io_context.
 template <class Value>
 class errand {
 public:
@@ -38,7 +37,7 @@ public:
             }).detach();
         } catch (const std::system_error&) {
             --errands_under_way;
-            has_failed_ = true;  // no thread can be made now
+            has_failed_ = true;  // the thread could not be created
         }
     }
     ~errand()
@@ -49,10 +48,10 @@ public:
     errand(const errand&) = delete;
     errand& operator=(const errand&) = delete;
 
-    /// It has ended; without a value when it could not begin.
+    /// Returns true if the job has finished, or could not be started and so has no value.
     bool is_over() const { return has_failed_ || shared_->value.has_value(); }
 
-    /// Returns when it is over, at `until`, or when the waiting task is stopped.
+    /// Returns when the job has finished, at `until`, or when the waiting task is stopped.
     awaitable<void> wait(clock::time_point until)
     {
         if (is_over()) co_return;
@@ -61,15 +60,15 @@ public:
         static_cast<void>(woken);
     }
 
-    /// Once, when it is over.
+    /// Moves the result out. Call it once, after the job has finished.
     std::optional<Value> take() { return std::exchange(shared_->value, std::nullopt); }
 
 private:
     struct shared : std::enable_shared_from_this<shared> {
         explicit shared(executor where) : home(where) {}
 
-        /// On the errand's thread. The lock keeps `home` alive: who destroys it destroys the errand
-        /// first.
+        /// Runs on the job's thread. The lock keeps `home` alive, because the job's destructor
+        /// takes the lock and runs before `home` is destroyed.
         void deliver(Value made)
         {
             const std::lock_guard guard{mutex};
@@ -83,13 +82,13 @@ private:
         }
 
         executor home;
-        std::mutex mutex;  // for `is_wanted`, which only the thread of `home` changes
+        std::mutex mutex;  // protects `is_wanted`, which only the thread of `home` changes
         bool is_wanted = true;
         std::optional<Value> value;
         std::vector<std::shared_ptr<timer>> waiters;
     };
 
-    /// One wait, for as long as it lives; the errand may end before it.
+    /// Registers a timer for the duration of one wait(). It may outlive the job.
     struct waiter {
         waiter(shared& of, clock::time_point until)
             : in(of.shared_from_this()),

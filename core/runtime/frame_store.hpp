@@ -5,7 +5,7 @@
 #include <new>
 #include <utility>
 
-// A sanitizer has to see that a frame is used after its end.
+// Frames are not reused under a sanitizer, which would otherwise miss a use after free.
 #if defined(__has_feature)
 #if __has_feature(address_sanitizer) || __has_feature(thread_sanitizer)
 #define PGTORII_KEEPS_NO_FRAMES
@@ -14,8 +14,7 @@
 
 namespace pgtorii::runtime {
 
-/// Memory of coroutines that have ended, for the next ones of this thread: each unit of a client
-/// has one of its own.
+/// A thread-local cache of coroutine frames, which saves an allocation for each client request.
 class frame_store {
 public:
     static void* take(std::size_t size)
@@ -38,7 +37,7 @@ private:
     struct unused {
         unused* next;
     };
-    /// Frames of one size.
+    /// The free frames of one size class.
     struct shelf {
         unused* first;
         std::size_t count;
@@ -51,7 +50,7 @@ private:
     {
         return (size + step / 2 - 1) / step;
     }
-    /// What the allocator gives anyway: an idle client has two frames, and shall pay for no more.
+    /// Rounds up only as far as malloc does anyway, since every idle client holds two frames.
     static constexpr std::size_t rounded(std::size_t size)
     {
         return number_of(size) * step + step / 2;

@@ -6,10 +6,9 @@
 
 namespace pgtorii::runtime::log {
 
-/// Appends an entry as a JSON object and a newline: one line of valid UTF-8, whatever bytes come
-/// in. Empty parts are left out; `verbosity` decides about the parts that append_entry() has lines
-/// for. `when.line` counts on by one. Source: PostgreSQL, runtime-config-logging, "Using
-/// JSON-Format Log Output", for the keys.
+/// Appends an entry as a JSON object on one line, which is valid UTF-8 for any input. Omits empty
+/// fields, applies `verbosity` as append_entry() does, and increments `when.line`. Source:
+/// PostgreSQL, runtime-config-logging, "Using JSON-Format Log Output", for the keys.
 void append_json(std::string& out, line_prefix::moment& when, config::message_level level,
                  const origin& from, const entry& what, config::verbosity verbosity,
                  const std::source_location& where);

@@ -21,7 +21,7 @@ bool repeats::lets_pass(config::message_level level, std::string_view text, std:
     }
     if (texts_.size() == text_count_max) {
         const auto rarest = std::ranges::min_element(texts_, {}, &followed::count);
-        if (rarest->what.count > 0) return true;  // all of them are floods
+        if (rarest->what.count > 0) return true;  // every tracked message is being suppressed
         texts_.erase(rarest);
     }
     texts_.push_back({.what = {.level = level,

@@ -12,32 +12,32 @@
 
 namespace pgtorii::runtime::log {
 
-/// Bounds what a flood of equal entries writes: of one text from one place at one level, about
-/// clients of one host,
-/// `count_max` pass in an `interval`; the others are counted. Pure: the time is an argument.
+/// Limits repeated log entries. Of those with the same text, source location, level and client
+/// host, `count_max` are written in each `interval`, and the rest are only counted. No I/O or
+/// clock.
 class repeats {
 public:
     static constexpr std::uint64_t count_max = 10;
     static constexpr std::chrono::seconds interval{1};
-    /// So many texts are followed at a time. The one that has come the least often makes room.
+    /// At most this many messages are tracked. The least frequent one is evicted.
     static constexpr std::size_t text_count_max = 64;
-    /// Of longer texts the beginning and the length are compared.
+    /// Longer messages are compared by their prefix and their length.
     static constexpr std::size_t text_bytes_max = 1000;
 
-    /// An entry that came too often: what is left to tell of it.
+    /// The summary of a suppressed message.
     struct held_back {
         config::message_level level{};
         std::source_location where;
-        std::string text;  ///< At most text_bytes_max of it.
-        std::string host;  ///< Of the client that it was about; empty: none.
+        std::string text;  ///< Truncated to text_bytes_max.
+        std::string host;  ///< The client's host, if any.
         std::uint64_t count = 0;
     };
 
-    /// Whether this entry is written. Ask take_ended() first.
+    /// Returns true if this entry should be written. Call take_ended() first.
     bool lets_pass(config::message_level level, std::string_view text, std::string_view host,
                    const std::source_location& where, clock::time_point now);
 
-    /// Forgets the intervals that are over, and returns what was held back in them.
+    /// Removes the intervals that have ended, and returns the messages suppressed in them.
     std::vector<held_back> take_ended(clock::time_point now);
 
 private:
@@ -48,7 +48,7 @@ private:
         clock::time_point until;
     };
 
-    std::vector<followed> texts_;  // by the ends of their intervals
+    std::vector<followed> texts_;  // sorted by `until`
 };
 
 }  // namespace pgtorii::runtime::log

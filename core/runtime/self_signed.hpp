@@ -7,14 +7,14 @@
 
 namespace pgtorii::runtime {
 
-/// Both in PEM.
+/// A certificate and its key, in PEM format.
 struct certificate_pair {
     std::string certificate;
     config::secret key;
 };
 
-/// A new key, and a certificate for `hosts` and localhost that is signed by it and valid for ten
-/// years. Throws tls_failure.
+/// Creates a key and a self-signed certificate for `hosts` and localhost, valid for ten years.
+/// Throws tls_failure.
 certificate_pair make_self_signed(const std::vector<std::string>& hosts);
 
 }  // namespace pgtorii::runtime

@@ -10,7 +10,8 @@
 namespace pgtorii::core {
 
 /// Remembers the statements by which users have set a role on a standby. That standby has replayed
-/// the role and its grant, so lag does not make it refuse the statement. One worker's.
+/// the role and its grant, so lag does not make it refuse the statement. Each worker has its own
+/// instance.
 class accepted_roles {
 public:
     struct use {

@@ -11,13 +11,13 @@ namespace {
 
 using routing::statement_kind;
 
-/// One that has more of them is nobody else's.
+/// A connection with more names is marked as usable by only one session.
 constexpr std::size_t name_count_max = 100;
 
 /// Stands for all local names that only a server can compute, whichever session has set them.
 constexpr std::string_view computed_locally = "*";
 
-/// The others PostgreSQL refuses.
+/// PostgreSQL rejects names with other characters.
 bool is_plain(std::string_view name)
 {
     return std::ranges::all_of(name, [](char c) {
@@ -31,7 +31,7 @@ bool is_custom(std::string_view name)
     return name.find('.') != std::string_view::npos;
 }
 
-/// Nobody has policies or views of his own there.
+/// System relations have no user-defined policies or views.
 bool is_of_system(std::string_view relation)
 {
     return relation.starts_with("pg_catalog.") || relation.starts_with("information_schema.") ||
@@ -53,7 +53,8 @@ bool is_blind(const routing::statement_facts& facts, bool has_begun)
     case statement_kind::empty:
     case statement_kind::begin:
     case statement_kind::deallocate: return true;
-    // No BEGIN on another link makes a transaction whose characteristics last as a chained one's.
+    // A BEGIN on another connection cannot reproduce how a chained transaction keeps its
+    // characteristics.
     case statement_kind::commit:
     case statement_kind::rollback: return !facts.chain || !has_begun;
     case statement_kind::savepoint:

@@ -11,35 +11,37 @@
 
 namespace pgtorii::core {
 
-/// Names of settings of users' own ("app.user") that a server has heard, or a session has told to
-/// any. PostgreSQL keeps a name until its connection ends, whatever becomes of the value: then
-/// current_setting('app.user', true) is '' and no more NULL. Pure, and one pointer.
+/// A set of names of custom settings, such as "app.user", that are defined on a server connection
+/// or by a session. PostgreSQL keeps such a name until the connection ends, even after RESET or a
+/// rollback: current_setting('app.user', true) then returns '' instead of NULL. No I/O; a copy
+/// shares the list.
 class custom_names {
 public:
-    /// What a statement tells to its server, even if it fails. A name that its text doesn't show is
-    /// `teller`'s alone, unless the setting is local. Whether it tells any.
+    /// Adds the names that a statement defines, even if it fails, and returns true if there are
+    /// any. A name that the SQL text does not show becomes a marker that is unique to `owner`,
+    /// unless the setting is local.
     bool add(const routing::statement_facts& told, session_key teller);
     bool add(std::span<const routing::assignment> assignments, session_key teller);
-    /// One that `teller`'s code has told; empty: not known which.
+    /// Adds a name that code run by `owner` has defined. An empty name stands for an unknown one.
     void add(std::string_view name, session_key teller);
     void add_all(const custom_names& others);
-    /// The same without names that no text has shown.
+    /// Works like add_all(), but omits the markers for unknown names.
     void add_known(const custom_names& others);
     /// Adds the mark for local names that only a server can compute.
     void add_computed_locally();
     void add_unknown(const custom_names& others);
-    /// A unit has failed: of what was told since `before`, nobody knows whether the server has
-    /// heard it, but for what is in `confirmed`. Such a name is foreign to everybody, and known to
-    /// none.
+    /// Handles a failed request. The server may or may not have defined the names that were added
+    /// since `before`, except those in `confirmed`. Each uncertain name becomes a marker that
+    /// matches no session's names.
     void doubt(const custom_names& before, const custom_names& confirmed);
-    /// Whether all of them are among `others`.
+    /// Returns true if this set is a subset of `others`.
     bool are_within(const custom_names& others) const;
-    /// Makes a server hear of those that it lacks of `wanted`; empty: there are none.
+    /// Returns SQL that defines the names of `wanted` that this set lacks, or an empty string.
     std::string statement_for(const custom_names& wanted) const;
-    /// Returns the names that SQL can ask for.
+    /// Returns the real names, without the markers.
     std::vector<std::string_view> known() const;
     bool is_empty() const { return !names_; }
-    /// Quick for copies.
+    /// Copies are compared by pointer.
     bool operator==(const custom_names& other) const
     {
         return names_ == other.names_ || names() == other.names();
@@ -51,11 +53,11 @@ private:
     void add(const list& more);
     const list& names() const;
 
-    std::shared_ptr<const list> names_;  // in order; null: none
+    std::shared_ptr<const list> names_;  // sorted; null if empty
 };
 
-/// Whether a text can't show if its server has heard a name, but by asking for one as SHOW does.
-/// `has_begun`: nor may it leave anything in its transaction but settings.
+/// Returns true if a query cannot observe which custom settings are defined on its connection. With
+/// `has_begun`, the query must also leave nothing but settings in its transaction.
 bool is_blind_to_custom_names(const routing::query_facts& facts, bool has_begun);
 
 }  // namespace pgtorii::core

@@ -34,8 +34,8 @@ restoration login_attempts::needed() const
     return restore_defaults(asked_.packet, *wanted(), *found(), asked_.allows_empty);
 }
 
-/// Options would hide configured values from the list. After an obstacle, a login without options
-/// finds out whether it is still there.
+/// Startup options would hide configured values from the list. If the defaults could not be
+/// restored, a login without options checks whether the cause persists.
 void login_attempts::plan(clock::time_point now)
 {
     began_ = now;

@@ -8,21 +8,22 @@
 
 namespace pgtorii::core {
 
-/// Decides how a connection logs in, until its defaults are known and are the wanted ones. That
-/// takes one attempt unless the server's defaults are new. Without I/O.
+/// Decides on the login attempts of a server connection, until its defaults (ALTER ROLE or ALTER
+/// DATABASE SET) are known to be the wanted ones. One attempt suffices unless the defaults have
+/// changed. No I/O.
 ///
-/// A query cannot tell which defaults the login before it has read. So a login counts only if it
-/// finds the version that was known before it began.
+/// A query cannot determine which defaults the preceding login has read. So a login is accepted
+/// only if the query finds the version that was known before the login began.
 class login_attempts {
 public:
     struct request {
         login_history& history;
         int node;
         std::string packet;         ///< The session's startup message.
-        login_defaults_ptr wanted;  ///< Null: any will do.
+        login_defaults_ptr wanted;  ///< Null if any defaults are acceptable.
         bool allows_empty = false;  ///< allow_empty_custom_settings
-        /// For a new session on a standby: the last known ones, wanted unless the standby's are
-        /// newer.
+        /// For a new session on a standby: the last known defaults. They are wanted unless the
+        /// standby has newer ones.
         login_defaults_ptr latest{};
     };
     enum class verdict : std::uint8_t { accepted, again, impossible };
@@ -43,7 +44,7 @@ public:
     /// The server has refused an attempt that is_restoring(). Another one follows.
     void on_refused(std::string_view message, clock::time_point now);
 
-    /// Returns the server's defaults after a verdict, or null if it does not tell them.
+    /// Returns the server's defaults after a verdict, or null if they could not be read.
     const login_defaults_ptr& found() const { return known_.defaults; }
     /// Returns the defaults that the connection must have. Requires found().
     const login_defaults_ptr& wanted() const;
@@ -58,7 +59,7 @@ private:
     request asked_;
     login_history::entry known_;
     std::string expected_version_;
-    std::string refusal_;  // of the options for that version
+    std::string refusal_;  // the error with which the server rejected the options for that version
     restoration plan_;
     login_query query_{login_query::way::none, false};
     clock::time_point began_;

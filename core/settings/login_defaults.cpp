@@ -14,7 +14,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Only superusers may set these, and no result depends on them. application_name is replayed.
+/// Returns true for settings whose defaults are not restored. Only superusers may set them, and no
+/// result depends on them. application_name is replayed separately.
 bool follows_server(std::string_view name)
 {
     constexpr auto prefixes = std::to_array<std::string_view>(

@@ -8,33 +8,35 @@
 
 namespace pgtorii::core {
 
-/// What a server gives to the new connections of one user and database. A connection keeps its role
-/// and its defaults until it ends, but follows the configuration files.
+/// The role and default settings that a server gives to new connections of one user and database. A
+/// connection keeps its role and its defaults until it ends, but follows the configuration files.
 struct login_defaults {
     /// By name in lower case. Values are in the server's encoding.
     using settings = std::map<std::string, std::string>;
 
     std::string version;         ///< Changes with the catalog rows that a login reads.
     std::int64_t loaded_at = 0;  ///< When the configuration files were read, by the server's clock.
-    std::uint64_t xmax = 0;      ///< Of the snapshot that listed them. Orders those of two servers.
-    std::string system;          ///< The system identifier, if the user may read it.
-    std::uint32_t role = 0;      ///< The OID.
-    std::string default_role;    ///< The OID of the "role" in `values`, if any.
-    settings values;             ///< From ALTER ROLE and ALTER DATABASE.
-    settings configured;         ///< From the configuration files, as far as they are known.
-    settings built_in;           ///< For the names in `values`, except custom ones.
+    /// The xmax of the query's snapshot. It shows which of two servers has newer defaults.
+    std::uint64_t xmax = 0;
+    std::string system;        ///< The system identifier, if the user may read it.
+    std::uint32_t role = 0;    ///< The OID.
+    std::string default_role;  ///< The OID of the "role" in `values`, if any.
+    settings values;           ///< From ALTER ROLE and ALTER DATABASE.
+    settings configured;       ///< From the configuration files, as far as they are known.
+    settings built_in;         ///< The boot_val of each name in `values`, except custom ones.
 
-    /// Returns a hash of the roles and `values` that is not zero.
+    /// Returns a nonzero hash of the roles and `values`.
     std::uint64_t id() const;
     /// Keeps the configured values that `values` hide, from an earlier login at the same server.
     void inherit(const login_defaults& earlier);
 };
 using login_defaults_ptr = std::shared_ptr<const login_defaults>;
 
-/// How a new connection gets other defaults than its server would give it.
+/// Describes how to give a new connection other defaults than the server's current ones.
 struct restoration {
-    std::string packet;      ///< The startup message, or empty if the session's own will do.
-    std::string obstacle{};  ///< A sentence, if no startup message will do.
+    std::string packet;  ///< The startup message, or empty if the session's own suffices.
+    /// The reason why no startup message can restore the defaults, if any.
+    std::string obstacle{};
 };
 
 /// Adds the `wanted` values that differ from the `found` ones to the options of a startup message,

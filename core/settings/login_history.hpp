@@ -8,7 +8,7 @@
 
 namespace pgtorii::core {
 
-/// What each server has last given to a login with one startup message. Any thread.
+/// The defaults that each server last gave to a login with a given startup message. Any thread.
 class login_history {
 public:
     struct entry {

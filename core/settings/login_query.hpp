@@ -13,7 +13,8 @@ namespace pgtorii::core {
 /// Asks a server for its login_defaults, and collects the answer. Without I/O.
 class login_query {
 public:
-    /// An administrator may have revoked catalogs. After an error, the next way is tried.
+    /// The source of the database's OID. An administrator may have revoked access to a catalog, so
+    /// the next method is tried after an error.
     enum class way : std::uint8_t { by_database, by_activity, none };
 
     /// Without `lists_values`, the answer has only the version and the load time.

@@ -7,8 +7,8 @@
 
 namespace pgtorii::core {
 
-/// Settings that decide what a text means when it is parsed: constants become values then, and stay
-/// so in a prepared statement.
+/// Returns true for settings that affect how SQL text is parsed. Literals are converted at that
+/// time, and keep their values in a prepared statement.
 inline bool is_of_texts(std::string_view name)
 {
     constexpr std::array<std::string_view, 11> names{
@@ -19,20 +19,20 @@ inline bool is_of_texts(std::string_view name)
     return std::ranges::find(names, name) != names.end();
 }
 
-/// Who the session is: other settings may be allowed to some only.
+/// Returns true for settings that change the current user, and so the right to change others.
 inline bool is_of_identity(std::string_view name)
 {
     return name == "role" || name == "session_authorization";
 }
 
-/// Of SET SESSION CHARACTERISTICS, which makes the settings default_transaction_...
+/// The name recorded for SET SESSION CHARACTERISTICS, which sets default_transaction_*.
 inline constexpr std::string_view characteristics = "session characteristics";
 
-/// Names of text search configurations are looked up when they are set.
+/// The value of this setting is resolved with the search_path at the time of the SET.
 inline constexpr std::string_view named_object = "default_text_search_config";
 
-/// PostgreSQL lets everybody set these, wherever names lead: the ones that clients set most. Of any
-/// other it may ask who wants it (PGC_SUSET, and whatever an extension brings).
+/// Common settings that any role may set, regardless of search_path. Any other setting may need a
+/// privilege (PGC_SUSET, or a setting of an extension).
 inline constexpr auto everybodys =
     std::to_array<std::string_view>({"bytea_output",
                                      "check_function_bodies",
@@ -69,7 +69,8 @@ inline bool is_ascii_sql(std::string_view text)
     return std::ranges::none_of(text, [](char each) { return (each & 0x80) != 0; });
 }
 
-/// Each part in quotes, since it may be a keyword: "app"."user".
+/// Returns a RESET statement. Each part of the name is quoted, since it may be a keyword:
+/// "app"."user".
 inline std::string reset_of(std::string_view name)
 {
     std::string sql = "RESET \"";

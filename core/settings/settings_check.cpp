@@ -35,7 +35,7 @@ struct look {
     }
 };
 
-/// Each part in quotes, since it may be a keyword: "app"."user".
+/// Quotes each part of the name, since it may be a keyword: "app"."user".
 std::string quoted_setting(std::string_view name)
 {
     std::string quoted = "\"";
@@ -76,7 +76,7 @@ std::vector<found_setting> settings_between(std::string_view expected, std::stri
     for (const auto& [name, value] : before.values) {
         if (!after.values.contains(name)) changes.push_back({name, {}});
     }
-    // Before the user changes, who may be allowed to set less.
+    // Set the values before changing the user, because the new user may have fewer privileges.
     for (const auto& [name, value] : after.values) {
         const auto there = before.values.find(name);
         if (there == before.values.end() || there->second != value)

@@ -1,4 +1,4 @@
-// How a server is brought to a record of settings, or from one to another.
+// Builds the statements that replay a session's recorded settings on a server connection.
 
 #include "core/settings/session_settings.hpp"
 
@@ -19,7 +19,7 @@ using routing::setting_change;
 
 namespace {
 
-/// SET [SESSION | LOCAL] ... as SET LOCAL ...
+/// Rewrites SET [SESSION | LOCAL] as SET LOCAL.
 std::string as_local(std::string_view set)
 {
     routing::lexer tokens{set};
@@ -53,8 +53,8 @@ std::vector<std::string> session_settings::statements_after(std::uint64_t versio
 
 std::vector<std::string> session_settings::recorded_namespace() const
 {
-    // RESET needs no statement: a fresh link is as it leaves things, and what came before it is
-    // forgotten here.
+    // A RESET needs no statement: a new connection has the default, and the record no longer has
+    // the earlier SET.
     std::vector<const entry*> deciding;
     for (const auto& [name, each] : kept().entries) {
         if (routing::is_namespace_setting(name) && !each.is_reset) deciding.push_back(&each);
@@ -76,7 +76,8 @@ std::vector<std::string> session_settings::namespace_statements() const
     return statements;
 }
 
-/// Where the session stands as it makes a setting; null: that is of no matter to it.
+/// Returns the user, role and search_path under which a setting is being set. Returns null if the
+/// setting does not depend on them.
 session_settings::origin_ptr session_settings::origin_of(std::string_view name) const
 {
     if (std::ranges::binary_search(everybodys, name)) return nullptr;
@@ -88,7 +89,7 @@ session_settings::origin_ptr session_settings::origin_of(std::string_view name) 
     return here == *start ? start : std::make_shared<const origin>(std::move(here));
 }
 
-/// Adds what leads from one place to another.
+/// Appends the statements that change the user, role and search_path from `at` to `to`.
 void session_settings::go(std::vector<setting>& way, origin& at, const origin& to)
 {
     const auto lead = [&way](std::string name, std::string& there, const std::string& wanted,
@@ -98,7 +99,7 @@ void session_settings::go(std::vector<setting>& way, origin& at, const origin& t
         way.push_back({std::move(name), wanted.empty() ? std::string{reset} : wanted});
         return true;
     };
-    // It resets the role, too.
+    // SET SESSION AUTHORIZATION also resets the role.
     if (lead("session_authorization", at.session_user, to.session_user,
              "RESET SESSION AUTHORIZATION")) {
         at.role.clear();
@@ -118,7 +119,7 @@ const session_settings::link_settings_ptr& session_settings::link_settings()
     std::ranges::sort(found, {}, [](const auto& each) { return each.second->version; });
     auto made = std::make_shared<std::vector<setting>>();
     origin at;
-    origin last;  // as the entries so far would have it, one after the other
+    origin last;  // the result of applying the entries so far in order
     for (const auto& [name, each] : found) {
         const std::string sql = each->is_reset ? "" : each->sql;
         if (*name == "session_authorization") {
@@ -131,7 +132,7 @@ const session_settings::link_settings_ptr& session_settings::link_settings()
             last.search_path = sql;
             go(*made, at, last);
         } else {
-            // SET SESSION CHARACTERISTICS makes these, too.
+            // SET SESSION CHARACTERISTICS also sets default_transaction_*.
             const bool ends_characteristics =
                 each->is_reset && name->starts_with("default_transaction_") &&
                 std::ranges::any_of(*made, [](const setting& earlier) {

@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-/// A reload makes new ones: who holds these goes on with what was.
+/// Immutable snapshots. A reload creates new ones, and existing pointers keep the old values.
 using settings_ptr = std::shared_ptr<const config::settings>;
 using rules_ptr = std::shared_ptr<const routing::rules>;
 

@@ -41,13 +41,14 @@ private:
         const auto octave = static_cast<std::size_t>(std::bit_width(units)) - 3;
         return std::min(octave * 4 + (units >> octave) - 4, bucket_count - 1);
     }
-    /// Keeps the proportions, and so the quantiles.
+    /// Halves all counts, which preserves the quantiles.
     void halve();
 
     std::array<std::uint32_t, bucket_count> counts_{};
 };
 
-/// Tells how an execution is counted. A call on the primary has the value of its routing::reason.
+/// Determines how an execution is counted. A call on the primary has the value of its
+/// routing::reason.
 enum class execution_kind : std::uint8_t {
     standby = static_cast<std::uint8_t>(routing::reason::local_command) + 1,
     cache,

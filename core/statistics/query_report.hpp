@@ -17,8 +17,8 @@ namespace pgtorii::core {
 /// Names a row of the query statistics. Immutable, so that any thread may read it.
 struct query_identity {
     std::uint64_t fingerprint = 0;
-    std::string login_user;  ///< As the client has authenticated.
-    std::string user;        ///< On the servers, as is the database.
+    std::string login_user;  ///< The name under which the client has authenticated.
+    std::string user;        ///< The name on the servers, like `database`.
     std::string database;
     std::string text;  ///< Normalized from a statement of this user.
 };

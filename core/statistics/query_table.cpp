@@ -53,7 +53,7 @@ query_table::handle query_table::insert(key wanted, query_identity identity, clo
     const auto bytes = bytes_of(identity);
     if (bytes_ + bytes > bytes_max_ && bytes <= bytes_max_ && now != stuck_at_) {
         age(now);
-        // A pass reads all entries, so it makes room for many.
+        // An eviction pass reads all entries, so it frees an eighth of the table at once.
         evict_down_to((bytes_max_ - bytes) / 8 * 7);
         if (bytes_ + bytes > bytes_max_) stuck_at_ = now;
     }

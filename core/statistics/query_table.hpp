@@ -29,7 +29,8 @@ public:
         key id;
         std::uint32_t use_count = 0;
         query_row row;
-        clock::duration forgotten_cost{};  // the part of its cost that no longer protects it
+        // The part of the cost that has decayed, and no longer protects the entry from eviction.
+        clock::duration forgotten_cost{};
     };
     struct release {
         void operator()(entry* used) const { --used->use_count; }
@@ -52,7 +53,7 @@ public:
         auto* const found = recent_[key_hash{}(wanted) % recent_.size()];
         return found && found->id == wanted ? use(*found) : nullptr;
     }
-    /// Adds an entry that find() has not found. Returns null if no room can be made.
+    /// Adds an entry that find() has not found. Returns null if eviction cannot free enough memory.
     handle insert(key wanted, query_identity identity, clock::time_point now);
 
     void resize(std::size_t bytes_max);

@@ -30,24 +30,24 @@ constexpr std::string_view parameter_of(client_limit limit)
     return names[static_cast<std::size_t>(limit)];
 }
 
-/// What became of a client's cancel request.
+/// The outcome of a client's cancel request.
 enum class cancel_result : std::uint8_t { local, forwarded, unknown, failed, throttled };
 inline constexpr std::array cancel_result_names{"local", "forwarded", "unknown", "failed",
                                                 "throttled"};
 
-/// What a connection had in the place of a PROXY protocol header.
+/// The outcome of reading the PROXY protocol header of a connection.
 enum class proxy_result : std::uint8_t { proxied, local, missing, invalid, unexpected };
 inline constexpr std::array proxy_result_names{"proxied", "local", "missing", "invalid",
                                                "unexpected"};
 
-/// What the sessions of one worker do and have done. The worker writes, any thread reads.
+/// The statistics of one worker's sessions. Only that worker writes them; any thread may read.
 struct alignas(64) worker_figures {
-    activity_tallies sessions;  ///< Those that have not logged in; see pool_figures.
-    duration_tally turn_waits;  ///< How long sessions have stood in the queue for a turn.
-    /// How long servers have worked at units, by node and routing::target.
+    activity_tallies sessions;  ///< Only sessions that have not logged in; see pool_figures.
+    duration_tally turn_waits;  ///< How long sessions have waited for a pool slot.
+    /// The durations of requests on the servers, by node and routing::target.
     std::array<std::array<duration_tally, 2>, node_counters::node_count_max> units;
-    std::array<tally, node_counters::node_count_max> busy;  ///< Units under way, by node.
-    /// Units by the reason for their way. The last reason counts in the array's size.
+    std::array<tally, node_counters::node_count_max> busy;  ///< Requests in progress, by node.
+    /// Requests by routing::reason. The size assumes that local_command is the last reason.
     std::array<tally, static_cast<std::size_t>(routing::reason::local_command) + 1> reasons;
     std::array<tally, 3> interrupted_commits;  ///< By commit_outcome.
     std::array<tally, 4> rejected_clients;     ///< By client_limit.
@@ -63,7 +63,7 @@ struct alignas(64) worker_figures {
     tally& of(session_activity what) { return sessions[static_cast<std::size_t>(what)]; }
 };
 
-/// Measures one unit, for as long as this object lives, as work of the server that it began at.
+/// Times one request, and counts it as in progress on its first node while this object exists.
 class unit_watch {
 public:
     unit_watch(worker_figures& figures, int node, routing::decision why, clock::time_point now)
@@ -79,7 +79,7 @@ public:
     unit_watch(const unit_watch&) = delete;
     unit_watch& operator=(const unit_watch&) = delete;
 
-    /// The unit was answered.
+    /// Records the duration of the completed request.
     void finish(clock::time_point now) { lengths_.add(now - began_); }
     clock::time_point began() const { return began_; }
 
@@ -89,20 +89,20 @@ private:
     clock::time_point began_;
 };
 
-/// What the sessions of one database and user have done on one worker, as PgBouncer's SHOW STATS
-/// counts it: a query is what ends with a ReadyForQuery.
+/// The statistics of one database and user on one worker. As in PgBouncer's SHOW STATS, each
+/// ReadyForQuery counts as one query.
 struct alignas(64) pool_figures {
     activity_tallies sessions;
     tally transactions;
     tally queries;
     tally received_bytes;  ///< From clients.
     tally sent_bytes;
-    tally transaction_time;  ///< In microseconds, as the two below.
+    tally transaction_time;  ///< The three times are in microseconds.
     tally query_time;
     tally wait_time;
 };
 
-/// The same of all workers and users, at a moment.
+/// A snapshot of one database's statistics, summed over all workers and users.
 struct database_counts {
     std::string name;
     std::uint64_t transactions = 0;
@@ -114,46 +114,46 @@ struct database_counts {
     std::chrono::microseconds wait_time{};
 };
 
-/// The same of one user.
+/// A snapshot of the statistics of one database and user, summed over all workers.
 struct pool_counts {
     std::string user;
     database_counts totals;
     std::array<std::uint64_t, 5> sessions{};  ///< By session_activity.
 };
 
-/// The figures of all sessions since the start. Any thread.
+/// The statistics of all sessions since startup. Any thread.
 class figures_board {
 public:
     explicit figures_board(int worker_count);
 
     worker_figures& of_worker(int worker) { return *workers_[static_cast<std::size_t>(worker)]; }
-    /// For a session that has logged in. Valid as long as this object. Databases that come when
-    /// there are database_count_max share those of the name "". Likewise the users of a database
-    /// when there are pool_count_max pools.
+    /// Returns the counters for a session that has logged in, which live as long as this object.
+    /// Databases beyond database_count_max share the counters of the name "", and so do the users
+    /// of a database beyond pool_count_max pools.
     pool_figures& of_pool(std::string_view database, std::string_view user, int worker);
     static constexpr std::size_t database_count_max = 1'000;
     static constexpr std::size_t pool_count_max = 1'000;
 
     std::uint64_t session_count(session_activity what) const;
     duration_counts turn_waits() const;
-    /// Of the targets primary and balanced.
+    /// Returns the durations of requests. `where` must be `primary` or `balanced`.
     duration_counts units(int node, routing::target where) const;
     std::uint64_t busy_count(int node) const;
-    /// How many units went their way for this reason.
+    /// Returns the number of requests that were routed for this reason.
     std::uint64_t reason_count(routing::reason why) const;
     /// Returns how many interrupted commits resolve_commits has given this final outcome.
     std::uint64_t commit_count(commit_outcome outcome) const;
     std::uint64_t rejected_count(client_limit limit) const;
     std::uint64_t count_of(cancel_result what) const;
     std::uint64_t count_of(proxy_result what) const;
-    /// By name.
+    /// The result is sorted by name.
     std::vector<database_counts> databases() const;
-    /// By database and user.
+    /// The result is sorted by database and user.
     std::vector<pool_counts> pools() const;
 
 private:
     std::vector<std::unique_ptr<worker_figures>> workers_;
-    mutable std::mutex mutex_;  // for the map; what stands in it never moves
+    mutable std::mutex mutex_;  // protects the map, whose elements have stable addresses
     using by_user = std::map<std::string, std::unique_ptr<pool_figures[]>, std::less<>>;
     std::map<std::string, by_user, std::less<>> databases_;  // each array is by worker
     std::size_t pool_count_ = 0;

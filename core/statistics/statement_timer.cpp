@@ -48,8 +48,9 @@ void statement_timer::forget_portal(std::uint32_t portal)
 
 bool statement_timer::is_batch_over(clock::time_point now) const
 {
-    // The completion of a BEGIN arrives with the first rows of the next statement, whose time it
-    // is. But a pipeline of nothing else must not keep its statements for ever.
+    // The completion of a BEGIN arrives with the first rows of the next statement, and the time
+    // belongs to that statement. But a pipeline of only fast statements must not grow the batch
+    // forever.
     constexpr std::size_t quick_count_max = 16;
     return now != answered_at_ && (batch().size() > quick_count_max ||
                                    std::ranges::any_of(batch(), &statement::may_be_slow));

@@ -20,13 +20,13 @@ namespace pgtorii::core {
 /// BEGIN, get none. A batch begins when it is sent, or when the batch before it is answered.
 class statement_timer {
 public:
-    /// Tells which part of an execution a message asks for.
+    /// The part of an execution that a message requests.
     enum class part : std::uint8_t {
         whole,
         first_fetch,  ///< An Execute with a row limit.
         later_fetch,  ///< A further Execute of that portal.
         prepare,      ///< SQL's PREPARE.
-        parse,        ///< Without an Execute after it, as is `bind`.
+        parse,        ///< A Parse without an Execute after it. Likewise for `bind`.
         bind,
     };
     struct statement {
@@ -36,7 +36,7 @@ public:
         execution_kind counts_as = execution_kind::local;
         statement_timer::part part = part::whole;
         std::int16_t node = -1;
-        std::uint32_t portal = 0;  ///< Of a fetch: the hash of the portal's name.
+        std::uint32_t portal = 0;  ///< For a fetch, the hash of the portal's name.
         prepared_ptr prepared{};   ///< Null in a Query, and for an unknown portal.
 
         bool may_be_slow() const;
@@ -94,15 +94,16 @@ public:
     }
     /// Returns true if a completion at `now` would not belong to the answered batch.
     bool is_batch_over(clock::time_point now) const;
-    /// Takes a completion. An unparsed text may have more of them than it has statements here.
+    /// Handles a completion. An unparsed query may have more completions than statements in this
+    /// list.
     void complete(std::uint64_t rows, clock::time_point now);
-    /// Takes an error. It belongs to the oldest unanswered statement, or else to the commit of the
-    /// last one. The server skips the others.
+    /// Handles an error. It belongs to the oldest unanswered statement, or else to the commit of
+    /// the last one. The server skips the others.
     void fail(clock::time_point now);
     /// Works like fail() for an error that is not the server's. Any of the unanswered statements
     /// may have been running, so all of them fail.
     void abandon(clock::time_point now);
-    /// Takes the end of the request. The implicit commit counts for the last batch.
+    /// Handles the end of the request. The implicit commit counts for the last batch.
     void finish(clock::time_point now) { answered_at_ = now; }
     /// Forgets the unanswered statements, which will be sent again. Their time counts as waiting.
     void retry(clock::time_point now);

@@ -44,11 +44,11 @@ struct name_entry {
     };
     std::vector<match> matches;   ///< Sorted by schema.
     char builtin_volatility = 0;  ///< The highest one; zero if nothing built in has the name.
-    bool has_domain = false;      ///< With the name of these functions.
+    bool has_domain = false;      ///< A domain has the same name as these functions.
     std::string converted;        ///< For entry_kind::converted_name.
 };
 
-/// What a read of a relation involves.
+/// The tables and code that a read of a relation involves.
 struct relation_entry {
     static constexpr std::size_t table_count_max = 1000;
     /// "schema.name" of the relation and its descendants. If there are more than table_count_max,
@@ -60,20 +60,20 @@ struct relation_entry {
     char kind = 0;  ///< pg_class.relkind
     bool is_system = false;
     bool has_row_security = false;
-    bool has_unlogged = false;  ///< Including descendants, like the next one.
+    bool has_unlogged = false;  ///< This flag and the next also cover descendants.
     bool has_foreign = false;
     oid row_type = 0;
-    std::vector<oid> column_types;  ///< User-defined ones.
+    std::vector<oid> column_types;  ///< Only user-defined types.
     code_summary code;              ///< The query of a view, and policies.
 };
 
-/// What a write to a relation or its descendants runs. Events are bits of table_event.
+/// The code that a write to a relation or its descendants runs. Events are bits of table_event.
 struct writes_entry {
     struct action {
         unsigned events = 0;
         code_summary code;
         bool is_deferrable = false;
-        std::string user{};  ///< The role that runs it, unless that is the writer.
+        std::string user{};  ///< The role that runs the action, unless it is the writing role.
     };
     struct cascade {
         unsigned events = 0;
@@ -87,12 +87,12 @@ struct writes_entry {
 };
 
 struct function_entry {
-    unsigned declared_effects = 0;  ///< Those of its volatility.
+    unsigned declared_effects = 0;  ///< The effects implied by its volatility.
     bool is_immutable = false;
     std::string user;  ///< The owner, if it is SECURITY DEFINER.
     std::optional<std::string> search_path;
-    std::vector<oid> arguments;          ///< Their types, including those of OUT arguments.
-    std::vector<oid> support_functions;  ///< Of an aggregate.
+    std::vector<oid> arguments;          ///< The argument types, including OUT arguments.
+    std::vector<oid> support_functions;  ///< The support functions of an aggregate.
     code_summary code;
 };
 
@@ -111,7 +111,7 @@ struct environment_entry {
     struct cast {
         oid source = 0;
         oid target = 0;
-        oid function = 0;  ///< Zero if it has none.
+        oid function = 0;  ///< Zero if the cast has no function.
         bool is_implicit = false;
     };
     std::vector<cast> casts;
@@ -121,10 +121,10 @@ struct environment_entry {
 
 /// How names resolve for one role and search_path.
 struct path_entry {
-    std::vector<std::string> schemas;  ///< As the server searches them.
+    std::vector<std::string> schemas;  ///< In the server's search order.
     std::string setting;
     std::string user;
-    std::string encoding;            ///< The client's, if its names need a conversion.
+    std::string encoding;            ///< The client encoding, if names must be converted.
     std::string signature;           ///< See effect_check.
     bool is_catalog_hidden = false;  ///< The role may not read the system catalogs.
 };
@@ -138,11 +138,12 @@ struct catalog_entry {
                  std::unique_ptr<path_entry>>
         content;
     std::uint64_t definition = 0;  ///< A hash of its rows, the same in every pgtorii.
-    std::uint64_t version = 0;     ///< Also covers what only results depend on: TRUNCATE, roles.
-    name_mask names = 0;           ///< DDL on other names leaves it unchanged.
+    /// A hash that also covers changes that affect only results: TRUNCATE, roles.
+    std::uint64_t version = 0;
+    name_mask names = 0;  ///< Only DDL on these names can change the entry.
     std::size_t bytes = 0;
 
-    /// Returns null if it holds something else.
+    /// Returns null if the entry has another type.
     template <class Content>
     const Content* as() const
     {

@@ -13,9 +13,10 @@ namespace pgtorii::routing {
 
 struct catalog_namespace {
     std::string key;
-    /// Bring a new connection of the session's pool into this namespace, in order.
+    /// The statements that apply these settings to a new connection of the session's pool, in
+    /// order.
     std::vector<std::string> statements;
-    /// A hash of effect_check::signature, as of the last lookup. Home worker only.
+    /// A hash of effect_check::signature, as of the last lookup. Only the owning worker uses it.
     std::size_t signature = 0;
     // The backoff after failed lookups. Any thread.
     std::atomic<clock::time_point> retry_at{};

@@ -36,7 +36,7 @@ entry_ptr make_entry(const entry_key& key, std::span<const catalog_row> rows,
 /// Splits the body of a DataRow. Returns false unless it has exactly that many fields.
 [[nodiscard]] bool read_row(std::span<const std::byte> body, std::span<std::string_view> fields);
 
-/// Returns the bytes of a text in hexadecimal.
+/// Decodes hexadecimal digits.
 std::string from_hex(std::string_view digits);
 
 }  // namespace pgtorii::routing

@@ -62,7 +62,7 @@ catalog_store::group catalog_store::group_of(const entry_key& key)
     case entry_kind::search_path: return paths;  // its key has the version of the environment
     case entry_kind::converted_name: return constant;
     case entry_kind::function: return is_builtin ? constant : functions;
-    case entry_kind::function_name: return relations;  // which include domains
+    case entry_kind::function_name: return relations;  // these entries include domains
     case entry_kind::operator_name: return system;
     default: return is_builtin ? system : relations;
     }

@@ -33,22 +33,23 @@ public:
     /// unchanged, or that a series of DDL keeps changing. It ends when the checks of such
     /// statements have cost as much as the lookup would.
     bool postpone_read(const entry_key& key, bool is_for_ddl);
-    /// Returns the floor for what no DDL changes in a way that matters to verdicts.
+    /// Returns the minimum revision for entries that DDL cannot change in a way that affects a
+    /// verdict.
     revision last_check() const { return last_check_; }
     /// Notes that a name has no object in the schemas with the hash `where`. Returns true if the
     /// entry must be read again: it was read for other schemas, and these may be newer.
     bool note_absence(const entry_key& key, std::uint64_t where);
-    /// Returns true, once, if a name that had a meaning has gained another one.
+    /// Returns true, once, if a name that already matched an object now matches another as well.
     bool take_new_match(const entry_key& key);
     /// Returns an entry whether it is fresh or not, or null.
     entry_ptr peek(const entry_key& key) const;
 
-    /// Makes those entries stale that a change of this scope may concern. `is_ddl`: the change is
-    /// known, so a difference that shows later is expected.
+    /// Marks the entries that a change of this scope may affect as stale. With `is_ddl`, the change
+    /// is known, so a difference that is found later is expected.
     void invalidate(ddl_scope scope, revision now, bool is_ddl = false);
     /// Makes the entries of these names stale, after DDL.
     void invalidate(name_mask names, revision now);
-    /// Returns the revision of the last such DDL on one of these names.
+    /// Returns the revision of the last DDL on one of these names.
     revision last_ddl_on(name_mask names) const;
     /// Returns the revision of the last DDL that has made entries stale whatever their names.
     revision last_wide_ddl() const
@@ -60,12 +61,14 @@ public:
     /// Makes the search paths stale, whose defaults may come from a file or an older connection.
     void invalidate_paths(revision now) { stale_before_[paths] = now; }
 
-    /// What a new entry shows, from the least to the most serious.
+    /// How a new entry differs from the stored one, from the least to the most serious.
     enum class change : std::uint8_t {
         none,
         added,    ///< A function or type is new to the store, and a standby may have an older one.
-        version,  ///< Results that depend on it have another key.
-        code,     ///< After known DDL. Other DDL may have come first, and have hidden writes.
+        version,  ///< Cached results that depend on the entry get another key.
+        /// Code has changed after known DDL. Unknown DDL may have preceded that, and have hidden
+        /// writes.
+        code,
         unexpected,  ///< Statements may have been judged by an outdated definition.
     };
     change put(const entry_key& key, entry_ptr entry, revision read_at);
@@ -86,13 +89,13 @@ private:
     struct slot {
         entry_ptr entry;
         revision read_at = 0;
-        std::uint64_t used_in = 0;  // period; zero if it was only read ahead
+        std::uint64_t used_in = 0;  // the period of the last use; zero if only prefetched
         std::list<const std::pair<const entry_key, slot>*>::iterator place;
-        bool is_doubted = false;  // by note_absence()
+        bool is_doubted = false;  // note_absence() requires another read
         bool is_used_since_read = false;
         bool has_new_match = false;
         std::uint32_t read_count = 0;       // in the period of its last use
-        std::uint32_t unchanged_count = 0;  // the last of those reads that found no difference
+        std::uint32_t unchanged_count = 0;  // consecutive recent reads that found no change
         std::uint32_t postponed_count = 0;  // since the last read
     };
     struct key_hash {

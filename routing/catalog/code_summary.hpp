@@ -13,28 +13,31 @@ using oid = std::uint32_t;
 /// FirstNormalObjectId: initdb has created all objects below it.
 inline constexpr oid first_user_oid = 16384;
 
-/// What code does by itself, as bits.
+/// The direct effects of a piece of code, as bits.
 namespace effect {
 inline constexpr unsigned unknown = 1U << 0U;       ///< Anything, including DDL.
 inline constexpr unsigned leaves_state = 1U << 1U;  ///< Needs a session state check.
-inline constexpr unsigned sets_state = 1U << 2U;    ///< Is seen to set or to lock for the session.
+/// Visibly changes a setting or takes a session-level lock.
+inline constexpr unsigned sets_state = 1U << 2U;
 inline constexpr unsigned computes_setting_name = 1U << 3U;
 inline constexpr unsigned advances_sequence = 1U << 4U;
 inline constexpr unsigned reads_sequence = 1U << 5U;  ///< currval(), lastval()
 inline constexpr unsigned needs_primary = 1U << 6U;   ///< A standby refuses it: pg_notify().
 inline constexpr unsigned writes_unknown = 1U << 7U;
-inline constexpr unsigned takes_transaction_lock = 1U << 8U;  ///< An advisory one.
+inline constexpr unsigned takes_transaction_lock = 1U << 8U;  ///< An advisory lock.
 inline constexpr unsigned locks_rows = 1U << 9U;
 inline constexpr unsigned uses_cursor = 1U << 10U;
 inline constexpr unsigned reads_server_state = 1U << 11U;
 inline constexpr unsigned varies = 1U << 12U;         ///< Its result can change without a write.
-inline constexpr unsigned reads_setting = 1U << 13U;  ///< Or the role.
+inline constexpr unsigned reads_setting = 1U << 13U;  ///< Reads a setting or the current role.
 inline constexpr unsigned is_volatile = 1U << 14U;
 inline constexpr unsigned runs_ddl = 1U << 15U;  ///< Fires event triggers.
 inline constexpr unsigned reads_unknown = 1U << 16U;
 inline constexpr unsigned reads_transaction_time = 1U << 17U;
-inline constexpr unsigned computes_local_name = 1U << 18U;  ///< Of a custom setting.
-inline constexpr unsigned catches_refusal = 1U << 19U;      ///< A standby's refusal of a write.
+/// Computes the name of a local custom setting.
+inline constexpr unsigned computes_local_name = 1U << 18U;
+/// May catch the error that a write raises on a standby.
+inline constexpr unsigned catches_refusal = 1U << 19U;
 /// Reads what a write can change without naming it: a catalog, a foreign table, a large object.
 inline constexpr unsigned reads_beyond_tables = 1U << 20U;
 }  // namespace effect
@@ -70,16 +73,16 @@ struct name_use {
     friend auto operator<=>(const name_use&, const name_use&) = default;
 };
 
-/// What statements or stored expressions do by themselves, and what they refer to.
+/// The direct effects of statements or stored expressions, and the objects that they refer to.
 struct code_summary {
     unsigned effects = 0;
     std::vector<name_use> names;
     std::vector<oid> functions;
-    std::vector<oid> types;  ///< User-defined types whose values it makes.
+    std::vector<oid> types;  ///< User-defined types whose values the code creates.
     std::vector<oid> relations;
     std::vector<oid> written_relations;
-    std::vector<std::string> custom_settings;   ///< That it sets or reads.
-    std::vector<std::string> temporary_tables;  ///< That it creates.
+    std::vector<std::string> custom_settings;   ///< Those that the code sets or reads.
+    std::vector<std::string> temporary_tables;  ///< Those that the code creates.
     /// A default or constraint of one of `temporary_tables` may call a function with effects.
     bool may_store_calls = false;
 
@@ -87,7 +90,7 @@ struct code_summary {
     void add_setting(std::string_view name, bool is_local);
     /// Records a use of a type's values.
     void add_type(oid type);
-    /// Returns true if it refers to anything besides `types`.
+    /// Returns true if the code refers to anything besides `types`.
     bool uses_objects() const { return !names.empty() || !functions.empty() || !relations.empty(); }
     /// Sorts the lists and removes duplicates.
     void compact();
@@ -97,7 +100,7 @@ struct code_summary {
 /// Adds the names that a statement uses, whether a client or a function runs it.
 void add_names(const statement_facts& statement, code_summary& into);
 
-/// Returns true if the catalog has nothing to say about a text.
+/// Returns true if a query has no name that needs a catalog lookup.
 bool is_nameless(const query_facts& text);
 
 }  // namespace pgtorii::routing

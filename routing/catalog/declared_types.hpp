@@ -21,7 +21,8 @@ private:
         query_facts_ptr text;
         query_facts_ptr typed;
     };
-    std::array<entry, 251> recent_;  // a prime, since the hash has an aligned address
+    // The size is prime, since the hash includes an aligned address.
+    std::array<entry, 251> recent_;
 };
 
 }  // namespace pgtorii::routing

@@ -11,7 +11,8 @@
 
 namespace pgtorii::routing {
 
-/// What one run of queries/effect_check.sql leaves for the next run on the same connection.
+/// The counters that one run of queries/effect_check.sql leaves for the next run on the same
+/// connection.
 struct counter_baseline {
     /// A hash of the pending counters that the next run finds if it follows no write to a catalog.
     std::uint64_t pending = 0;
@@ -26,9 +27,9 @@ struct effect_check {
     /// is complete.
     using counters = std::array<std::string, 4>;
     counters shared;
-    /// What the connection may have changed besides that which `shared` has counted.
+    /// The scope of this connection's changes that `shared` does not include yet.
     ddl_scope pending = ddl_scope::none;
-    bool has_temporary = false;  ///< Objects.
+    bool has_temporary = false;  ///< The session has temporary objects.
     std::vector<std::string> temporary_names;
     std::string signature;  ///< The values of `names_settings`.
     /// The settings by which names resolve, in an order in which they can be set.

@@ -4,7 +4,8 @@
 
 namespace pgtorii::routing {
 
-/// Also looks at two entries when there is room, so that those of evicted texts do not pile up.
+/// Also examines two entries when the cache is not full, so that entries for expired queries do not
+/// accumulate.
 void facts_memo::make_room(std::size_t wanted)
 {
     for (int count = 0; !by_age_.empty(); ++count) {
@@ -33,7 +34,8 @@ const catalog_facts* facts_memo::put(const catalog_namespace_ptr& space,
          {&facts.tables, &facts.trees, &facts.written_tables, &facts.missing_relations,
           &facts.temporary_tables, &facts.searched_names}) {
         bytes += names->capacity() * sizeof(std::string);
-        for (const auto& each : *names) bytes += each.size() + sizeof(std::uint32_t);  // its key
+        // The hash in table_keys.
+        for (const auto& each : *names) bytes += each.size() + sizeof(std::uint32_t);
     }
     make_room(bytes);
     const auto [place, is_new] = entries_.try_emplace({space.get(), text.get()});

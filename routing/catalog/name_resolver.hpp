@@ -52,7 +52,7 @@ public:
         char builtin_volatility = 0;  ///< See name_entry.
         bool has_domain = false;
     };
-    /// Returns what a name may mean. That includes all overloads.
+    /// Returns the objects that a name may refer to, including all overloads.
     candidates resolve(const name_use& use, const name_scope& scope);
 
     /// Returns a hash of the versions of all objects that were found.
@@ -64,7 +64,7 @@ public:
     bool has_new_rival() const { return has_new_rival_; }
     bool is_provisional() const { return !postponed_.empty(); }
     bool is_complete() const { return missing_.empty(); }
-    /// Returns what must be read, and what is worth reading with it.
+    /// Returns the keys that must be read, and those worth prefetching with them.
     std::vector<entry_key> take_missing();
 
 private:

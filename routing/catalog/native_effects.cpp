@@ -19,7 +19,7 @@ struct prefix_effects {
 constexpr unsigned lasting_effect = effect::leaves_state | effect::sets_state;
 constexpr unsigned hidden_write = effect::needs_primary | effect::writes_unknown;
 
-/// The first match counts. These are also the prefixes of the functions' symbols in C.
+/// The first match applies. These are also the prefixes of the functions' symbols in C.
 constexpr auto builtin_prefixes = std::to_array<prefix_effects>({
     {"set_config", lasting_effect | effect::unknown | effect::computes_setting_name},
     {"setseed", lasting_effect},

@@ -12,12 +12,12 @@ namespace pgtorii::routing {
 struct call_context {
     enum class origin : std::uint8_t { call, read, write };
     origin from = origin::call;
-    bool is_in_text = true;  ///< The client's text names it.
+    bool is_in_text = true;  ///< The client's query names the object directly.
     /// Inside a function, volatility and row locks do not decide the route.
     bool is_in_function = false;
     bool is_in_immutable = false;  ///< The planner may turn the result into a constant.
-    bool is_deferred = false;      ///< It may run at COMMIT, under another search_path.
-    /// It only runs if a value is coerced to the domain of a column, as in "column = '{1}'".
+    bool is_deferred = false;      ///< The code may run at COMMIT, under another search_path.
+    /// The code only runs if a value is coerced to the domain of a column, as in "column = '{1}'".
     bool is_coercion = false;
     std::uint16_t scope = 0;
     friend auto operator<=>(const call_context&, const call_context&) = default;
@@ -107,7 +107,7 @@ private:
     std::set<object_visit> visited_;
     std::set<std::pair<name_use, call_context>> used_names_;
     std::vector<object_visit> pending_;
-    std::set<oid> value_types_;  ///< Of which the statement may have values.
+    std::set<oid> value_types_;  ///< The types of which the statement may have values.
     // Each of these visits is due when its type is among value_types_.
     std::set<std::pair<oid, object_visit>> waiting_casts_;
     std::set<std::pair<oid, object_visit>> waiting_overloads_;  ///< Also for temporary tables.

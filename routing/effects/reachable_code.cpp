@@ -31,8 +31,8 @@ bool may_be_truncated(const name_use& use)
     return use.what != name_use::kind::field && (is_long(use.schema) || is_long(use.name));
 }
 
-/// Few reads coerce anything, so only the lasting effects that are seen count. Otherwise a domain
-/// with a validator in PL/Perl would add a check to each read of its tables.
+/// Few reads coerce anything, so only visible, lasting effects are kept. Otherwise a domain with a
+/// validator in PL/Perl would add a check to each read of its tables.
 unsigned effects_of_coercion(unsigned effects)
 {
     using namespace effect;
@@ -160,7 +160,7 @@ void code_walk::add_name(const name_use& use, const call_context& context)
         if (is_relation && !found.objects.empty()) facts_.names_no_permanent_relation = false;
     } else {
         if (is_ddl && !found.objects.empty()) add_effects(effect::unknown, context);
-        // Whether the session still has temporary tables takes a check.
+        // Only a session state check can show whether temporary tables remain.
         if (use.what == dropped_relation) add_effects(effect::leaves_state, context);
     }
     if (context.is_deferred && use.schema.empty() &&
@@ -243,7 +243,7 @@ void code_walk::visit_writes(const object_visit& visit)
     const auto* const writes = names_.find<writes_entry>({visit.kind, visit.object});
     if (!relation || !writes) return;
     auto inner = visit.context.below(origin::write);
-    add_casts(relation->row_type, false, inner);  // of NEW and OLD
+    add_casts(relation->row_type, false, inner);  // the type of NEW and OLD
     auto events = visit.events;
     // A row that moves to another partition is deleted and inserted.
     if ((events & update) != 0 && relation->kind == 'p') events |= insert | delete_;

@@ -13,10 +13,10 @@ struct resolution {
     /// Entries that must be read first. The other members are valid only if this is empty.
     std::vector<entry_key> missing;
     catalog_facts facts;
-    std::vector<std::string> custom_settings;  ///< That the code names.
+    std::vector<std::string> custom_settings;  ///< Those that the reachable code names.
     std::size_t signature = 0;                 ///< See catalog_namespace.
-    /// A name has several meanings, and one is newer than plans may be. Each is reported once, even
-    /// if entries are missing.
+    /// A name matches several objects, one of which may be newer than cached plans. Each such
+    /// object is reported once, even if entries are missing.
     bool has_new_rival = false;
     /// The effects are unknown until a postponed lookup, so the facts must not be cached. See
     /// catalog_store::postpone_read().

@@ -10,7 +10,7 @@ namespace pgtorii::routing {
 
 namespace {
 
-/// Statements that evaluate expressions, and so run whatever is behind their names.
+/// Returns true for statements that evaluate expressions, and so can run user code.
 bool evaluates(statement_kind kind)
 {
     switch (kind) {
@@ -30,7 +30,7 @@ bool evaluates(statement_kind kind)
     }
 }
 
-/// Whether it uses a name that may belong to a user.
+/// Returns true if the statement has a name that may refer to a user-defined object.
 bool has_open_names(const statement_facts& facts)
 {
     const auto is_open = [](std::string_view name) { return !name.starts_with("pg_catalog."); };
@@ -46,7 +46,7 @@ bool has_any(const std::vector<std::string>& names, std::initializer_list<std::s
     });
 }
 
-/// By builtin functions, and by those of dblink.
+/// Returns the session state that calls of built-in and dblink functions leave.
 unsigned state_of_functions(const statement_facts& facts)
 {
     unsigned state = 0;
@@ -75,7 +75,7 @@ unsigned state_of_functions(const statement_facts& facts)
     return state;
 }
 
-/// The session state that the text shows.
+/// Returns the session state that is evident from the SQL text alone.
 std::uint16_t state_of_text(const statement_facts& facts)
 {
     unsigned state = facts.functions.empty() ? 0 : state_of_functions(facts);
@@ -96,7 +96,7 @@ extent extent_of_writes(const catalog_facts& catalog)
     return catalog.writes_are_known ? extent::tables : extent::database;
 }
 
-/// Of the code of users that the catalog knows to run.
+/// Returns the verdict of the user code that the statement runs according to the catalog.
 verdict of_code(const statement_facts& facts, const catalog_facts& catalog)
 {
     verdict found{.doubt = catalog.leaves_state ? doubt::function : doubt::code_of_table,
@@ -216,7 +216,7 @@ verdict of_utility(const statement_facts& facts, const catalog_facts* catalog)
     if (facts.creates_temp && !is_temporary && !is_plain && facts.utility != utility_kind::truncate)
         return of_unknown_utility(facts);
     auto found = of_query(facts, catalog);
-    // Like a write, it relies on what its names resolve to until its transaction ends.
+    // Like a write, the statement relies on what its names resolve to until its transaction ends.
     if (is_temporary)
         found.writes = std::max(found.writes, extent::tables);
     else if (facts.changes_schema)
@@ -275,7 +275,7 @@ verdict by_kind(const statement_facts& facts, const catalog_facts* catalog)
     }
 }
 
-/// After it, names in the same text may resolve to something else than the catalog was asked for.
+/// Returns true if names after this statement may resolve differently than in the catalog lookup.
 bool moves_names(const statement_facts& facts, const verdict& found)
 {
     const bool sets =
@@ -297,7 +297,7 @@ bool executes(const statement_facts& facts)
     return facts.kind == statement_kind::execute || !facts.executed.empty();
 }
 
-/// The session's record does not hold what EXECUTE sets.
+/// Settings that EXECUTE changes are not in the session's recorded settings.
 verdict as_executed(verdict prepared)
 {
     if (prepared.leaves(verdict::recorded_settings))
@@ -305,7 +305,7 @@ verdict as_executed(verdict prepared)
     return prepared;
 }
 
-/// Of what a statement runs by name.
+/// Returns the verdict of the prepared statements or the cursor that a statement refers to.
 verdict of_named(const statement_facts& facts, const verdict_by_name& by_name)
 {
     auto found = verdict::harmless();
@@ -422,7 +422,7 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
         all.written = catalog->written_tables;
         all.temporary = catalog->temporary_tables;
     }
-    // The statements before this one leave the meaning of names alone.
+    // The number of leading statements for which `catalog` is valid.
     std::size_t holding_count = text.statements.size();
     bool has_executed = false;
     for (std::size_t i = 0; i < text.statements.size(); ++i) {
@@ -441,7 +441,7 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
         has_executed |= executes(each);
         all.add(found);
     }
-    // Last, since `by_name` may ask the catalog, which ends the life of `catalog`.
+    // This loop comes last, because `by_name` may look up the catalog, which invalidates `catalog`.
     for (std::size_t i = 0; i < text.statements.size(); ++i) {
         const auto& each = text.statements[i];
         if (each.kind == statement_kind::prepare && each.inner && has_executed)

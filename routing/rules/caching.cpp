@@ -66,7 +66,7 @@ bool starts_alike(std::string_view text, std::string_view with)
            std::equal(with.begin(), with.end(), text.begin(), are_alike);
 }
 
-/// By its name as written or as it resolves, with its schema or without.
+/// Returns true if the list matches a table's written or resolved name, with or without the schema.
 bool lists_any(const config::pattern_list* list, const statement_facts& read,
                const catalog_facts* catalog)
 {
@@ -113,7 +113,7 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
     if (wish == cache_wish::forbid) return cache_refusal::forbidden;
     if (read.reads_temp_schema) return cache_refusal::temporary_table;
     if (!catalog || !catalog->tables_are_all) return cache_refusal::catalog_unknown;
-    // What only one session sees is never another's, whoever asks for it.
+    // Temporary tables are private to a session, so even FORCE QUERY CACHE cannot cache them.
     if (catalog->reads_temporary_table) return cache_refusal::temporary_table;
     const auto found = verdict_of(read, catalog);
     if (found.doubt == doubt::unresolved_name) return cache_refusal::catalog_unknown;

@@ -10,13 +10,13 @@
 
 namespace pgtorii::routing {
 
-/// Why a result comes from no cache, or goes into none.
+/// The reason why a result is not read from or stored in the query cache.
 enum class cache_refusal : std::uint8_t {
     none,
     not_a_read,
-    forbidden,     // by a comment
+    forbidden,     // the query begins with a NO QUERY CACHE comment
     unsafe_table,  // cache_unsafe_memqcache_table_list
-    changing,      // another answer each time: the time, the user, a function that isn't IMMUTABLE
+    changing,      // depends on the time, the user, or a function that is not IMMUTABLE
     row_lock,
     system_catalog,
     temporary_table,
@@ -24,35 +24,35 @@ enum class cache_refusal : std::uint8_t {
     foreign_table,
     row_security,
     catalog_unknown,
-    session_state,   // the session has more than its record of settings tells
-    in_transaction,  // one that has written, or whose snapshot may be older
-    partial,         // a row limit, or a unit with more than one read
-    being_written,   // one of its tables is, at this moment
+    session_state,   // the session has untracked state
+    in_transaction,  // the transaction has written, or may have an older snapshot
+    partial,         // a row limit, or a request with more than one read
+    being_written,   // a write to one of the tables is in progress
     not_replayed,    // a standby lags
     too_large,       // memqcache_maxcache
-    unreachable,     // memcached
+    unreachable,     // memcached does not respond
 };
 inline constexpr std::size_t cache_refusal_count =
     static_cast<std::size_t>(cache_refusal::unreachable) + 1;
 
-/// For people: EXPLAIN (ROUTE).
+/// Returns the description for EXPLAIN (ROUTE).
 std::string_view text_of(cache_refusal why);
-/// For metrics.
+/// Returns the label for metrics.
 std::string_view name_of(cache_refusal why);
 
-/// What a client asks for at the very beginning of a text, as Pgpool-II reads it:
-/// /*FORCE QUERY CACHE*/ or /*NO QUERY CACHE*/, in any case of letters.
+/// A comment at the very start of a query, as in Pgpool-II: /*FORCE QUERY CACHE*/ or /*NO QUERY
+/// CACHE*/, case-insensitive.
 enum class cache_wish : std::uint8_t { none, force, forbid };
 cache_wish wish_of(std::string_view sql);
 
-/// The tables that an administrator has named. Null is the same as empty.
+/// cache_safe_memqcache_table_list and cache_unsafe_memqcache_table_list. Null means empty.
 struct cache_lists {
     const config::pattern_list* safe = nullptr;
     const config::pattern_list* unsafe = nullptr;
 };
 
-/// Whether a text's result depends on nothing but tables, parameters and settings. `catalog`: null
-/// when it isn't known. `sql`: literals may name a moment ('today').
+/// Returns `none` if a query's result depends only on tables, parameters and settings. `catalog` is
+/// null if unknown. `sql` is searched for relative times such as 'today'.
 cache_refusal judge_caching(const query_facts& text, std::string_view sql,
                             const catalog_facts* catalog, const cache_lists& lists);
 

@@ -40,7 +40,7 @@ public:
         const auto before = std::exchange(last_kind_, next.kind);
         switch (next.kind) {
         case token_kind::string:
-            if (before != token_kind::string) out_ += "'' ";  // otherwise it continues that one
+            if (before != token_kind::string) out_ += "'' ";  // adjacent strings form one constant
             return;
         case token_kind::number: out_ += "1 "; return;
         case token_kind::parameter: out_ += "$1 "; return;

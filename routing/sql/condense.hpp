@@ -12,7 +12,7 @@ struct condensed_statement {
     /// Without comments, with one fixed value for all constants of a kind, and without the items of
     /// a list that then repeat their predecessor. It has the names and clauses of the original.
     std::string text;
-    /// Where the original stands, as in statement_facts.
+    /// The position of the original statement, as in statement_facts.
     std::uint32_t offset = 0;
     std::uint32_t length = 0;
 };

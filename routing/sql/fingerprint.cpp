@@ -11,7 +11,7 @@ namespace {
 
 bool is_tree_costly(const text_outline& shape, double share)
 {
-    // A flat statement costs about as much as its analysis, so it never depends on its query.
+    // A flat statement costs about as much as its analysis, so `share` is ignored for it.
     constexpr std::uint32_t flat_height_max = 12;
     constexpr double query_cost_max = 100'000;  // tokens times height; each takes up to 0.3 us
     return shape.height > flat_height_max &&

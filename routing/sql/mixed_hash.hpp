@@ -4,7 +4,7 @@
 
 namespace pgtorii::routing {
 
-/// The hash of a thing that begins with what has the hash `first`, and goes on with `more`.
+/// Combines two hashes. The result depends on their order.
 inline std::uint64_t mixed_hash(std::uint64_t first, std::uint64_t more)
 {
     return (first ^ (more + 0x9e37'79b9'7f4a'7c15U + (first << 6U) + (first >> 2U))) *

@@ -25,7 +25,7 @@ inline constexpr name_mask dependent_objects = name_mask{1} << 63U;
 /// Stands for whatever a DROP ... CASCADE can remove or change. That adds no code to a statement,
 /// unless it uncovers an object of the same name later in the search_path.
 inline constexpr name_mask droppable_objects = name_mask{1} << 60U;
-/// The members that are no names.
+/// The bits that stand for classes of objects instead of names.
 inline constexpr name_mask object_classes = ~(low_name_field | high_name_field);
 
 inline name_mask mask_of(std::string_view name)

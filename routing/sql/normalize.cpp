@@ -30,7 +30,7 @@ std::uint64_t highest_parameter(std::string_view sql)
     return highest;
 }
 
-/// Tells literals from other tokens by the tokens before them.
+/// Distinguishes literals from other tokens by the tokens before them.
 class literal_finder {
 public:
     bool is_literal(const token& next)
@@ -66,7 +66,7 @@ private:
     }
 
     token last_;
-    bool may_set_ = false;  // the SET of an UPDATE is another one
+    bool may_set_ = false;  // only after SET or ALTER, not in an UPDATE
     bool is_set_ = false;
     bool is_in_set_value_ = false;  // SET takes names as values
     bool is_in_ordinals_ = false;   // ORDER BY 1, 2

@@ -193,7 +193,7 @@ private:
             add_arguments(line);
     }
 
-    /// Removes the clause INTO variables, which may stand anywhere.
+    /// Removes the INTO clause and its variables, which may appear anywhere.
     void read_sql(token_run line)
     {
         auto scan = line;

@@ -27,7 +27,8 @@ constexpr auto combining_words =
 constexpr auto select_list_ends =
     std::to_array<std::string_view>({"from", "where", "limit", "order", "having", "window"});
 
-/// A position in the tokens of a statement. Whatever is not taken leaves it unchanged.
+/// A position in the tokens of a statement. A take function that does not match leaves the position
+/// unchanged.
 class token_cursor {
 public:
     explicit token_cursor(std::span<const token> tokens) : rest_(tokens) {}

@@ -40,9 +40,11 @@ struct process_id_uses {
     std::vector<std::string_view> own_ids;  ///< Calls of pg_backend_pid() that are result columns.
     std::vector<signal_call> signals;
     std::vector<process_filter> filters;
-    bool has_only_calls = false;   ///< The statement consists of `own_ids` and `signals`.
-    bool has_sole_filter = false;  ///< It reads pg_stat_activity, and ends with `WHERE pid = x`.
-    bool may_signal = false;       ///< It names one of the two functions anywhere.
+    bool has_only_calls = false;  ///< The statement consists of `own_ids` and `signals`.
+    /// The query reads pg_stat_activity, and ends with `WHERE pid = x`.
+    bool has_sole_filter = false;
+    /// The statement mentions pg_cancel_backend or pg_terminate_backend.
+    bool may_signal = false;
 };
 
 /// Returns false if find_process_ids() would find nothing, even in what the statement executes.

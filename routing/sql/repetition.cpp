@@ -15,7 +15,7 @@ namespace pgtorii::routing {
 
 namespace {
 
-constexpr std::uint32_t segments_kept = 100;         // a function has no more arguments
+constexpr std::uint32_t segments_kept = 100;         // the limit on function arguments
 constexpr std::uint32_t segments_not_compared = 50;  // short lists cost no memory
 
 bool is_constant(const token& now)
@@ -31,7 +31,7 @@ bool is_constant(const token& now)
     }
 }
 
-/// Of these the constants matter.
+/// Returns true for functions whose constant arguments affect the facts.
 bool reads_constants(std::string_view word)
 {
     return equals_ignoring_case(word, "set_config") ||
@@ -40,18 +40,18 @@ bool reads_constants(std::string_view word)
 
 constexpr auto no_separator = std::string::npos;
 
-/// What stands between two separators, the first one included. Its shape is a hash of its tokens,
-/// whatever constants they are.
+/// The tokens from one separator up to the next. `shape` is a hash of these tokens that ignores the
+/// values of constants.
 struct segment {
     std::size_t separator = no_separator;
     std::uint64_t shape = 0;
-    std::uint64_t last_part = 0;  // its shape
-    std::uint64_t tokens = 0;     // that are left of it
-    std::uint32_t number = 0;     // in its list
+    std::uint64_t last_part = 0;  // the shape of the last nested segment
+    std::uint64_t tokens = 0;     // the number that remain after blanking
+    std::uint32_t number = 0;     // the position in its list
 };
 
-/// Walks over the tokens with a stack of open lists. A list has items, and those have terms, which
-/// OR, AND and set operations part.
+/// Walks over the tokens with a stack of open lists. A list has items, and an item has terms
+/// separated by OR, AND or set operations.
 class repetition_finder {
 public:
     explicit repetition_finder(std::string& sql) : sql_(sql) { open('\0'); }
@@ -109,7 +109,7 @@ private:
         add_shape(done.whole.shape);
     }
 
-    /// Adds a segment that has ended to the one that holds it, or blanks it out.
+    /// Adds a finished segment to its parent, or blanks it out.
     void end(segment& done, segment& of, std::size_t at)
     {
         const auto shape = mixed_hash(lists_.back().id, done.shape);
@@ -167,7 +167,7 @@ private:
             ++lists_.back().term.tokens;
             add_shape(static_cast<unsigned char>(c));
         } else if (lists_.size() > 1 && lists_.back().bracket == open_one) {
-            close(at);  // what doesn't match is no SQL
+            close(at);  // unmatched brackets are invalid SQL, and are ignored
         }
     }
 

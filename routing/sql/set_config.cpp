@@ -63,7 +63,7 @@ std::optional<bool> locality_of(const set_config_call& call,
     if (!value || (!is_string(*value) && value->type != bool_oid)) return std::nullopt;
     if (!value->bytes) return false;
     auto word = *value->bytes;
-    // No text of one such byte is a valid boolean, whichever type the server has inferred.
+    // The bytes 0 and 1 are not valid boolean text, so the inferred type does not matter.
     if (value->is_binary) {
         if (word.size() != 1 || (word[0] != 0 && word[0] != 1)) return std::nullopt;
         return word[0] == 1;
@@ -208,7 +208,7 @@ bool has_foreign_bytes(std::span<const set_config_call> calls)
     });
 }
 
-/// The session's record will hold everything that the statement does.
+/// Marks the statement as a SET, whose effects the session's recorded settings cover completely.
 void make_setting(statement_facts& facts)
 {
     facts.change = setting_change::set;

@@ -1,6 +1,6 @@
 #pragma once
 
-// Translates calls of set_config() into the SET, SET LOCAL or RESET that they are.
+// Translates calls of set_config() into the equivalent SET, SET LOCAL or RESET.
 
 #include "routing/sql/statement_facts.hpp"
 
@@ -13,14 +13,15 @@
 
 namespace pgtorii::routing {
 
-/// For one statement. The parser does not see every item of a longer list (repetition.hpp).
+/// The limit for one statement. The parser does not see every item of a longer list
+/// (repetition.hpp).
 inline constexpr std::size_t assignment_count_max = 100;
 
 /// A parameter of a Bind message.
 struct bound_value {
-    std::optional<std::string_view> bytes;  ///< Nullopt: NULL.
+    std::optional<std::string_view> bytes;  ///< nullopt for NULL.
     bool is_binary = false;
-    std::uint32_t type = 0;  ///< As declared in Parse; zero: left to the server.
+    std::uint32_t type = 0;  ///< As declared in Parse, or zero if the server infers it.
 };
 
 /// Returns true if the call is certain to last only until the end of its transaction.

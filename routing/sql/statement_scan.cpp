@@ -27,7 +27,7 @@ void statement_scan::read(std::string_view part)
     is_over_ = end != std::string_view::npos;
     part = part.substr(0, end);
     for (std::size_t i = 0; i < part.size(); ++i) {
-        // Data stands in strings: most of it is passed over at once.
+        // Most of a long query is in strings, so skip directly to the next quote.
         if (place_ == place::string && !is_escaped_) {
             i = find_quote(part, i, quote_, has_escapes_);
             if (i == std::string_view::npos) return;
@@ -55,7 +55,7 @@ void statement_scan::take(char c)
         return;
     case place::tag: return take_tag(c);
     case place::dollar_string:
-        // A dollar sign stands at both ends of a tag and nowhere else in it.
+        // A dollar sign occurs at both ends of a tag and nowhere else in it.
         tag_matched_ = c == tag_[tag_matched_] ? tag_matched_ + 1 : c == '$' ? 1 : 0;
         if (tag_matched_ == tag_.size()) place_ = place::code;
         return;
@@ -121,12 +121,12 @@ void statement_scan::take_tag(char c)
             place_ = place::dollar_string;
             tag_matched_ = 0;
         }
-        // What can't be kept can't be judged.
+        // A tag this long cannot be tracked, so assume the worst.
         is_multi_ = is_multi_ || tag_.size() > tag_bytes_max;
         has_other_command_ |= tag_.size() > tag_bytes_max;
         return;
     }
-    // A dollar sign, and a word behind it.
+    // This was not a tag, but a dollar sign followed by a word.
     place_ = place::code;
     word_size_ = tag_.size() - 1;
     last_ = tag_.back();

@@ -7,26 +7,26 @@
 
 namespace pgtorii::routing {
 
-/// Reads a text that is too long to be kept, part by part, and tells whether it is a single
-/// statement. By the rules of text_outline, standard_conforming_strings on.
+/// Scans a query that is too long to buffer, chunk by chunk, to determine whether it is a single
+/// statement. Follows the rules of text_outline, with standard_conforming_strings on.
 class statement_scan {
 public:
-    /// The parts come in their order, cut anywhere. A zero byte ends the text.
+    /// Reads the next chunk, which may end anywhere. A zero byte ends the query.
     void read(std::string_view part);
 
-    /// Whether all that was read is closed, and at most one statement.
+    /// Returns true if the input so far is at most one statement, with no open quote or comment.
     bool is_single() const;
     /// Returns true if each statement is a query, a data change, or the start or end of a
     /// transaction.
     bool has_only_data_statements() const;
-    /// The first token, if it is an unquoted word. Of a long one the beginning.
+    /// Returns the first token if it is an unquoted word. A long word is truncated.
     const std::string& first_word() const { return first_word_; }
 
 private:
     enum class place : std::uint8_t {
         code,
         string,         // also a quoted name: quote_ ends it
-        string_quote,   // behind a quote in it, which is its end or one of two
+        string_quote,   // after a quote, which either ends the string or is doubled
         tag,            // $..., which may start a string
         dollar_string,  // $tag$ ... $tag$
         line_comment,
@@ -44,8 +44,8 @@ private:
     place place_ = place::code;
     bool is_over_ = false;
     char pending_ = '\0';        // a dash or slash that may start a comment
-    char last_ = ' ';            // of a word, or of a comment
-    std::size_t word_size_ = 0;  // of the word that the last byte belongs to
+    char last_ = ' ';            // the previous byte of a word or comment
+    std::size_t word_size_ = 0;  // the length of the current word
     char quote_ = '\'';
     bool has_escapes_ = false;
     bool is_escaped_ = false;
@@ -54,7 +54,7 @@ private:
     std::size_t tag_matched_ = 0;
 
     bool has_statement_ = false;
-    bool is_between_ = false;  // behind a semicolon that ends the first statement
+    bool is_between_ = false;  // after the semicolon that ends the first statement
     bool is_multi_ = false;
     bool is_in_first_word_ = false;
     std::string first_word_;

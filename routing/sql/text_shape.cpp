@@ -27,7 +27,7 @@ void text_shape::assign(std::string_view key)
 bool text_shape::fits(std::string_view sql) const
 {
     std::string_view key{key_};
-    std::size_t run = 0;  // where it begins in the key
+    std::size_t run = 0;  // the offset of the current part of the key
     std::size_t list_tokens = 0;
     for (const auto mark : marks_) {
         const auto length = mark - run;
@@ -51,7 +51,7 @@ std::size_t shape_place(std::string_view sql)
     constexpr std::size_t looked_at = 32;
     std::array<std::uint64_t, looked_at / sizeof(std::uint64_t)> words{};
     if (sql.size() >= looked_at) {
-        std::memcpy(words.data(), sql.data(), looked_at);  // of known length: no call
+        std::memcpy(words.data(), sql.data(), looked_at);  // a constant length is inlined
     } else {
         std::memcpy(words.data(), sql.data(), sql.size());
     }

@@ -7,8 +7,8 @@
 
 namespace pgtorii::routing {
 
-/// A key (literal_key.hpp), cut at its marks. Comparing the runs between the marks tells whether a
-/// text has this key, and is faster than making the text's own key.
+/// A key (literal_key.hpp), split at its placeholders. Comparing the parts between them shows
+/// whether a query has this key, and is faster than computing the query's own key.
 class text_shape {
 public:
     text_shape() = default;
@@ -16,15 +16,15 @@ public:
 
     /// Reuses the memory of the previous key.
     void assign(std::string_view key);
-    /// Afterwards only this text fits.
+    /// After this call, only this exact text matches.
     void assign_exact(std::string_view sql);
 
-    /// True: the text has this key. False: it may or may not have it.
+    /// Returns true only if the query has this key. False negatives are possible.
     bool fits(std::string_view sql) const;
 
 private:
     std::string key_;
-    std::vector<std::size_t> marks_;  // where they stand in the key
+    std::vector<std::size_t> marks_;  // the offsets of the placeholders in the key
 };
 
 /// Returns an 8-bit hash of the start of a text. Comments and strings do not change it.

@@ -15,7 +15,7 @@ struct utility_row {
     ddl_scope scope;
     /// The field with the type of its object, which then decides the scope.
     std::string_view object_field{};
-    name_mask names = all_names;  ///< Unless the statement shows fewer.
+    name_mask names = all_names;  ///< The changed names, unless the statement narrows them.
 };
 
 /// Any other statement may run any code, and change what all databases share.
@@ -176,8 +176,8 @@ name_mask mask_of_dropped(const tree_object& node)
     return mask;
 }
 
-/// Returns the name of a function, operator or type that is granted, renamed, moved or given away.
-/// A schema, a role or an extension has a plain string instead, and may concern any name.
+/// Returns the name of a function, operator or type that is granted, renamed, moved or given a new
+/// owner. A schema, a role or an extension has a plain string instead, and may concern any name.
 name_mask mask_of_altered(const tree_element& object)
 {
     tree_object name;
@@ -255,7 +255,7 @@ void statement_reader::classify_utility(std::string_view type, const tree_object
     facts_.names_settings = type.ends_with("ExtensionStmt");
     facts_.is_atomic_ddl = type != "AlterDatabaseStmt";  // SET TABLESPACE commits twice
     if (row == utility_rows.end()) return;
-    // ADD CONSTRAINT and VALIDATE CONSTRAINT evaluate it.
+    // ALTER DOMAIN evaluates the constraint in ADD CONSTRAINT and VALIDATE CONSTRAINT.
     const bool checks_domain = text_in(node, "subtype") == "C" || text_in(node, "subtype") == "V";
     if (!has(node, "schemaElts") && !checks_domain) facts_.utility = row->kind;
     const auto object = text_in(node, row->object_field);
