@@ -18,14 +18,14 @@ using runtime::task;
 
 namespace {
 
-/// Longer commands are nobody's.
+/// No valid command is longer.
 constexpr std::size_t command_bytes_max = 4096;
 
-/// Puts the answer to a command into the worker's replies. The control thread makes it.
+/// Runs a command on the control thread, and appends its result to the worker's reply buffer.
 task<> answer_console(client& asker, std::string text)
 {
     asker.wants_cancel = false;
-    asker.take_settings();  // who may do what changes with a reload
+    asker.take_settings();  // a reload may have changed admin_users
     runtime::awaited_value<std::string> answer{asker.home.loop, asker.events, event_login};
     asker.home.services.ask_console(
         {.text = std::move(text),
@@ -51,7 +51,7 @@ task<> answer_console(client& asker, std::string text)
 
 task<> serve_console(client& asker)
 {
-    bool skips = false;  // what stands before the next Sync, after an error
+    bool skips = false;  // after an error, messages are skipped up to the next Sync
     while (!asker.is_over() && !asker.is_finishing) {
         const auto present = asker.input.bytes();
         const auto header = protocol::peek_header(present);

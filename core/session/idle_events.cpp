@@ -11,7 +11,7 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Passes on what a server says unasked. False: the link is lost.
+/// Forwards a server's asynchronous messages. Returns false if the connection is lost.
 bool listen(query_parts session, server_link& link)
 {
     auto& own = session.work().own;
@@ -22,13 +22,14 @@ bool listen(query_parts session, server_link& link)
         const auto* const earlier = error.get();
         is_alive = session.replies().read(link);
         own.is_at_work = false;
-        // Do not wait for the close: the loss of another link meanwhile would clear the error.
+        // Do not wait for the close: the loss of another connection meanwhile would clear the
+        // error.
         if (error && error.get() != earlier && !error->sqlstate.starts_with("57P0")) return false;
     }
     return is_alive;
 }
 
-/// A link of an idle session is gone. False: the session ends with it.
+/// Handles the loss of an idle session's connection. Returns false if the session must end.
 bool lose_idle_link(connection_parts session, server_link& link)
 {
     auto& work = session.work();
@@ -37,7 +38,7 @@ bool lose_idle_link(connection_parts session, server_link& link)
         &link == session.lease().main_link() || link.node() == session.pinning().state_node();
     if (link.skip_bytes > 0 && link.skip_is_forwarded) {
         link.residue.add(residue::broken);
-        return false;  // in the middle of a message nothing else can be said
+        return false;  // an error cannot follow a partly forwarded message
     }
     const int node = link.node();
     const bool has_transaction = session.transaction().status() != 'I';
@@ -56,10 +57,10 @@ bool lose_idle_link(connection_parts session, server_link& link)
         link.residue.add(residue::broken);
         return false;
     }
-    // Nothing was under way: the next statement gets a new one.
+    // No work was in progress, so the next statement simply gets a new connection.
     if (!work.lost_error) session.cluster().report_trouble(node);
     drop_link(session.client(), session.lease(), work, link);
-    if (is_main) session.pinning().unpin();  // what code of users may have left there
+    if (is_main) session.pinning().unpin();  // any state left by user code is gone
     return true;
 }
 
@@ -68,7 +69,7 @@ bool lose_idle_link(connection_parts session, server_link& link)
 bool handle_idle_events(connection_parts session)
 {
     auto& links = session.lease().links;
-    session.client().wants_cancel = false;  // nothing is running that it could mean
+    session.client().wants_cancel = false;  // there is no statement to cancel
     for (std::size_t i = 0; i < links.size();) {
         auto& link = *links[i];
         const bool is_alive = listen(session, link);

@@ -14,7 +14,8 @@ using runtime::task;
 
 namespace {
 
-/// A connection with replication=database also runs SQL. Each of its commands counts as unknown.
+/// A connection with replication=database can also run SQL, so each of its commands invalidates the
+/// catalog cache and the query cache.
 class command_watch {
 public:
     explicit command_watch(const client& who) : who_(who)
@@ -23,7 +24,7 @@ public:
             runs_sql_ |= name == "replication" && value == "database";
     }
 
-    /// Takes the server's next bytes, before the client gets them.
+    /// Scans the server's next bytes before the client receives them.
     void read(std::span<const std::byte> bytes)
     {
         while (runs_sql_ && bytes.size() > body_bytes_) {
@@ -44,10 +45,10 @@ private:
     const client& who_;
     bool runs_sql_ = false;
     std::vector<std::byte> header_;
-    std::size_t body_bytes_ = 0;  // still to come
+    std::size_t body_bytes_ = 0;  // the unread rest of the current message
 };
 
-/// Whether something has gone there, and there may be more.
+/// Returns true if bytes were forwarded, in which case more may be waiting.
 bool pass_to_server(client& who, server_link& link)
 {
     if (link.output.size() >= server_link::output_bytes_max) return false;
@@ -58,7 +59,7 @@ bool pass_to_server(client& who, server_link& link)
     return true;
 }
 
-/// False: the server has ended the connection, and the client has all of its words.
+/// Returns false if the server has closed the connection and all its output has been forwarded.
 bool pass_to_client(client& who, server_link& link, command_watch& commands)
 {
     for (int round = 0; who.output.is_empty() && link.transport.is_readable(); ++round) {
@@ -68,7 +69,7 @@ bool pass_to_client(client& who, server_link& link, command_watch& commands)
         if (*got == 0) return true;
         commands.read(scratch.first(*got));
         who.send(scratch.first(*got));
-        if (round == 16) {  // others of this worker have their turn
+        if (round == 16) {  // let the worker's other sessions run
             who.events.yield(event_link_in);
             return true;
         }
@@ -78,14 +79,14 @@ bool pass_to_client(client& who, server_link& link, command_watch& commands)
 
 }  // namespace
 
-/// Until one side ends. Replication commands are no SQL, and a stream of WAL has no messages that
-/// anybody but the two ends could know; so nothing is parsed, and the link is never used again.
+/// Replication commands are not SQL, and the WAL stream is opaque to a proxy. So nothing is parsed,
+/// and the connection is never reused.
 task<> serve_replication(client& who, lease& links)
 {
     auto& link = *links.links.front();
     command_watch commands{who};
     link.residue.add(residue::broken);
-    link.residue.add(residue::closing);  // the last word, if there is one, is the client's
+    link.residue.add(residue::closing);  // only the client sends Terminate
     while (!who.is_over() && !who.is_finishing && !links.is_dead(link)) {
         if (std::exchange(who.wants_cancel, false) && link.cancels_under_way == 0)
             links.cancel_now(link);
@@ -93,10 +94,10 @@ task<> serve_replication(client& who, lease& links)
         const bool has_sent = pass_to_server(who, link);
         const bool is_open = pass_to_client(who, link, commands);
         if (!is_open) break;
-        if (has_sent) who.events.yield(event_client_in);  // others of this worker have their turn
+        if (has_sent) who.events.yield(event_client_in);  // let the worker's other sessions run
         who.note(co_await who.wait());
     }
-    // What the client has said last is still for the server: it ends a COPY, or says goodbye.
+    // Forward the client's last messages, such as CopyDone or Terminate.
     if (who.is_gone) (void)pass_to_server(who, link);
 }
 

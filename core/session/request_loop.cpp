@@ -121,7 +121,8 @@ task<bool> serve_request(session_state& session, unit what)
             avoid_congested_standby(session, route);
         work.way.reason = route.choice.reason;
         link = check_out_at_once(session, what, route);
-        // On a full pool every request queues. Waiting here saves it the frame of check_out().
+        // On a full pool every request queues. Waiting here saves the coroutine frame of
+        // check_out().
         bool has_slot = link || session.lease.has_slot_for(route.node) ||
                         (work.process_ids && take_slot_for_signal(session, what));
         if (!has_slot) {
@@ -135,7 +136,7 @@ task<bool> serve_request(session_state& session, unit what)
             result.take(request_outcome::answered_locally);
     }
 
-    // Send and relay. The watch counts the route, and measures the time on the server.
+    // Send and relay. `result.watch` counts the route, and measures the time on the server.
     bool bypasses_primary = result.was_in_transaction || is_bound(session.lease, session.pinning);
     if (result.is_pending()) {
         bypasses_primary = bypasses_primary && link->node() != session.lease.main_node();
@@ -151,7 +152,7 @@ task<bool> serve_request(session_state& session, unit what)
             else if (state.is_running())
                 take_relay_events(session, state, co_await client.wait());
         }
-        // Settling is closing when that must wait for a server.
+        // settle_request() is the variant of close_request() that can wait for a server.
         if (must_settle(work, state))
             result.take(co_await settle_request(session, state));
         else
@@ -216,7 +217,8 @@ task<bool> serve_pipeline(session_state& session)
     co_return true;
 }
 
-/// The process stops, and the client has all its answers and no transaction.
+/// Returns true if pgtorii is shutting down, and the client has all its replies and no open
+/// transaction.
 bool is_finished(inspect_parts session)
 {
     return session.client().is_finishing && !session.transaction().is_open() &&
@@ -224,7 +226,7 @@ bool is_finished(inspect_parts session)
            !session.stream().drops_until_sync();
 }
 
-// The waits between requests, as work for begin_work().
+// These functions wrap the waits between requests as tasks for begin_work().
 
 task<bool> check_state(check_parts session)
 {
@@ -307,7 +309,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
         review_listener_pin(session);
         if (!client.is_over() && is_state_check_due(session)) return check_state(session);
     }
-    // Its answer has come with that of the effect check.
+    // The result of the state check was prefetched with the effect check.
     if (session.effects.may_have_unknown_state() && !session.work->own.prefetched.empty() &&
         !client.is_over() && !session.effects.ddl_series.is_under_way() &&
         is_state_check_due(session)) [[unlikely]]

@@ -15,7 +15,7 @@ namespace pgtorii::core {
 /// Returns an empty task if the session must wait for events, or if it sets `is_over`. Any other
 /// task returns false if the session is over.
 [[nodiscard, gnu::noinline]] runtime::task<bool> begin_work(session_state& session, bool& is_over);
-/// Takes the events that have woken an idle session.
+/// Handles the events that have woken an idle session.
 [[gnu::noinline]] void take_events(session_state& session, std::uint32_t events);
 
 }  // namespace pgtorii::core

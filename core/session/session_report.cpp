@@ -22,7 +22,7 @@ bool has_lasting_state(report_parts session, const session_facts& facts)
            !session.lease().shares_links();
 }
 
-/// What keeps the session on a server: for those who want it to leave.
+/// Reports what keeps the session on a server, for commands that wait for it to leave.
 void report_pinning(report_parts session, session_facts& facts)
 {
     if (!session.client().is_logged_in || session.lease().links.empty()) return;

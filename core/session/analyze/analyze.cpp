@@ -14,8 +14,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// What the session has prepared under this name. Null: nothing, or a server would read it anew, or
-/// has it by another way.
+/// Returns the session's prepared statement of this name. Returns null if there is none, if PREPARE
+/// created it, if its text is truncated, or if a server would parse it again.
 prepared_ptr known_statement(const session_record& record, std::string_view name)
 {
     auto known = record.prepared.find(std::string{significant_part(name)});
@@ -24,7 +24,7 @@ prepared_ptr known_statement(const session_record& record, std::string_view name
     return is_as_made ? std::move(known) : nullptr;
 }
 
-/// Reads the messages one by one: each has its place.
+/// Matches messages against the sequence [Parse] Bind [Describe] Execute.
 class unit_reader {
 public:
     explicit unit_reader(bool takes_any_text) : takes_any_text_(takes_any_text) {}
@@ -32,7 +32,7 @@ public:
     const prepared_ptr& statement() const { return statement_; }
     bool has_executed() const { return last_ == 'E'; }
 
-    /// False: such a message doesn't belong here.
+    /// Returns false if the message does not fit the sequence.
     bool take(const client& client, session_record& record, const lease& lease, char type,
               std::span<const std::byte> body)
     {
@@ -83,7 +83,7 @@ private:
     bool takes_any_text_;
 };
 
-/// False: the unit is another one.
+/// Decodes a single-statement request. Returns false if the request has another form.
 bool read_single_statement(analysis_parts session, std::size_t length, bool takes_any_text = false)
 {
     auto& items = session.work().items;
@@ -124,7 +124,7 @@ analyzed_request analyze_query(const client& client, session_record& record, uni
     work.needed_statements.clear();
     work.names.clear();
     work.way.has_end = true;
-    // Up to the first zero byte, as the server reads it.
+    // Like the server, ignore everything after the first zero byte.
     const auto bytes = client.input.bytes().first(what.bytes);
     std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
     sql = sql.substr(0, sql.find('\0'));

@@ -5,11 +5,11 @@
 #include <cstdint>
 #include <string_view>
 
-// The second stage: finds out what a request means, apart from any server.
+// The second stage: analyzes a request without contacting a server.
 
 namespace pgtorii::core {
 
-/// What analyze_request() has found. The details are in the session's unit_at_work.
+/// The result of analyze_request(). The details are in the session's unit_at_work.
 struct analyzed_request {
     enum class kind : std::uint8_t {
         query,       ///< A Query. unit_at_work::facts describes `sql`.
@@ -27,8 +27,8 @@ struct analyzed_request {
 
 /// Analyzes a request, or the next segment of the current one. May be called again after a wait.
 analyzed_request analyze_request(analysis_parts session, const unit& what);
-/// Analyzes a complete request behind the current one into the empty `items`, `facts` and `way` of
-/// unit_at_work. Returns its text, or nullopt unless it is a Query or a single statement.
+/// Analyzes a complete request that follows the current one into the empty `items`, `facts` and
+/// `way` of unit_at_work. Returns its text, or nullopt unless it is a Query or a single statement.
 std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& what);
 
 /// Returns the facts of a text, and makes them those of the current request.

@@ -7,8 +7,8 @@
 
 namespace pgtorii::core {
 
-/// Returns the statement as the portal of this Bind runs it, if the parameters show more of what
-/// its calls of set_config() do than the text does. Otherwise returns null.
+/// Returns a copy of the statement that is specialized for this Bind, if the parameters reveal more
+/// about its set_config() calls than the text does. Otherwise returns null.
 prepared_ptr bind_settings(const prepared_statement& statement, std::span<const std::byte> bind,
                            bool is_ascii_safe_encoding);
 

@@ -16,7 +16,7 @@ using routing::statement_kind;
 
 namespace {
 
-/// The number that a FunctionCall begins with.
+/// Returns the function OID of a FunctionCall.
 std::uint32_t function_of(std::span<const std::byte> body)
 {
     return body.size() < sizeof(std::uint32_t) ? 0 : protocol::read_uint32(body.data());
@@ -27,7 +27,7 @@ std::uint32_t portal_hash_of(std::string_view name)
     return name.empty() ? 0 : static_cast<std::uint32_t>(std::hash<std::string_view>{}(name)) | 1U;
 }
 
-/// A Parse makes a statement of a name that may be taken.
+/// Records the existing statement, if any, whose name a Parse reuses.
 void note_conflict(const session_record& record, const unit_at_work& work, unit_item& item,
                    std::string_view name)
 {
@@ -35,14 +35,14 @@ void note_conflict(const session_record& record, const unit_at_work& work, unit_
         item.make_more().conflict = std::move(taken);
 }
 
-/// Which statements an item means by name in SQL, and what its portal runs.
+/// Resolves the prepared statements that a message's SQL names, and the statement of its portal.
 void look_up_names(const client& client, session_record& record, unit_at_work& work,
                    unit_item& item)
 {
     if (names_statements(item) && !item.statement->is_sql) {
         const auto& first = item.statement->facts->first();
         auto kept = std::exchange(work.needed_statements, {});
-        // Only what runs shows a list.
+        // A query on pg_prepared_statements needs the statements only when it runs.
         if (!first.lists_statements || item.type == 'B')
             need_statement(client, record, work, first);
         auto named = std::exchange(work.needed_statements, std::move(kept));
@@ -82,8 +82,7 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
         if (const auto parse = protocol::read_parse(body)) {
             item.is_broken = false;
             item.name_bytes = static_cast<std::uint32_t>(parse->statement.size());
-            // A name that is taken: the server itself has to refuse it, so it must know the
-            // statement that has the name.
+            // The server must reject a duplicate name itself, so it needs the existing statement.
             if (item.name_bytes > 0)
                 note_conflict(session.record(), session.work(), item, parse->statement);
             item.statement =
@@ -196,7 +195,7 @@ void apply_item(unit_at_work& work, const unit_item& item)
     if (item.is_broken) return;
     switch (item.type) {
     case 'P':
-        // One whose name is taken is refused for certain, with all that follows it in the unit.
+        // The server will reject a duplicate name, and skip the rest of the request.
         if (!item.statement || item.more().conflict) break;
         work.names.make(item.statement);
         break;

@@ -11,8 +11,8 @@ using routing::statement_kind;
 
 namespace {
 
-/// What makes two sessions' statements one: the text with its types, and by what the text is read.
-/// Zero: not known.
+/// Returns the ID under which sessions can share a prepared statement, or zero if the settings are
+/// unknown. The ID covers the text, the parameter types and the settings that affect parsing.
 std::uint64_t content_of(const client& client, const session_record& record,
                          const prepared_statement& statement)
 {
@@ -30,13 +30,12 @@ std::uint64_t content_of(const client& client, const session_record& record,
     add(client.pool->key);
     const std::uint64_t defaults = client.pool->defaults_id;
     add({reinterpret_cast<const char*>(&defaults), sizeof defaults});
-    // DDL makes a statement's answer another one: a plan of before would be refused (0A000).
+    // DDL may change the result type, and the server would then reject the old plan (0A000).
     add(std::to_string(client.catalog().generation));
     return client.home.statement_ids.content_of(std::move(key));
 }
 
-/// All that the session has at this place of the unit that is read, in the order in which the
-/// client has made them.
+/// Returns the session's prepared statements at this point of the request, in order of creation.
 std::vector<prepared_ptr> all_statements(const session_record& record, const unit_at_work& work)
 {
     auto all = work.names.all(record.prepared);
@@ -76,7 +75,7 @@ bool names_statements(const unit_item& item)
 void for_each_part(const session_record& record, const unit_at_work& work,
                    const routing::statement_facts& facts, const part_visitor& look, int depth)
 {
-    constexpr int depth_max = 10;  // of statements that execute others
+    constexpr int depth_max = 10;  // limits nested EXECUTE
     look(facts);
     if (depth == depth_max) return;
     const auto look_at = [&](const routing::query_facts_ptr& made) {
@@ -103,7 +102,7 @@ prepared_ptr as_read_now(const client& client, session_record& record, prepared_
     made->text_settings = record.settings.text_settings_now();
     made->search_path = std::move(search_path);
     if (known->shared_name.empty()) return made;
-    // What shares the name may have been read at another moment.
+    // The statement under the old shared name may have been parsed with other settings.
     made->id = client.home.statement_ids.next();
     made->content = content_of(client, record, *made);
     made->shared_name = made->content == 0 ? std::string{} : shared_name_of(made->content);
@@ -141,8 +140,8 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
             client.home.declared_types.add_to(std::move(made->facts), made->declared_types);
     made->text_settings = record.settings.text_settings_now();
     made->search_path = record.settings.search_path_now();
-    // One that means others by name, or lists them, is the session's own: what hides the others
-    // from it must not find itself among them.
+    // A statement that names or lists prepared statements is not shared. Shared statements are
+    // closed to hide them from it, and it must not be among them.
     if (!parse.statement.empty() && lease.shares_links() && !made->facts->names_statements) {
         made->content = content_of(client, record, *made);
         if (made->content != 0) made->shared_name = shared_name_of(made->content);
@@ -166,7 +165,7 @@ void need_statement(const client& client, session_record& record, unit_at_work& 
     if (!names_one(facts.kind) && facts.executed.empty()) return;
     auto& needed = work.needed_statements;
     const auto add = [&](const std::string& name) {
-        if (name.empty()) return;  // DEALLOCATE ALL; SQL can't mean the unnamed one
+        if (name.empty()) return;  // DEALLOCATE ALL; SQL cannot name the unnamed statement
         const auto known = statement_named(record, work, name);
         const bool is_new =
             known && !known->is_cut &&
@@ -177,7 +176,7 @@ void need_statement(const client& client, session_record& record, unit_at_work& 
     if (names_one(facts.kind)) add(facts.name);
     for (const auto& name : facts.executed) add(name);
     if (facts.kind == statement_kind::prepare || facts.kind == statement_kind::deallocate) return;
-    // What they run may name others again: a Parse takes an EXECUTE, too.
+    // These statements may name further ones, because a Parse can contain EXECUTE.
     for (; next < needed.size(); ++next) {
         const auto content = needed[next]->facts;
         if (content && names_one(content->first().kind)) add(content->first().name);
@@ -199,7 +198,7 @@ void note_text_setting_changed(session_record& record, const lease& lease)
     record.prepared.for_each_named(mark);
     mark(record.prepared.find({}));
     record.last_unnamed = nullptr;
-    // Nor may a later statement of equal text find such a one.
+    // A later statement with the same text must not reuse one that may be parsed differently.
     for (const auto& link : lease.links) {
         for (auto& [name, there] : link->statements) there.content = 0;
     }
@@ -230,7 +229,7 @@ void note_prepared(const client& client, session_record& record, server_link& li
 
 void note_closed(session_record& record, const lease& lease, const prepared_statement& closed)
 {
-    // It may have been read anew since the Close was sent (as_read_now).
+    // as_read_now() may have replaced the statement since the Close was sent.
     const auto known = record.prepared.find(closed.name);
     if (known && known->text == closed.text) record.prepared.remove(closed.name);
     close_everywhere(lease, closed.name);
@@ -249,8 +248,7 @@ void forget_statements(session_record& record, const lease& lease, unit_at_work&
         close_everywhere(lease, each);
     };
     if (!name.empty() && name != "all") return forget(name);
-    // The unnamed one stays, in the session and on the server: only a Query or another Parse ends
-    // it.
+    // The unnamed statement survives DEALLOCATE ALL. Only a Query or another Parse drops it.
     std::vector<std::string> names;
     for (const auto& each : lease.links) {
         for (const auto& [known, id] : each->statements) {
@@ -258,7 +256,7 @@ void forget_statements(session_record& record, const lease& lease, unit_at_work&
         }
     }
     for (const auto& each : names) forget(each);
-    // Those of other sessions that have had this link.
+    // The statements of this connection's earlier sessions are gone too.
     for (auto& [known, there] : link.statements) {
         if (!known.empty()) there = {};
     }

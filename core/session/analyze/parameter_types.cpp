@@ -68,7 +68,7 @@ void on_parameter_description(pin_parts session, server_link& link, std::uint32_
     if (!described || !*described || !(*described)->infers_types) return;
     const auto& statement = **described;
     learn_parameter_types(session.client(), statement, description);
-    // The description of many thousands of parameters is streamed.
+    // A description of many thousands of parameters is streamed, so its types are not recorded.
     if (!statement.inferred.are_known()) pin(session, "a long statement");
     const auto there = link.statements.find(statement.link_name());
     if (there != link.statements.end() && there->second.id == statement.id)

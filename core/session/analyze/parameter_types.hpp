@@ -22,7 +22,7 @@ void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names
 /// Records the body of a ParameterDescription.
 void learn_parameter_types(const client& client, const prepared_statement& statement,
                            std::span<const std::byte> description);
-/// Does the same for a server's reply to the Describe with this tag.
+/// Records the parameter types in a server's reply to the Describe with this tag.
 void on_parameter_description(pin_parts session, server_link& link, std::uint32_t tag,
                               std::span<const std::byte> description);
 

@@ -17,7 +17,7 @@ using routing::verdict;
 
 namespace {
 
-/// A statement after which the cause of a pin may be gone.
+/// Returns true if the statement may remove the cause of a pin.
 bool may_end_pin(const routing::statement_facts& facts)
 {
     using routing::setting_change;
@@ -31,14 +31,14 @@ bool may_end_pin(const routing::statement_facts& facts)
            facts.kind == statement_kind::discard || facts.kind == statement_kind::deallocate;
 }
 
-/// pin_unknown_functions = trust is the administrator's word for functions, not for texts.
+/// pin_unknown_functions = trust covers only functions, not statements with unknown effects.
 bool is_trusted(const client& client, doubt why)
 {
     return why <= doubt::unseen_function &&
            client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
 }
 
-/// For SHOW POOL_PINS.
+/// Returns the reason that SHOW POOL_PINS displays.
 const char* cause_of(doubt why)
 {
     switch (why) {
@@ -52,7 +52,8 @@ const char* cause_of(doubt why)
     }
 }
 
-/// For what is known to stay. Temporary tables and the like pin when they have been made.
+/// Pins the session for state that is known to persist. Temporary tables and similar objects pin it
+/// only once they exist: see pin_for_completed().
 void pin_for_state(pin_parts session, const verdict& found)
 {
     if (found.leaves(verdict::connections)) pin(session, "dblink_connect()");
@@ -61,7 +62,7 @@ void pin_for_state(pin_parts session, const verdict& found)
     if (found.leaves(verdict::custom_settings)) pin(session, "set_config() of a custom setting");
     if (found.leaves(verdict::settings)) pin(session, "set_config()", pin_end::audit);
     if (found.leaves(verdict::temporary_tables) && found.leaves(verdict::anything))
-        pin(session, "temporary tables", pin_end::audit);  // says more than the doubt
+        pin(session, "temporary tables", pin_end::audit);  // the more specific reason
     if (found.leaves(verdict::random_seed)) pin(session, "the seed of random()");
     if (found.leaves(verdict::library)) pin(session, "LOAD");
     if (found.leaves(verdict::process_state))
@@ -78,7 +79,7 @@ void pin_for_doubt(pin_parts session, doubt why)
         is_asked ? pin_end::audit : end_of_unknown(session.client()));
 }
 
-/// `why`: the link may have settings that the record does not hold.
+/// Records that the connection may have settings that the session has not recorded.
 void put_in_doubt(const lease& lease, pending_effects& effects, server_link& link, doubt why)
 {
     link.residue.add_unknown_state(why, link.node() != lease.main_node());
@@ -106,9 +107,9 @@ void note_unknown_state(pin_parts session, server_link& link, doubt why)
         session.effects().note_unknown_code_on_primary();
 }
 
-/// A statement is about to be sent that may tell a name. The session has told it when the server
-/// has run it (apply_effects); until then the name counts as another's, which costs no more than a
-/// link.
+/// Records on the connection the custom settings that a statement may define, before it is sent.
+/// The session adopts them only when the statement has run (apply_effects). Until then they count
+/// as another session's, which at worst costs a new connection.
 void note_custom_names(analysis_parts session, server_link& link, const auto& facts)
 {
     const bool is_refused =
@@ -170,7 +171,7 @@ bool is_rollback(pin_parts session)
            work.items.empty() && work.facts && work.facts->first().kind == statement_kind::rollback;
 }
 
-/// The statement names a setting by which servers read literals.
+/// Returns true if the statement changes a setting that affects how literals are parsed.
 bool may_change_literals(session_record& record, const routing::statement_facts& facts)
 {
     using routing::setting_change;
@@ -237,7 +238,7 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
         if (found.leaves(verdict::settings | verdict::custom_settings)) {
             link.residue.add(residue::names_by_code);
             if (found.leaves(verdict::namespace_))
-                effects.note_private_plans();  // set by an unknown name, too
+                effects.note_private_plans();  // includes settings with unknown names
             put_in_doubt(session.lease(), effects, link, doubt::function);
         }
         if (found.leaves(verdict::custom_settings))
@@ -252,7 +253,8 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
     if (found.folds_settings) effects.note_private_plans();
     effects.catalog.add_ddl(found.ddl, found.changed_names);
     if (!is_main || !needs_verdicts(session.client(), session.lease())) return;
-    // RESET undoes what a login trigger has set, which the catalog's own link still has.
+    // RESET undoes a login trigger's settings, but the connection for catalog lookups still has
+    // them.
     if (found.leaves(verdict::namespace_) ||
         (link.residue.has(residue::login_trigger) && found.leaves(verdict::recorded_settings)))
         effects.note_search_path_change();
@@ -305,14 +307,14 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
     auto& effects = session.effects();
     auto& now = session.work().now;
     auto& catalog = session.client().catalog();
-    // What a statement has run may be newer than the facts that it was judged by.
+    // The statement may have run newer code than the cached facts described.
     const auto [relied_on, used] = effects.catalog.take_reliance();
     // A deferred trigger runs after the transaction's own DDL.
     const bool precedes_own_ddl = routing::overlap(used, effects.catalog.changed_names());
     if (effects.catalog.has_ddl() && is_rollback(session)) {
         withdraw_ddl(session);
         if (effects.catalog.take_unknown_change()) session.record().temporary.forget();
-        ++catalog.generation;  // for the statements that it has prepared
+        ++catalog.generation;  // outdates the statements prepared in the transaction
     }
     const bool has_ddl = effects.catalog.has_ddl();
     if (effects.catalog.take_setting_names()) catalog.settings.expire({});
@@ -378,7 +380,7 @@ void publish_ddl(pin_parts session, bool has_ended, char status)
     auto& effects = session.effects();
     session.lease().prefer_last_links();
     auto& catalog = session.client().catalog();
-    // What the transaction prepares from now on may have another result type.
+    // Statements that the transaction prepares from now on may have another result type.
     if (!has_ended) {
         if (session.record().tracker.unit_changes_schema()) ++catalog.generation;
         return;
@@ -393,7 +395,7 @@ void publish_ddl(pin_parts session, bool has_ended, char status)
     if (effects.catalog.scope() >= routing::ddl_scope::database)
         session.cluster().links.doubt_defaults();
     if (effects.catalog.take_new_defaults()) session.cluster().links.forget_welcomes();
-    // Behind AND CHAIN, the request's DDL may be in the new transaction.
+    // After AND CHAIN, the request's DDL may be in the new transaction.
     if (status == 'I' || session.record().tracker.unit_is_single()) effects.catalog.forget_ddl();
 }
 
@@ -421,7 +423,7 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
         return found;
     }
     const auto is_foreign = [&](const std::string& name, const placed_statement& there) {
-        if (name.empty() || there.is_closed) return false;  // SQL can't mean the unnamed one
+        if (name.empty() || there.is_closed) return false;  // SQL cannot name the unnamed statement
         if (!lease.shares_links() && name != mark_statement_name && there.id != catalog_statement)
             return false;
         const auto known = record.prepared.find(name);
@@ -448,7 +450,7 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
     if (!means_all && !may_mean_any) return found;
     found.clear();
     for (const auto& [name, there] : link.statements) {
-        // No program means a name that we have made of a statement's content.
+        // No application refers to the names that pgtorii generates for shared statements.
         const bool is_meant = means_all || !name.starts_with(shared_name_prefix);
         if (is_meant && is_foreign(name, there)) found.push_back(name);
     }

@@ -22,14 +22,15 @@ void note_hidden_pin(pin_parts session);
 /// Shows in SHOW POOL_PINS why the session's reads stay on the primary, for as long as they do.
 void list_reads_pin(const client& client, const session_record& record, pinning& pinning);
 
-/// Records what a statement with this verdict may leave on `link`, and pins the session for it.
+/// Records the state that a statement with these effects may leave on `link`, and pins the session
+/// for it.
 void note_verdict(pin_parts session, server_link& link, const routing::verdict& found);
 /// Records the custom settings that a statement defines on `link`, and whether it may end a pin.
 void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts);
-/// The same for the assignments of set_config() whose arguments are parameters.
+/// Records the custom settings that set_config() defines through Bind parameters.
 void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& run);
 
-/// Records what a text does to the session's temporary tables. Follows note_verdict().
+/// Records what a query does to the session's temporary tables. Call it after note_verdict().
 void note_temporary_ddl(session_record& record, const routing::query_facts& text);
 /// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
 /// client's ReadyForQuery must wait for check_catalog().

@@ -16,7 +16,7 @@ namespace {
 
 catalog_service::asker asker_of(analysis_parts session)
 {
-    // What code has made of search_path is gone with the link that had it.
+    // A search_path that user code has set is gone with the connection that had it.
     if (session.effects().may_have_unknown_state() &&
         !is_primary_in_doubt(session.lease(), session.effects())) [[unlikely]]
         session.record().settings.observe_namespace({});
@@ -27,8 +27,8 @@ catalog_service::asker asker_of(analysis_parts session)
             .begun = session.work().way.catalog_revision};
 }
 
-/// Returns false if no lookup could describe a text. Its connection sees neither what this
-/// transaction has changed nor the session's temporary objects. Nor does a standby.
+/// Returns false if catalog lookups cannot describe the query. The lookup connection, like a
+/// standby, sees neither this transaction's DDL nor the session's temporary objects.
 bool do_facts_hold(const session_record& record, const pending_effects& effects,
                    const routing::query_facts& text, bool is_on_primary)
 {
@@ -104,7 +104,7 @@ bool resembles_dump(analysis_parts session, const routing::query_facts& text)
 verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text, bool is_on_primary,
                    int depth)
 {
-    constexpr int depth_max = 10;  // of statements that execute others
+    constexpr int depth_max = 10;  // limits nested EXECUTE
     if (!text || depth > depth_max) return {};
     const bool has_names = gains_from_facts(session.cluster(), *text);
     const bool asks = has_names && needs_verdicts(session.client(), session.lease());
@@ -138,7 +138,7 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
             if (!named) return {.doubt = routing::doubt::unresolved_name};
             const auto content = named->facts ? routing::content_of(named->facts) : nullptr;
             auto run = verdict_at(session, content, is_on_primary, depth + 1);
-            // What EXECUTE or FETCH assigns is not recorded.
+            // Settings assigned through EXECUTE or FETCH are not recorded.
             if (content && routing::is_set_by_select(content->first()))
                 run.state |= verdict::settings | verdict::custom_settings | verdict::namespace_;
             return run;
@@ -191,7 +191,7 @@ bool needs_verdicts(const client& client, const lease& lease)
 
 bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
 {
-    // The question may take, and reset, the link that has the number which the text asks for.
+    // The lookup might take and reset the connection that has the value for currval().
     const bool tells_numbers = text->first().tells_numbers && session.lease().shares_links();
     // Only a transaction whose reads are proven to be plain can move to another server.
     const bool may_move =
@@ -212,10 +212,10 @@ runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr
     const auto left = until - home.loop.now();
     if (left <= clock::duration::zero() || !text) co_return false;
     (void)needs_verdicts(client,
-                         session.lease());  // which voids a question that is under way
+                         session.lease());  // first, since it can invalidate a lookup in progress
     if (!session.cluster().catalog().ask(asker_of(session), text, client.id)) co_return false;
     if (!co_await wait_for_event(client, event_catalog, left)) co_return false;
-    // The request is not overtaken by a change that its own lookup has found.
+    // A change found by the request's own lookup does not count as concurrent DDL.
     auto& revision = session.work().way.catalog_revision;
     const auto begun = std::exchange(revision, client.catalog().revision());
     if (revision != begun && (session.work().way.is_pipeline || !facts_of(session, text)))

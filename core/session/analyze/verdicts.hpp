@@ -7,7 +7,8 @@
 
 namespace pgtorii::core {
 
-// Finds the verdict of a statement in a session, and the catalog facts that the verdict needs.
+// Determines the possible effects of a statement in a session (its verdict), and looks up the
+// catalog facts needed for that.
 
 /// Returns true if the primary may have unrecorded settings, which a read on a standby would miss.
 inline bool is_primary_in_doubt(const lease& lease, const pending_effects& effects)
@@ -33,17 +34,17 @@ bool is_catalog_confirmed(analysis_parts session);
 bool request_catalog_check(analysis_parts session);
 /// Records how the primary resolves names.
 void note_namespace(analysis_parts session, const routing::effect_check& said);
-/// Returns true if the session's connections or reads, the query cache, or other sessions of the
-/// database depend on its verdicts. Otherwise no server is queried for them.
+/// Returns true if pooling, load balancing, the query cache or other sessions of the database need
+/// to know the effects of this session's statements. Otherwise no server is queried for them.
 bool needs_verdicts(const client& client, const lease& lease);
-/// Returns true if waiting for the catalog could narrow the verdict of a text.
+/// Returns true if a catalog lookup could narrow down the possible effects of a query.
 bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text);
 /// Waits for new facts about the names in a text. Returns false if none arrive by `until`.
 runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr text,
                                    clock::time_point until);
 
-/// Returns the verdict of a text that is being sent, including what it executes. Requests catalog
-/// facts for the next time.
+/// Returns the possible effects of a query that is being sent, including the prepared statements
+/// that it executes. Requests missing catalog facts for the next time.
 routing::verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text,
                              bool is_on_primary = true);
 

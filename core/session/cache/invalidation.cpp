@@ -23,26 +23,26 @@ pending_writes& writes_of(cache_state& caching)
     return *caching.writes;
 }
 
-/// Calls `use(database, table)` for each version that a verdict's writes end. An empty table stands
-/// for all of the database, an empty database for all of them.
+/// Calls `use(database, table)` for each cache version that the writes invalidate. An empty table
+/// means the whole database, and an empty database means the whole cluster.
 template <class Use>
 void for_each_written(const client& client, const routing::verdict& found, Use use)
 {
     const std::string_view database = client.database();
-    // Other instances learn of DDL by the version of all databases.
+    // Other instances detect DDL by the cluster-wide version.
     const bool is_all = found.writes == extent::cluster ||
                         (found.ddl != routing::ddl_scope::none && client.cluster().cache->shared);
     if (is_all) use({}, {});
     if (is_all || found.writes == extent::database) use(database, {});
     if (found.writes != extent::tables) return;
     for (const auto& each : found.written) {
-        // Older releases that share the memcached know no trees.
+        // Older releases that share the memcached have no versions for inheritance trees.
         const bool is_tree = client.cluster().cache->shared && routing::is_tree_name(each);
         use(database, is_tree ? std::string_view{} : each);
     }
 }
 
-/// What the unit at hand runs; null stands for what is not known.
+/// Returns the facts of the statements that the request runs. An unknown statement yields null.
 std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work, const unit& what)
 {
     if (what.type == unit::kind::query) return {work.facts};
@@ -66,8 +66,8 @@ std::uint32_t shared_version_in(const shared_results::sight& seen)
                     : 0;
 }
 
-/// Makes sure that the facts of these texts are not older than DDL through another pgtorii. False:
-/// such DDL is under way.
+/// Refreshes the catalog facts of these statements after DDL through another pgtorii. Returns false
+/// if such DDL is still in progress.
 task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_facts_ptr>& texts)
 {
     if (!session.work().way.has_looked_at_shared) {
@@ -83,14 +83,14 @@ task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_f
     co_return true;
 }
 
-/// The verdict of the whole unit, as far as others have to know.
+/// Returns the combined effects of a request, as far as other instances need to know them.
 task<routing::verdict> verdict_of_request(cache_parts session, const unit& what)
 {
     if (!what.is_whole) co_return routing::verdict{};
     // The next segment is announced when it arrives.
     if (!session.transaction().is_in_unit() && only_describes(session.work().items))
         co_return routing::verdict::harmless();
-    // DDL in what is still to come is announced when it has run: see end_writes().
+    // DDL in the rest of the request is announced after it has run: see end_writes().
     if (!what.has_end || what.type == unit::kind::function_call) co_return routing::verdict{};
     const auto texts = texts_of_request(session.work(), what);
     auto all = routing::verdict::harmless();
@@ -107,7 +107,7 @@ task<routing::verdict> verdict_of_request(cache_parts session, const unit& what)
         if (each && (all.leaves(moves) || all.ddl != routing::ddl_scope::none) &&
             routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
-        // So may the transaction, which is read-only now, have ended.
+        // An earlier statement of the request may have ended the read-only transaction.
         const bool may_have_ended = session.record().tracker.is_read_only() && has_other_kind;
         if (may_have_ended && each && routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
@@ -134,7 +134,8 @@ task<> announce(client& client, cache_state& caching, const routing::verdict& fo
     writes_of(caching).note_announced(shared, std::move(tables), begun.take());
 }
 
-/// DDL through another pgtorii may have come between a write's verdict and its commit.
+/// Invalidates the database's results if another pgtorii ran DDL between the analysis of a write
+/// and its commit.
 void watch_for_overtaking_ddl(const client& client, std::uint32_t version, shared_results& shared)
 {
     shared.look({table_versions::name_of({}, {})}, short_name({}),
@@ -162,7 +163,8 @@ void note_written(cache_parts session, const routing::verdict& found)
         writes_of(session.caching()).suspend(cache->tables.of(session.client().database(), {}));
     if (is_ddl || found.writes == extent::cluster)
         session.effects().shared_cache.note_cluster_write();
-    // Outside of a transaction everything commits, also what the administrator has called a read.
+    // Outside a transaction block every statement commits, even one that the configuration declares
+    // a read.
     const auto& tracker = session.record().tracker;
     if (session.caching().writes && (tracker.unit_may_commit() || !tracker.unit_is_open()))
         session.caching().writes->begin();

@@ -9,9 +9,9 @@ namespace pgtorii::core {
 
 // Reports a session's writes to the query cache and to causal reads.
 
-/// Records that a statement with this verdict is about to be sent to the primary.
+/// Records the writes of a statement that is about to be sent to the primary.
 void note_written(cache_parts session, const routing::verdict& found);
-/// Tells the instances that share a memcached that the transaction just ended may have run DDL.
+/// Notifies the instances that share a memcached that the transaction just ended may have run DDL.
 runtime::task<> note_catalog_written(cache_parts session);
 /// Ends the writes of a finished or lost transaction. Must run before the client gets the result.
 void end_writes(const client& client, pending_effects& effects, cache_state& caching);
@@ -24,8 +24,9 @@ void leave_writes(cache_parts session, const server_link& link);
 /// them. Returns at once if the request names no table.
 runtime::task<> announce_writes(cache_parts session, const unit& what, bool is_for_primary);
 
-/// Fetches `item`, the version of all databases, and the versions of `tables` from memcached. If
-/// the first version is new, another pgtorii may have run DDL, and the catalog is in doubt.
+/// Fetches `item`, the cluster-wide version, and the versions of `tables` from memcached. If the
+/// cluster-wide version is new, another pgtorii may have run DDL, and the catalog cache must be
+/// verified.
 runtime::task<shared_results::sight>
 look_up_in_memcached(cache_parts session, std::vector<std::string> tables, std::string item);
 

@@ -19,7 +19,8 @@ using runtime::task;
 
 namespace {
 
-/// The link is as this session's last unit has left it: a plain read may go there at once.
+/// Returns true if the connection is idle and has the session's state, so that a plain read can be
+/// sent at once.
 bool is_as_left(const session_record& record, const transaction& transaction, const lease& lease,
                 const server_link& link)
 {
@@ -32,7 +33,7 @@ bool is_as_left(const session_record& record, const transaction& transaction, co
            (link.node() == lease.main_node() || link.isolation == link_isolation::read_committed);
 }
 
-/// The link is lost while nothing of the unit has been sent: tells the client what that means.
+/// Reports to the client that the connection was lost before any of the request was sent.
 void report_lost_link(loss_parts session, server_link& link)
 {
     auto& client = session.client();
@@ -110,12 +111,12 @@ server_link* check_out_after_queue(connection_parts session, const unit& what,
 task<server_link*> check_out(connection_parts session, const unit& what, unit_route& route)
 {
     auto& client = session.client();
-    session.work().way.carries_begin = false;  // what is replayed belongs in the transaction
+    session.work().way.carries_begin = false;  // replayed state must follow the BEGIN
     for (bool has_lost_link = false;;) {
         auto* const link = co_await check_out_link(session, route);
         if (!link || client.is_over()) co_return nullptr;
-        // A cancel request that came meanwhile has nothing on the server to cancel, and would
-        // overtake what is sent now.
+        // A cancel request that arrived during the wait would reach the server before the
+        // statement, so cancel the statement here.
         if (client.wants_cancel && session.transaction().status() == 'I') {
             client.send_refusal({});
             co_return nullptr;
@@ -123,7 +124,7 @@ task<server_link*> check_out(connection_parts session, const unit& what, unit_ro
         if (!must_check_result_type(session, what, *link)) co_return link;
         if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
         if (link->is_broken()) {
-            // The second loss may be the statement's own doing.
+            // Do not retry after a second loss, which the statement itself may have caused.
             if (std::exchange(has_lost_link, true) ||
                 is_bound(session.lease(), session.pinning()) ||
                 session.work().portals.has_named()) {
@@ -131,7 +132,8 @@ task<server_link*> check_out(connection_parts session, const unit& what, unit_ro
                 co_return nullptr;
             }
             drop_link_at_checkout(session, *link);
-            (void)co_await is_gone(client, session.lease(), route.node);  // for the view to show it
+            // Waits for the view to show the failure.
+            (void)co_await is_gone(client, session.lease(), route.node);
             continue;
         }
         if (!has_moved(client, session.transaction(), session.lease(), route, *link))

@@ -14,7 +14,7 @@ using runtime::task;
 
 namespace {
 
-/// Brings a new link to where the session's bare transaction stands.
+/// Replays the session's state, and a transaction that has run only settings, on a new connection.
 task<bool> repeat_transaction(replay_parts session, server_link& link)
 {
     auto& record = session.record();
@@ -41,7 +41,7 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
     auto& lease = session.lease();
     auto& client = session.client();
     const int node = link.node();
-    // A reader has nothing of a transaction but the portals that were opened there.
+    // A standby holds no state of a transaction except the portals that were opened there.
     const bool is_spare =
         node != lease.main_node()
             ? link.status == 'I' || !needs_portal_on(session.work(), node)

@@ -27,7 +27,7 @@ using runtime::task;
 
 namespace {
 
-/// Waits for a primary; a read also takes any standby. False: there is none by `until`.
+/// Waits for a primary, or for any standby if `is_read`. Returns false if there is none by `until`.
 task<bool> wait_for_server(route_parts session, clock::time_point until, bool is_read)
 {
     std::function<bool()> or_else;
@@ -35,8 +35,8 @@ task<bool> wait_for_server(route_parts session, clock::time_point until, bool is
     co_return co_await session.lease().wait_for_primary(until, std::move(or_else));
 }
 
-/// Works like lease::obtain(). If the primary cannot give a new connection the session's defaults,
-/// waits a moment for an old one.
+/// Works like lease::obtain(). If a new connection to the primary would not have the session's
+/// default settings, waits briefly for an existing one.
 task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_unused,
                           bool is_blind)
 {
@@ -58,12 +58,12 @@ task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_u
     co_return co_await lease.obtain(node, must_be_unused, is_blind);
 }
 
-/// What is wanted of a link, and what has come of it so far.
+/// The requirements and the progress of a search for a server connection.
 struct link_search {
     clock::time_point until;
     bool is_read;  ///< Any standby may be tried.
     bool must_be_unused = false;
-    bool is_only_begun = false;  ///< The transaction was, when its connection was lost.
+    bool is_only_begun = false;  ///< is_only_begun() was true when the connection was lost.
     protocol::pg_error why_not{.sqlstate = "57P03", .message = "no primary server is available"};
 };
 
@@ -75,7 +75,8 @@ protocol::pg_error with_outage(protocol::pg_error error, const ha::outage& outag
     return error;
 }
 
-/// Waits for a server that can be the way's. False: there is none, and the client has been told.
+/// Waits for a server and sets the node of `route`. Returns false if there is none; the client has
+/// then received an error.
 task<bool> find_server(connection_parts session, unit_route& route, const link_search& search)
 {
     if (search.is_read && serve_elsewhere(session, route)) co_return true;
@@ -127,7 +128,7 @@ task<bool> leave_lost_primary(connection_parts session, unit_route& route, link_
     if (!may_move || session.home().loop.now() >= search.until)
         co_return reroute(session, route, {});
     (void)co_await is_gone(session.client(), session.lease(),
-                           route.node);  // for the view to show it
+                           route.node);  // waits for the view to show the failure
     bool is_moved = false;
     if (is_begun) {
         is_moved = co_await move_to_next_primary(session) != nullptr;
@@ -162,11 +163,11 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
 {
     auto& lease = session.lease();
     auto& client = session.client();
-    session.work().way.plain_read = nullptr;  // a view may change while it waits
+    session.work().way.plain_read = nullptr;  // the view may change during the waits
     if (!lease.has_slot_for(route.node) &&
         !has_taken_slot(client, co_await take_slot(session, route)))
         co_return nullptr;
-    // What came with the turn has most often all that is needed.
+    // The connection that came with the slot is usually ready.
     const bool has_node = route.node >= 0 && !client.is_over();
     if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
     expect_computed_names(session);
@@ -186,7 +187,8 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
             if (!co_await leave_lost_primary(session, route, search)) co_return nullptr;
             continue;
         }
-        // A listener's transaction is pinned, and cannot leave foreign names behind later.
+        // A listener's transaction is pinned, so it cannot later leave a connection that has other
+        // sessions' custom settings.
         const bool is_final = must_reclaim_channels(session, route.node);
         if (!link) {
             const auto outcome = co_await obtain_link(
@@ -283,7 +285,7 @@ task<bool> move_transaction(connection_parts session)
 {
     auto& work = session.work();
     auto& transaction = session.transaction();
-    // They must be prepared under the settings of the transaction.
+    // These statements must be prepared later, under the settings of the transaction.
     auto needed = std::exchange(work.needed_statements, {});
     const bool is_moved = co_await begin_on_next_primary(session);
     work.needed_statements = std::move(needed);

@@ -24,7 +24,8 @@ bool begins(const routing::query_facts_ptr& facts)
            });
 }
 
-/// What the unit leaves is in a transaction that goes on: even what stands before its BEGIN.
+/// Returns true if the request runs in a transaction block. Statements before a BEGIN in the same
+/// request belong to that block.
 bool is_in_transaction(const transaction& transaction, const unit_at_work& work)
 {
     return transaction.status() != 'I' || begins(work.facts) ||
@@ -33,8 +34,8 @@ bool is_in_transaction(const transaction& transaction, const unit_at_work& work)
            });
 }
 
-/// A portal that goes on can't be brought to another link. One that has run to its end can't be
-/// run again, so nobody misses it.
+/// Returns true if the request leaves a portal open, which cannot be moved to another connection.
+/// An unnamed portal that has run to completion does not count.
 bool leaves_portal(const unit_at_work& work)
 {
     bool is_open = false;
@@ -49,7 +50,7 @@ bool leaves_portal(const unit_at_work& work)
     return is_open;
 }
 
-/// The unit at hand goes on with a portal that an earlier Bind has opened.
+/// Returns true if the request uses a portal that an earlier request has opened.
 bool needs_portal_of_before(const unit_at_work& work)
 {
     const auto& items = work.items;
@@ -58,9 +59,9 @@ bool needs_portal_of_before(const unit_at_work& work)
     return first != items.end() && first->type != 'B' && first->statement;
 }
 
-/// Returns true if set_config() would tie a transaction to a connection that has other names than
-/// it defines. A computed call does, and any call unless the catalog shows that no user's function
-/// is meant.
+/// Returns true if set_config() would pin the transaction to a connection that has custom settings
+/// of other sessions. A computed call pins it, and so does any call that the catalog cannot prove
+/// to be the built-in function.
 bool pins_to_foreign_names(inspect_parts session, const server_link& link)
 {
     const auto& work = session.work();
@@ -127,7 +128,7 @@ bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
         return facts && is_blind_to_custom_names(*facts, has_begun);
     };
     if (work.items.empty()) return is_blind(work.facts);
-    // What follows in the unit goes to the same link.
+    // The unknown rest of the request goes to the same connection.
     if (!work.way.has_end) return false;
     return std::ranges::all_of(work.items, [&](const unit_item& item) {
         const bool only_prepares = !has_begun && item.type != 'B' && item.type != 'E';
@@ -138,7 +139,7 @@ bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
             (item.type == 'P' || item.type == 'D'))
             return true;
         if (item.statement) return is_blind(item.as_run()->facts);
-        return item.type != 'F' && (item.type != 'E' || !has_begun);  // it may be of a cursor
+        return item.type != 'F' && (item.type != 'E' || !has_begun);  // an Execute may run a cursor
     });
 }
 
@@ -188,7 +189,8 @@ bool shows_foreign_names(inspect_parts session, const server_link& link, bool on
         link.custom_names.are_within(session.record().custom_names)) {
         return false;
     }
-    // A request in a failed transaction may end it and go on, or pin the session to its link.
+    // A request in a failed transaction may end it and continue, or pin the session to its
+    // connection.
     if (session.transaction().status() == 'E' && !is_bare_transaction(session, link)) return false;
     return !(only_defines || is_blind_to_names(session.transaction(), session.work())) ||
            pins_to_foreign_names(session, link);

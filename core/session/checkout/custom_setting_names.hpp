@@ -8,37 +8,41 @@ namespace pgtorii::core {
 // Tracks the names of custom settings ("app.user"), which a server never forgets. A session sees
 // all names that it has defined, and no others.
 
-/// Returns true if the current request cannot reveal which names a server knows.
+/// Returns true if the current request cannot observe which custom settings a server has defined.
 bool is_blind_to_names(const transaction& transaction, const unit_at_work& work);
 /// Returns true if the current request only sets local settings, from tables or functions that the
 /// catalog shows to read no setting.
 bool only_defines_names(analysis_parts session);
-/// Returns true if the current request could reveal names that other sessions defined on `link`.
-/// `only_defines` is the result of only_defines_names().
+/// Returns true if the current request could observe custom settings that other sessions defined on
+/// `link`. `only_defines` is the result of only_defines_names().
 bool shows_foreign_names(inspect_parts session, const server_link& link, bool only_defines = false);
 /// Returns true if the connection to the primary may hold unrecorded state.
 bool may_have_state(const session_record& record, const lease& lease, const pinning& pinning,
                     const server_link& link);
 /// Returns true if only recorded settings have run on the primary since BEGIN, and no portal is
-/// still needed. Any other statement would have been checked for names first.
+/// still needed. Before any other statement, the connection would have been checked for foreign
+/// custom settings.
 bool is_bare_transaction(inspect_parts session, const server_link& link);
 /// Returns true if the client may use a portal on a standby that has run only settings. The unnamed
 /// portal of such a statement has run to its end.
 bool needs_portal_on(const unit_at_work& work, int node);
-/// Returns true if the current request can go to `link` without any work on names.
+/// Returns true if the custom settings defined on `link` suit the current request as they are.
 bool suits_names(inspect_parts session, const server_link& link);
-/// Defines the session's names on a server that is outside a transaction. A server that rejects a
-/// name (an extension has reserved the prefix) would reject it again.
+/// Defines the session's custom settings on a connection that is outside a transaction. Errors are
+/// ignored: a server that rejects a name (an extension has reserved the prefix) would reject it
+/// again.
 runtime::task<> replay_names(replay_parts session, server_link& link);
-/// Returns the names that the database's functions use, or null if the query fails.
+/// Returns the custom settings that the database's functions use, or null if the query fails.
 runtime::task<custom_settings::known_ptr> ask_custom_settings(query_parts session,
                                                               server_link& link);
-/// Returns true if the code that has run on `link` may have set a name that is not among these.
+/// Returns true if the code that has run on `link` may have defined a custom setting that is not in
+/// `names`.
 bool may_hide_names(const custom_settings::known& names, const server_link& link);
-/// Asks which names a computed set_config() has defined: it may have failed, or not run at all.
-/// Requires that no transaction is open. Returns true, as work between requests does.
+/// Queries which custom settings a computed set_config() has defined: it may have failed, or not
+/// run at all. Requires that no transaction is open. Always returns true, for begin_work().
 runtime::task<bool> confirm_names(check_parts session);
-/// Finds the names that user code may have defined on a server, unseen in the client's texts.
+/// Finds the custom settings that user code may have defined on a server, unseen in the client's
+/// SQL.
 runtime::task<> learn_names(replay_parts session, server_link& link);
 
 /// If the request calls a function that computes the names of local settings, lets the session take

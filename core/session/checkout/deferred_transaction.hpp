@@ -23,7 +23,7 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
 /// idle_session_timeout does not apply. The transaction's settings follow after the request.
 void begin_during_read(connection_parts session);
 
-/// Ends an expired deferral. Returns true, as work between requests does if the session goes on.
+/// Sends the BEGIN of an expired deferral. Always returns true, for begin_work().
 runtime::task<bool> begin_between_requests(connection_parts session);
 
 }  // namespace pgtorii::core

@@ -19,11 +19,12 @@ using runtime::task;
 
 namespace {
 
-/// Fails a transaction, and tells the reader of the server's log why.
+/// Fails a transaction, with an error that explains the reason in the server's log.
 constexpr std::string_view failing_statement =
     "ROLLBACK TO SAVEPOINT \"pgtorii: the server that had this transaction was lost\"";
 
-/// It commits, and has more to do in the same unit: an error in the middle would be one too many.
+/// Returns true if the request commits and has further statements. It must then fail as a whole,
+/// because an error cannot be inserted between the server's replies.
 bool commits_and_goes_on(const unit_at_work& work)
 {
     const auto commits = [](const routing::statement_facts& facts) {
@@ -52,7 +53,7 @@ task<bool> replace_lost_transaction(connection_parts session, unit& what)
     const bool is_query = what.type == unit::kind::query && what.is_whole;
     const auto* const end = is_query ? plain_end(session.work()) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
-    // Whoever asks for a commit must not take the answer for one.
+    // A COMMIT must get an error, or the client could assume that it has succeeded.
     const bool must_tell = transaction.has_unreported_loss() &&
                            ((end && !is_rollback) || commits_and_goes_on(session.work()));
     if (end || must_tell) {

@@ -8,7 +8,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns false if that is unknown, as it is without causal reads and the query cache.
+/// Returns true if the standby is known to have replayed the DDL. That is tracked only with causal
+/// reads or the query cache.
 bool has_replayed_ddl(const client& client, server_link& link, clock::time_point hidden_at)
 {
     if (!client.cluster().cache && client.settings->causal_reads == config::causality::off)

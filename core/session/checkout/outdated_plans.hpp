@@ -6,7 +6,7 @@
 namespace pgtorii::core {
 
 // Discards a connection's cached plans after a new object has hidden one of the same name. Such a
-// plan would use other objects than its verdict says, and than a new session would.
+// plan would use other objects than pgtorii's analysis assumes, and than a new session would.
 
 /// Returns true if the plans of an idle connection must be discarded before the current request.
 bool must_discard_plans(const client& client, const lease& lease, const unit_at_work& work,

@@ -25,7 +25,7 @@ clock::time_point earliest_move(const client& client)
     return client.cluster().balance_changed_at() + std::chrono::milliseconds{hash} % move_period;
 }
 
-/// Returns true if a wait for `to` to catch up with `from` would be in vain.
+/// Returns true if `to` lags too far behind `from` for a wait to succeed.
 bool is_far_behind(const cluster_context& cluster, int to, int from)
 {
     auto own_lag = cluster.causal.progress_of(from).lag;
@@ -117,7 +117,7 @@ task<> review_balanced_node(connection_parts session)
     review.postpone(epoch, cluster.loop.now() + std::chrono::seconds{1});
     if (cluster.view->primary < 0 || has_standby_to_check(session.transaction(), lease)) co_return;
     const int to = choose_destination(session, assigned);
-    if (to != assigned) cluster.causal.want();  // to learn when that node has caught up
+    if (to != assigned) cluster.causal.want();  // to learn when the assigned node has caught up
     if (to == from) co_return;
     // The position behind a reader endpoint is never known.
     if (to != cluster.view->primary && !is_reader_endpoint(*cluster.view, to)) {

@@ -21,12 +21,13 @@ namespace {
 /// The longest time for reset queries at the end of a session.
 constexpr std::chrono::seconds reset_limit{10};
 
-/// A client that has gone may cost this much of reading before its statement is cancelled.
+/// After the client has disconnected, this many reply bytes are discarded before its statement is
+/// canceled.
 constexpr std::size_t drained_bytes_max = 256 * 1024;
 
-/// Whether child_max_connections sessions have used this link. At Pgpool-II it is a process that
-/// ends then, and its connections with it: a server's process doesn't grow for ever. Or it was
-/// opened before a reload that wants other links, or has reached server_lifetime.
+/// Returns true if the connection must not be reused: a reload has outdated it, or it has reached
+/// server_lifetime or child_max_connections. In Pgpool-II the latter ends a child process and its
+/// connections, which keeps backends from growing forever.
 bool is_worn(const client& client, const lease& lease, const server_link& link)
 {
     if (client.cluster().links.is_outdated(link)) return true;
@@ -35,7 +36,7 @@ bool is_worn(const client& client, const lease& lease, const server_link& link)
     return limit > 0 && (lease.shares_links() ? link.sharer_count : link.lease_count) >= limit;
 }
 
-/// Nothing of the session is on its links that a record does not hold.
+/// Returns true if all of the session's state is recorded, so that its connections can be released.
 bool may_share(inspect_parts session)
 {
     auto& lease = session.lease();
@@ -54,28 +55,27 @@ bool is_quiet(const server_link& link)
     return link.is_at_rest() && !link.transport.is_readable() && link.unconfirmed_names.is_empty();
 }
 
-/// Reads a link that the client has left in the middle of something, until it owes nothing.
+/// Reads the outstanding replies on a connection whose client has left during a request.
 task<> drain(connection_parts session, server_link& link)
 {
     auto& work = session.work();
     auto& client = session.client();
-    // A message that was cut can't be ended. An extended unit without its Sync could: but a Sync
-    // would commit what the client has not asked to be committed, where the server rolls back when
-    // the connection closes.
+    // A partly sent message cannot be completed. A missing Sync must not be added, because it would
+    // commit work that the client never asked to commit. Closing the connection rolls that work
+    // back.
     bool goes_on = link.transport.is_open() && session.stream().passing_bytes() == 0 &&
                    !link.ledger.awaits_sync();
     work.now.stop_sending();
     bool has_ended_copy = false;
     while (goes_on && (!link.ledger.is_idle() || link.cancels_under_way > 0) && !client.is_ending) {
-        // The server may ask for COPY data only now.
+        // The CopyInResponse may arrive after the client has left.
         if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
             session.home().replies.copy_fail("client disconnected");
             link.ledger.copy_ended();
             send_built(session.home(), link);
         }
         goes_on = pump_internal(session, link) && !link.ledger.awaits_sync();
-        // Rows for a client that has gone: without us the server would notice now, at its next
-        // write.
+        // With a direct connection, the server would notice the disconnect at its next write.
         if (work.drained_bytes > drained_bytes_max && link.cancels_under_way == 0) {
             work.drained_bytes = 0;
             session.lease().cancel(link);
@@ -88,7 +88,7 @@ task<> drain(connection_parts session, server_link& link)
     if (!goes_on || !link.ledger.is_idle()) link.residue.add(residue::broken);
 }
 
-/// A server does not notice that a connection was closed while it works: it would go on, and
+/// Cancels the running statement. A busy server does not notice a closed connection, and would
 /// commit.
 task<> cancel_and_wait(client& client, lease& lease, server_link& link)
 {
@@ -96,13 +96,14 @@ task<> cancel_and_wait(client& client, lease& lease, server_link& link)
     while (link.cancels_under_way > 0) client.note(co_await client.wait());
 }
 
-/// Runs the reset queries. False: one has failed, or it took too long.
+/// Runs the reset queries. Returns false if one fails or times out.
 task<bool> reset(replay_parts session, server_link& link)
 {
     auto& client = session.client();
     const scoped_timeout timeout{client, reset_limit};
     auto statements = client.settings->reset_query_list.items;
-    // What it has shared its links for is told by their records: they must be true.
+    // Shared connections rely on their recorded state, so they must be clean whatever
+    // reset_query_list contains.
     if (session.lease().shares_links()) statements.emplace_back("DISCARD ALL");
     bool is_clean = true;
     for (const auto& statement : statements) {
@@ -121,7 +122,7 @@ task<bool> reset(replay_parts session, server_link& link)
         }
         break;
     }
-    // Names of custom settings outlive all of these.
+    // The names of custom settings survive every reset query.
     if (is_clean) co_await learn_names(session, link);
     co_return is_clean;
 }
@@ -130,7 +131,7 @@ task<bool> reset(replay_parts session, server_link& link)
 
 bool is_exchangeable(inspect_parts session, const server_link& link)
 {
-    // Where links are not shared no pin tells of what code of users may have set there.
+    // In session pooling, no pin records the settings that user code may have changed.
     if (!session.lease().shares_links() &&
         (link.residue.has(residue::names_by_code) || session.record().tracker.is_pinned()))
         return false;
@@ -147,7 +148,7 @@ bool must_leave(inspect_parts session, const server_link& link)
     const auto& view = *session.cluster().view;
     if (view.is_current(link.node(), link.node_generation))
         return is_closed && is_exchangeable(session, link);
-    // A standby at an old address is not watched any more: it is left as if it had been lost.
+    // A standby's old address is no longer monitored, so its connection is treated as lost.
     const bool is_idle_standby = view.primary >= 0 && link.node() != view.primary &&
                                  link.node() != session.pinning().state_node() &&
                                  !session.lease().is_exclusive &&
@@ -166,13 +167,13 @@ void release_links(connection_parts session)
     auto& lease = session.lease();
     if (lease.links.empty() && lease.has_slot() && lease.shares_links() &&
         session.transaction().status() == 'I' && !session.transaction().is_in_unit()) {
-        // It got no link, or has lost it, and what it was pinned for with it.
+        // The session has no connection, so any state that it was pinned for is gone.
         session.pinning().unpin();
         lease.return_turn();
         return;
     }
     lease.return_unused_slots();
-    // What a link has been prepared with by many sessions, before it starts anew.
+    // A connection's prepared statements are deallocated when they exceed this number.
     constexpr std::size_t statement_count_max = 500;
     if (!may_share(session)) return;
     for (auto& link : lease.links) {
@@ -185,7 +186,7 @@ void release_links(connection_parts session)
         if (link->statements.size() > statement_count_max) {
             send_internal_query(session.home(), *link, "DEALLOCATE ALL");
             link->statements.clear();
-            return;  // its answer comes, and this is tried again
+            return;  // the release is retried after the reply
         }
     }
     const bool are_plans_private = session.effects().take_private_plans();
@@ -213,7 +214,8 @@ task<> reset_and_release_links(connection_parts session)
             !link.ledger.is_idle() && session.record().tracker.unit_is_read();
         scoped_timeout timeout{client};
         if (is_reader_at_work) {
-            // Nobody wants its rows. A write runs to its end, as without us.
+            // The rows of a read are no longer needed. A write runs to completion, as on a direct
+            // connection.
             lease.cancel(link);
             timeout.start(reset_limit);
         }

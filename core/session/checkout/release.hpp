@@ -10,7 +10,8 @@ namespace pgtorii::core {
 /// Returns true if `link` can be replaced without the client noticing.
 bool is_exchangeable(inspect_parts session, const server_link& link);
 /// Returns true if the server is shutting down or being detached and holds no state of the session,
-/// so that it need not wait for this client. A primary that shuts down has no substitute.
+/// so that it need not wait for this client. The connection to a primary that shuts down is kept,
+/// because no other server can replace it.
 bool must_leave(inspect_parts session, const server_link& link);
 /// Returns true if must_leave() is true of any of the session's connections.
 bool has_link_to_leave(inspect_parts session);

@@ -16,14 +16,14 @@ namespace pgtorii::core {
 
 namespace {
 
-/// An error that is no trouble of the server or of the connection to it.
+/// Returns true unless the SQLSTATE indicates a failure of the server or the connection.
 bool is_statement_error(std::string_view sqlstate)
 {
     constexpr std::array<std::string_view, 5> troubles{"08", "53", "57", "58", "XX"};
     return std::ranges::find(troubles, sqlstate.substr(0, 2)) == troubles.end();
 }
 
-/// A server that is there doesn't let the session have what it has set up elsewhere.
+/// Returns true if a healthy server has rejected the replay of the session's state.
 bool has_refused_state(const transaction& transaction, const pinning& pinning,
                        const unit_at_work& work, const server_link& link)
 {
@@ -32,7 +32,8 @@ bool has_refused_state(const transaction& transaction, const pinning& pinning,
            !pinning.has_state();
 }
 
-/// The unit does nothing but bring these settings to their defaults; none: the role and its like.
+/// Returns true if the request only resets these settings. An empty list stands for the role and
+/// the session authorization.
 bool resets(const unit_at_work& work, const std::vector<std::string>& names)
 {
     using routing::setting_change;
@@ -53,9 +54,9 @@ bool resets(const unit_at_work& work, const std::vector<std::string>& names)
     });
 }
 
-/// No server lets the session have a setting any more. True: the unit at hand ends it anyway.
-/// False: the client has been told, and goes on without it; but not as another user than it wants
-/// to be.
+/// Handles a setting that can no longer be replayed. Returns true if the request resets it anyway.
+/// Otherwise the client receives an error and continues without the setting, but never under
+/// another role than it has chosen.
 bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
 {
     auto told = *work.own.error;
@@ -110,14 +111,14 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
         return false;
     }
     if (has_transaction || lease.is_exclusive || outcome.rejects_user()) {
-        // What the transaction had done went with its link. A rejected user must log in again.
+        // The transaction's work was lost with its connection. A rejected user must log in again.
         client.send_fatal(told);
         client.is_ending = true;
         return false;
     }
     if (outcome.what == opening::outcome::unreachable) {
-        // Until the control plane has seen it too, and perhaps found another. Nothing of a unit
-        // that is being served can be on a primary that there is no link to.
+        // Wait until the control plane has detected the failure, and perhaps found a new primary.
+        // The request can move, because without a connection no part of it is on the old primary.
         route.node = -1;
         session.transaction().move_unit(-1);
         return true;
@@ -139,20 +140,20 @@ bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
     const bool is_main = route.node == session.lease().main_node();
     if (is_main &&
         has_refused_state(session.transaction(), session.pinning(), session.work(), link)) {
-        // What earlier sessions have left there may be the reason (of temp_buffers it is).
+        // State left by earlier sessions may be the cause, as with temp_buffers.
         must_be_unused = !must_be_unused && link.lease_count > 1;
         drop_link(session.client(), session.lease(), session.work(), link);
         return must_be_unused ||
                is_served_without_setting(session.client(), session.record(), session.work());
     }
-    // A prelude that fails is never shown as the client's error: the link goes, and the primary
-    // serves.
+    // The client never sees the error of this replay: the connection is closed, and the primary
+    // serves the request.
     opening failed;
     failed.error = {.sqlstate = "08006",
                     .message = fmt::format("connection to server {} was lost", route.node)};
     if (is_main && is_bound(session.lease(), session.pinning())) {
-        // Temporary tables, locks and the like went with it: on another link the client would go on
-        // without them and not know it.
+        // Temporary tables, locks and similar state are lost. On another connection the client
+        // would continue without noticing that.
         if (session.work().lost_error) failed.error = *session.work().lost_error;
         session.client().send_fatal(failed.error);
         session.client().is_ending = true;

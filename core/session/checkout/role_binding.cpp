@@ -10,7 +10,7 @@ runtime::task<> bind_roles(replay_parts session)
 {
     auto& settings = session.record().settings;
     auto* const link = session.lease().main_link();
-    // Unknown code may have set another role than the record has.
+    // Unknown code may have set another role than the recorded one.
     if (!link || session.lease().is_exclusive || !settings.has_role_by_name() ||
         !settings.is_certain() || link->settings_version != settings.version() ||
         !link->is_at_rest() || link->residue.has(residue::unknown_state))

@@ -21,8 +21,9 @@ using runtime::task;
 
 namespace {
 
-/// A lookup may have failed because the primary has. Once a statement without facts was sent there,
-/// its transaction could no longer move. Without the connection, the checkout moves it.
+/// Tests the connection to the primary after a failed catalog lookup, and closes it if it is lost,
+/// so that the checkout moves the transaction. After a statement with unknown effects was sent, the
+/// transaction could no longer move.
 task<> notice_lost_primary(connection_parts session, const unit_route& route)
 {
     auto* const link = session.lease().main_link();
@@ -32,13 +33,13 @@ task<> notice_lost_primary(connection_parts session, const unit_route& route)
     send_internal_sync(session.home(), *link);
     (void)co_await finish_internal(session, *link);
     if (!link->is_broken()) co_return;
-    // Any error but a shutdown, such as a timeout of the transaction, must fail it.
+    // Any error other than a shutdown, such as a timeout, must fail the transaction.
     const auto& said = session.work().own.error;
     if (said && !said->sqlstate.starts_with("57P0")) session.work().reads.note_effect();
     drop_link_at_checkout(session, *link);
 }
 
-/// An internal query can fail like any other, as by statement_timeout.
+/// Returns true if a state check has aborted the transaction, for example by statement_timeout.
 bool has_check_failed_transaction(inspect_parts session)
 {
     const auto* const primary = session.lease().main_link();

@@ -6,10 +6,10 @@
 
 namespace pgtorii::core {
 
-// Waits for what a route depends on: the catalog's answer, and standbys that have replayed what a
-// causal read must see.
+// Waits for the inputs of a routing decision: catalog lookups, and the replay on standbys for
+// causal reads.
 
-/// Waits a limited time for what the route depends on, then routes again with what is known.
+/// Waits a limited time for missing information, then routes the request again.
 runtime::task<unit_route> wait_to_route(connection_parts session, unit& what);
 
 /// Refuses the request if it was canceled meanwhile, or if a state check has failed its

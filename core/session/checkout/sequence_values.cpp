@@ -13,14 +13,14 @@ namespace pgtorii::core {
 
 namespace {
 
-/// What a text may do with numbers of sequences.
+/// How a query may use sequences.
 struct sequence_use {
     bool takes = false;
-    bool tells = false;  ///< It asks for those that were taken before.
+    bool tells = false;  ///< The query may call currval() or lastval().
     /// A SELECT whose functions are known to advance sequences, and not to read their values.
     bool is_clean_call = false;
-    bool is_unlikely = false;  ///< A read that only can't be proven to take none.
-    bool is_likely = false;    ///< The text or the catalog shows that it advances a sequence.
+    bool is_unlikely = false;  ///< A read that merely cannot be proven not to call nextval().
+    bool is_likely = false;    ///< The text or the catalog shows that a sequence is advanced.
 };
 
 sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_ptr& sent)
@@ -39,7 +39,8 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
                           is_read = is_read && each.is_read;
                       });
     }
-    // DDL may lose its facts between Bind and Execute, when a discard would begin a pipeline.
+    // The catalog facts of DDL may expire between Bind and Execute, and a discard at that point
+    // would begin a pipeline.
     use.takes |= !session.work().way.has_end && sent->first().changes_schema;
     use.is_unlikely =
         is_read && !found.leaves(verdict::sequence_values) && routing::is_unlikely(found.doubt);
@@ -50,9 +51,10 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
     return use;
 }
 
-/// Returns true if nobody is expected to ask for the values that a function call obtains. They may
-/// then stay among those of other sessions, and are discarded with them if somebody does ask. That
-/// is limited to sessions that keep alternating with others, whose values are often gone anyway.
+/// Returns true if the session is not expected to read the sequence values that a function call
+/// obtains. They may then stay among those of other sessions, and are discarded with them before
+/// any currval(). This applies only to sessions that keep alternating with others on a connection,
+/// and so often lose their values anyway.
 bool are_values_unwanted(pin_parts session, const server_link& link)
 {
     constexpr std::chrono::milliseconds recently{100};

@@ -26,7 +26,8 @@ constexpr std::chrono::seconds listening_wait_limit{30};
 constexpr std::size_t shared_channel_count_max = 1000;
 constexpr std::size_t delivery_bytes = 64 * 1024;
 
-/// Has no rows if the server converts the client's text, which the listening connection does not.
+/// Returns no rows if the client needs an encoding conversion, which the listening connection does
+/// not perform.
 constexpr std::string_view shareable_channels_sql =
     "SELECT pg_catalog.pg_listening_channels() WHERE"
     " pg_catalog.pg_client_encoding() OPERATOR(pg_catalog.=) pg_catalog.getdatabaseencoding() OR"
@@ -136,7 +137,8 @@ task<bool> share_channels(check_parts session, server_link& link)
     if (!hub || link.residue.has(residue::login_trigger)) co_return false;
     auto& listener = session.lease().become_listener();
     if (listener.is_shared) {
-        // Code that was taken for a plain read has run LISTEN. Two sources would have no order.
+        // A supposed plain read has run LISTEN. Notifications from two connections could not be
+        // ordered.
         terminate_listener(client, false);
         co_return false;
     }

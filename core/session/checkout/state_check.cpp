@@ -25,11 +25,11 @@ using runtime::task;
 
 namespace {
 
-// The question gives one row with one text: what was found, a word for each, and a line feed; the
-// settings that were made in the session, the roles, the names that PREPARE has made. Whatever the
-// search_path, these are PostgreSQL's own functions and operators. What a server can't be asked for
-// (the values of sequences, the seed of random(), loaded libraries) keeps its pin. It may run in a
-// transaction, whose own characteristics are left out.
+// One part of the state query. That query returns one text value of three lines: the kinds of state
+// found; the roles and the session's settings; the statements created by PREPARE. All names are
+// qualified, so search_path has no effect. State that cannot be queried (sequence values, the seed
+// of random(), loaded libraries) keeps its pin. The characteristics of an open transaction are
+// omitted.
 
 struct look {
     pinning::trace what;
@@ -51,7 +51,7 @@ constexpr std::array<look, 4> looks{{
      " is_holdable))"},
 }};
 
-/// With its 1 ms this is the expensive part; see listed_settings.
+/// This is the expensive part, at about 1 ms; see listed_settings.
 constexpr std::string_view changed_settings =
     "SELECT pg_catalog.string_agg(name OPERATOR(pg_catalog.||) '='"
     " OPERATOR(pg_catalog.||) setting, E'\\x02' ORDER BY name)"
@@ -60,7 +60,7 @@ constexpr std::string_view changed_settings =
     " name OPERATOR(pg_catalog.!~) "
     " '^(application_name|transaction_(isolation|read_only|deferrable))$'";
 
-/// In its gap: changed_settings and custom_settings.
+/// The placeholder takes changed_settings and the query for custom settings.
 constexpr std::string_view settings_and_names =
     " OPERATOR(pg_catalog.||) E'\\n' OPERATOR(pg_catalog.||)"
     " pg_catalog.concat_ws(E'\\x01', session_user, current_user{})"
@@ -68,7 +68,7 @@ constexpr std::string_view settings_and_names =
     " pg_catalog.concat_ws(E'\\x01', (SELECT pg_catalog.string_agg(name, E'\\x01') FROM"
     " pg_catalog.pg_prepared_statement() WHERE from_sql))";
 
-/// Asks for everything, or only for what may be there by `traces`; the other parts are empty then.
+/// Returns the query for the kinds of state in `traces`. The other parts of its result are empty.
 std::string state_query(std::uint8_t traces, std::string_view settings_sql)
 {
     const bool asks_all = (traces & pinning::anything) != 0;
@@ -81,7 +81,7 @@ std::string state_query(std::uint8_t traces, std::string_view settings_sql)
     return sql + " OPERATOR(pg_catalog.||) E'\\n\\n'";
 }
 
-/// The answer in its three parts.
+/// The three lines of the state query's result.
 struct state_report {
     std::string found;
     std::string settings;
@@ -98,14 +98,15 @@ state_report parts_of(const std::string& value)
             .statements = value.substr(last + 1)};
 }
 
-/// Under which looks of settings are known: they differ by what is looked at.
+/// Returns the cache key of the expected settings, which depend on the pool and on the query.
 std::string audited_identity(const client& client, const std::string& question)
 {
     return fmt::format("{}\n{}\n{}", client.pool->key, client.pool->defaults_id.load(),
                        std::hash<std::string>{}(question));
 }
 
-/// Asks for the custom settings that the record holds: code may have changed or reset them.
+/// Returns SQL that reads the session's recorded custom settings, which code may have changed or
+/// reset.
 std::string own_custom_sql(const session_settings::link_settings_ptr& settings)
 {
     if (!settings) return {};
@@ -133,8 +134,8 @@ void insert_settings(std::string& value, std::string_view list)
     value.insert(end, fmt::format("\x01{}", list));
 }
 
-/// How the record's settings look when nothing else is set. The link is brought to them from the
-/// defaults, in a transaction that is rolled back. Nullopt: the server refuses.
+/// Returns the state query's result for exactly the recorded settings. They are applied on top of
+/// the defaults, in a transaction that is rolled back. Returns nullopt if that fails.
 task<std::optional<std::string>>
 learn_expected_settings(query_parts session, server_link& link,
                         const session_settings::link_settings_ptr& settings,
@@ -148,7 +149,7 @@ learn_expected_settings(query_parts session, server_link& link,
                                   : "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL";
     bool goes_on = co_await run_internal(session, link, reset);
     for (const auto& each : *settings) {
-        // No rollback undoes a seed, and no list shows it.
+        // A rollback does not undo SET seed, and pg_settings does not show it.
         if (goes_on && each.name != "seed")
             goes_on = co_await run_internal(session, link, each.sql);
     }
@@ -221,12 +222,13 @@ bool has_lasting_tables(const pinning& pinning, const pending_effects& effects)
 enum class finding : std::uint8_t {
     nothing,
     channels,  ///< Only LISTEN, which the listening connection can take over.
-    locks,     ///< Or cursors: they keep the link, and are no matter of reads elsewhere.
-    state,     ///< Settings, temporary tables or prepared statements that no record holds.
+    locks,     ///< Advisory locks or cursors. They pin the session, but allow reads elsewhere.
+    state,     ///< Unrecorded settings, temporary tables or prepared statements.
     no_answer,
 };
 
-/// Asks a link that has been brought to the record for everything, and ends its doubt if it can.
+/// Checks a connection for all kinds of state, and clears residue::unknown_state if it can. The
+/// recorded settings must have been replayed there.
 task<finding> check_all_state(check_parts session, server_link& link)
 {
     const auto custom = co_await ask_custom_settings(session, link);
@@ -259,7 +261,7 @@ task<finding> check_all_state(check_parts session, server_link& link)
     co_return answer.found.empty() ? finding::nothing : finding::locks;
 }
 
-/// Asks only for the traces that pins have named.
+/// Checks only for the kinds of state that the session was pinned for.
 task<finding> check_pin_causes(replay_parts session, server_link& link)
 {
     if (!co_await run_state_query(session, link, state_query(session.pinning().traces(), {})))
@@ -269,7 +271,7 @@ task<finding> check_pin_causes(replay_parts session, server_link& link)
     co_return found.empty() ? finding::nothing : finding::state;
 }
 
-/// With no link in doubt, the record says what names resolve to.
+/// If no connection has unknown state, the recorded settings determine name resolution again.
 void end_doubts(pin_parts session)
 {
     if (is_in_doubt(session.lease(), session.effects())) return;
@@ -280,7 +282,7 @@ void end_doubts(pin_parts session)
 task<> check_standby(check_parts session, server_link& link)
 {
     auto found = finding::no_answer;
-    // Recovery may cancel any statement, and so may a late request of the client's.
+    // Try twice: a recovery conflict or a late cancel request may cancel the check.
     for (int tries = 0; tries < 2 && found == finding::no_answer && !link.is_broken(); ++tries) {
         if (co_await replay_state(session, link) == readiness_of_link::lost) break;
         found = co_await check_all_state(session, link);
@@ -399,11 +401,12 @@ task<> check_session_state(check_parts session)
     session.pinning().note_asked();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
     const bool asks_all = (session.pinning().traces() & pinning::anything) != 0;
-    // While temporary tables keep the pin, the rest is not worth its cost.
+    // While temporary tables keep the session pinned, the full check is not worth its cost.
     if (auto* const primary = lease.main_link();
         primary && asks_all && !session.effects().search_path_may_differ() &&
         has_lasting_tables(session.pinning(), session.effects())) {
-        if (!session.work().own.prefetched.empty()) co_return;  // the effect check has seen them
+        // The effect check has found the tables.
+        if (!session.work().own.prefetched.empty()) co_return;
         if (!co_await run_state_query(session, *primary,
                                       state_query(pinning::temporary_tables, {})) ||
             !parts_of(session.work().own.value).found.empty())
@@ -414,7 +417,8 @@ task<> check_session_state(check_parts session)
     for (std::size_t i = 0; i < lease.links.size() && worst < finding::state; ++i) {
         auto& link = *lease.links[i];
         if (link.settings_version != record.settings.version()) {
-            // Settings make the server know their names, which has to be noted of the link.
+            // Replaying custom settings defines their names, which must be recorded for the
+            // connection.
             co_await replay_names(session, link);
             if (!co_await replay_settings(session, link)) co_return;
         }

@@ -9,9 +9,9 @@
 
 namespace pgtorii::core {
 
-// Asks servers for unrecorded state that a session may have left. The check runs before the
+// Queries servers for unrecorded state that a session may have left. The check runs before the
 // connections are released, before another server serves the session, and before the session uses
-// the query cache. If it finds nothing, the doubt and the pin end.
+// the query cache. If it finds nothing, the session is unpinned.
 
 /// Returns true if a state check should run now that the client pauses.
 bool is_state_check_due(inspect_parts session);
@@ -21,13 +21,13 @@ bool expects_more_ddl(client& client, unit_at_work& work);
 /// Queries that answer a session state check ahead of time, in the round trip of the effect check.
 struct state_prefetch {
     std::vector<std::string> queries{};
-    std::string full_query{};  ///< The one that they replace.
+    std::string full_query{};  ///< The query that `queries` replace.
     listed_settings::source source = listed_settings::source::view;
-    bool reads_names = false;  ///< Of custom settings.
+    bool reads_names = false;  ///< One query lists the custom settings.
 };
 /// Returns no queries unless a session state check will run on `link` after the current request.
 state_prefetch due_state_queries(check_parts session, const server_link& link);
-/// Keeps the rows of those queries for that check.
+/// Saves the rows of the prefetched queries for the session state check.
 void keep_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.

@@ -21,8 +21,8 @@ using runtime::task;
 
 namespace {
 
-/// Our ROLLBACK of a reader's part was refused: recovery on a standby may cancel a statement at any
-/// moment, even that one.
+/// Returns true if the internal ROLLBACK on a standby has failed. A recovery conflict can cancel
+/// any statement, even that one.
 bool is_left_in_transaction(const transaction& transaction, const lease& lease,
                             const server_link& link)
 {
@@ -30,8 +30,9 @@ bool is_left_in_transaction(const transaction& transaction, const lease& lease,
            (transaction.status() == 'I' || link.node() != lease.main_node());
 }
 
-/// Whether a standby's link can serve the unit at hand as it is. A standby refuses serializable;
-/// with repeatable read a transaction, or a unit that may go on elsewhere, would see two snapshots.
+/// Returns true if a standby's connection can serve the request as it is. A standby rejects
+/// SERIALIZABLE. With REPEATABLE READ, a transaction or request that continues elsewhere would see
+/// two snapshots.
 bool is_standby_ready(const session_record& record, const transaction& transaction,
                       const unit_at_work& work, const server_link& link)
 {
@@ -43,8 +44,9 @@ bool is_standby_ready(const session_record& record, const transaction& transacti
     return link.isolation == link_isolation::read_committed;
 }
 
-/// A reader has run queries of this transaction, and the primary none: it would still let its
-/// characteristics be changed, which PostgreSQL refuses after the first query (25001).
+/// Returns true if the primary must take a snapshot before the request changes the transaction's
+/// characteristics. PostgreSQL rejects that after the first query (25001), but the earlier queries
+/// ran elsewhere.
 bool must_fix_transaction(const transaction& transaction, const unit_at_work& work)
 {
     if (transaction.status() != 'T' || transaction.has_snapshot() || !work.facts) return false;
@@ -65,8 +67,8 @@ link_isolation isolation_named(std::string_view level)
                                       : link_isolation::read_committed;
 }
 
-/// The isolation of transactions on a standby, asked once for each link and set of settings. False:
-/// it couldn't be asked.
+/// Queries a standby's default isolation level, once for each connection and set of settings.
+/// Returns false if the query fails.
 task<bool> learn_isolation(query_parts session, server_link& link)
 {
     if (link.isolation != link_isolation::unknown) co_return true;
@@ -134,8 +136,8 @@ task<bool> replay_singly(replay_parts session, server_link& link, bool discards_
     co_return true;
 }
 
-/// Other sessions have left statements there that the unit at hand may mean. False: the link is
-/// lost.
+/// Closes other sessions' prepared statements that the request could see. Returns false if the
+/// connection is lost.
 task<bool> close_foreign(replay_parts session, server_link& link)
 {
     if (!session.work().facts) co_return true;
@@ -163,7 +165,8 @@ server_link* ready_link(connection_parts session, int node)
         link->residue.has(residue::late_cancel))
         return nullptr;
     if (!lease.is_exclusive && link->settings_version != session.record().settings.version()) {
-        // The one that ran the SET has it already; on_ready keeps its version current.
+        // This does not affect the connection that ran the SET: on_ready() keeps its version
+        // current.
         return nullptr;
     }
     if (is_left_in_transaction(session.transaction(), lease, *link) || !suits_names(session, *link))
@@ -180,7 +183,7 @@ server_link* ready_link(connection_parts session, int node)
                       must_fix_transaction(session.transaction(), work))
         return nullptr;
     if (!work.needed_statements.empty()) {
-        // Telling the name ends the unnamed statement, which may be the one.
+        // The Query that sets application_name drops the unnamed statement, which may be needed.
         if (lacks_name(session.client(), *link) || lacks_statements(session.record(), work, *link))
             return nullptr;
     }
@@ -225,7 +228,7 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     auto& client = session.client();
     work.own.error.reset();
     work.own.refused_setting.clear();
-    // What is under way there is ours: the end of a transaction, a cancel request.
+    // Wait for pending internal work, such as a ROLLBACK or a cancel request.
     const bool is_of_unit = session.transaction().is_in_unit() && link.ledger.awaits_sync();
     const auto is_free = [&link, is_of_unit] {
         const bool has_answered = is_of_unit ? link.ledger.is_settled() : link.ledger.is_idle();
@@ -238,7 +241,7 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
         if (is_free()) break;
         client.note(co_await client.wait());
     }
-    // In the middle of the unit it has all that it had when it began.
+    // A connection that has served a part of this request already has the session's state.
     if (is_of_unit) co_return readiness_of_link::ready;
     if (is_left_in_transaction(session.transaction(), session.lease(), link)) {
         (void)co_await run_internal(session, link, "ROLLBACK");

@@ -25,7 +25,7 @@ std::string is_unchanged_sql(const prepared_statement& statement)
 
 runtime::task<bool> check_sql_statements(check_parts session, server_link& link)
 {
-    constexpr std::size_t checked_count_max = 100;  // the most arguments of a function
+    constexpr std::size_t checked_count_max = 100;  // PostgreSQL's limit on function arguments
     std::vector<std::string> names;
     std::string tests;
     session.record().prepared.for_each_named([&](const prepared_ptr& each) {

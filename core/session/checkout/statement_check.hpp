@@ -5,7 +5,7 @@
 
 namespace pgtorii::core {
 
-/// Forgets the session's statements of PREPARE that dynamic SQL has deallocated or replaced on
+/// Forgets the statements created by PREPARE that dynamic SQL has deallocated or replaced on
 /// `link`. A replacement is then unrecorded state. Returns false if the query fails.
 runtime::task<bool> check_sql_statements(check_parts session, server_link& link);
 

@@ -17,10 +17,9 @@ using runtime::task;
 
 namespace {
 
-/// Ids of statements.
 using statement_numbers = std::vector<std::uint64_t>;
 
-/// Whether the client asks, in the unit that holds this Bind, for what it will get.
+/// Returns true if the request also has a Describe for the statement of this Bind.
 bool is_described_in_request(const unit_at_work& work, const unit_item& bind)
 {
     return std::ranges::any_of(work.items, [&bind](const unit_item& item) {
@@ -28,9 +27,9 @@ bool is_described_in_request(const unit_at_work& work, const unit_item& bind)
     });
 }
 
-/// A statement of the unit whose result may be another one than its client was told, as far as the
-/// link's record tells; null: there is none. `renewed`: those that were prepared there for this
-/// unit.
+/// Returns a statement of the request whose result type on `link` may differ from the description
+/// that the client received, or null. `renewed` lists the statements already prepared again for
+/// this request.
 const prepared_statement* other_shape(const unit_at_work& work, const server_link& link,
                                       const statement_numbers& renewed)
 {
@@ -48,8 +47,8 @@ const prepared_statement* other_shape(const unit_at_work& work, const server_lin
     return nullptr;
 }
 
-/// A statement of the unit whose client was told of its result, and which has to be prepared anew,
-/// when that may be another one; or whose result is another one.
+/// Works like other_shape(), but also finds a described statement that `link` lacks, because
+/// preparing it again may change its result type.
 const prepared_statement* unsure_shape(session_record& record, const unit_at_work& work,
                                        server_link& link, const statement_numbers& renewed = {})
 {
@@ -66,8 +65,8 @@ const prepared_statement* unsure_shape(session_record& record, const unit_at_wor
     return other_shape(work, link, renewed);
 }
 
-/// Sends what prepares a statement under its client's name. `is_guarded`: a failure of it shall not
-/// fail the transaction that is open there.
+/// Prepares a statement under the client's name for it. With `is_guarded`, a savepoint keeps a
+/// failure from aborting the open transaction.
 void prepare_by_name(session_home& home, session_record& record, const transaction& transaction,
                      server_link& link, const prepared_statement& wanted, bool is_guarded)
 {
@@ -85,8 +84,8 @@ void prepare_by_name(session_home& home, session_record& record, const transacti
     send_internal_sync(home, link);
 }
 
-/// Tells the client why a statement of its own can't be prepared again, which fails its transaction
-/// as one of a server would.
+/// Sends the client the error of a statement that could not be prepared again, and fails its
+/// transaction as a server's error would.
 task<> report_replay_failure(loss_parts session)
 {
     if (auto& failure = session.work().own.error) {
@@ -96,7 +95,7 @@ task<> report_replay_failure(loss_parts session)
     co_await fail_own_transaction(session);
 }
 
-/// Prepares a statement and asks what it gives.
+/// Sends an internal Parse and Describe for a statement.
 void prepare_and_describe(analysis_parts session, server_link& link,
                           const prepared_statement& wanted)
 {
@@ -130,7 +129,8 @@ task<bool> replay_statements(loss_parts session, server_link& link)
         if (!replays_all && !lacks_statement(session.record(), link, *each, each->name)) continue;
         close_on_link(session.home(), link, each->name);
         if (only_names) {
-            // Anything may take the name, whether its own statement is still possible or not.
+            // Only the name is needed, and the real statement may no longer be valid, so prepare a
+            // placeholder.
             session.home().replies.parse(each->name, "ROLLBACK");
             link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
             send_internal_sync(session.home(), link);
@@ -138,8 +138,8 @@ task<bool> replay_statements(loss_parts session, server_link& link)
             if (client.is_over() || link.is_broken()) co_return true;
             continue;
         }
-        // What may only be meant, by code that the text doesn't show, must not fail the client's
-        // transaction when it can't be prepared any more.
+        // A statement that is replayed only because user code might run it must not fail the
+        // client's transaction.
         const bool is_run = runs_it && each->name == facts->first().name;
         const bool is_guarded = link.status == 'T' && !is_run;
         prepare_by_name(session.home(), session.record(), session.transaction(), link, *each,
@@ -199,12 +199,12 @@ task<bool> replay_and_describe(loss_parts session, server_link& link)
     statement_numbers renewed;
     while (const auto* const wanted =
                unsure_shape(session.record(), session.work(), link, renewed)) {
-        // What another session has left there may be older than the table: its client has no part
-        // in that.
+        // Another session may have prepared the statement before the table changed, so prepare it
+        // again once before reporting an error.
         const bool is_new = std::ranges::find(renewed, wanted->id) != renewed.end();
         renewed.push_back(wanted->id);
         if (is_new || wanted->is_sql || wanted->is_cut) {
-            // Drivers that prepare again by themselves go by the place in PostgreSQL's source, too.
+            // Drivers that prepare again automatically also test the routine field.
             client.send_error(
                 {.sqlstate = "0A000",
                  .message = "cached plan must not change result type",
@@ -213,7 +213,7 @@ task<bool> replay_and_describe(loss_parts session, server_link& link)
             co_return false;
         }
         prepare_and_describe(session, link, *wanted);
-        const auto statement = *wanted;  // the client may go meanwhile, but not its unit
+        const auto statement = *wanted;  // the request stays valid even if the client disconnects
         const bool is_there = co_await finish_internal(session, link);
         if (client.is_over()) co_return false;
         if (link.is_broken()) co_return true;

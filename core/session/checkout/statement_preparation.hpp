@@ -15,9 +15,9 @@ runtime::task<bool> replay_statements(loss_parts session, server_link& link);
 runtime::task<bool> describe_sql_statements(check_parts session);
 /// Returns true if the client relies on an earlier description of a result, unverified on `link`.
 bool must_check_result_type(analysis_parts session, const unit& what, server_link& link);
-/// Prepares and describes such statements. Returns false if that fails or a result type has
-/// changed; the client then has the error that PostgreSQL would give. The caller must check whether
-/// the connection was lost.
+/// Prepares and describes the statements whose result type is unverified. Returns false if that
+/// fails or a result type has changed; the client then has the error that PostgreSQL would give.
+/// The caller must check whether the connection was lost.
 runtime::task<bool> replay_and_describe(loss_parts session, server_link& link);
 
 }  // namespace pgtorii::core

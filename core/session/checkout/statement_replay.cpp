@@ -19,8 +19,9 @@ using routing::statement_kind;
 
 namespace {
 
-/// Statements of which PostgreSQL refuses some behind others of one unit, ours too (25001:
-/// CREATE DATABASE, VACUUM ...). It looks at none of their constants before they run.
+/// Returns true for statement kinds that PostgreSQL may reject after another statement of the same
+/// request, even an internal one (25001: CREATE DATABASE, VACUUM and others). Their literals are
+/// not evaluated before execution.
 bool may_run_alone(const routing::statement_facts& facts)
 {
     return facts.kind == statement_kind::discard || facts.kind == statement_kind::maintenance ||
@@ -28,9 +29,9 @@ bool may_run_alone(const routing::statement_facts& facts)
            (facts.kind == statement_kind::ddl && !facts.creates_from_query);
 }
 
-/// For a server to refuse another statement of a name, or to forget it, anything may have the name;
-/// nobody will run it. The statement itself may not be possible there (any more), and a failed
-/// transaction lets nothing be prepared but its end.
+/// Returns a placeholder that occupies a statement's name, so that the server can reject a
+/// duplicate or deallocate it. The placeholder never runs. The real statement may no longer be
+/// valid, and ROLLBACK can be prepared even in a failed transaction.
 prepared_statement taken_name(session_record& record, const prepared_statement& named)
 {
     prepared_statement taken = named;
@@ -46,8 +47,8 @@ prepared_statement taken_name(session_record& record, const prepared_statement& 
     return taken;
 }
 
-/// Prepares what an item names in SQL on a link that lacks it, just before the item: its own
-/// message in the same unit, so that nothing has to be waited for. An error of it is the client's.
+/// Prepares the missing statements that a message names in SQL. They are sent just before the
+/// message in the same request, so no wait is needed. The client receives any error.
 void replay_named(session_home& home, session_record& record, const transaction& transaction,
                   server_link& link, const unit_item& item)
 {
@@ -68,12 +69,12 @@ bool needs_statement(session_record& record, server_link& link, const unit_item&
 {
     const auto* const wanted = item_statement(item);
     if (!wanted || wanted->is_cut) return false;
-    if (wanted->is_sql && item.type != 'P') return false;  // replay_named has brought it
+    if (wanted->is_sql && item.type != 'P') return false;  // replay_named() has prepared it
     return lacks_statement(record, link, *wanted, item_name(item));
 }
 
-/// A name that is free in the session, on a link that still has an old statement under it: what the
-/// item means by it must not be found there. Null: there is none.
+/// Returns a name that the message uses and that is free in the session, but still has an old
+/// statement on `link`. That statement must be closed first. Returns null if there is none.
 const std::string* stale_name(const server_link& link, const unit_item& item)
 {
     if (link.statements.empty() || item.is_broken) return nullptr;
@@ -87,9 +88,8 @@ const std::string* stale_name(const server_link& link, const unit_item& item)
     return name && link.statements.contains(*name) ? name : nullptr;
 }
 
-/// Prepares a statement of the session on a link that lacks it, just before the message that needs
-/// it. The replies are ours; an error of it (the table is gone) is the client's, as if its own
-/// Parse had found out.
+/// Prepares a missing statement just before the message that needs it. The replies are discarded,
+/// but the client receives an error (such as a dropped table) as if its own Parse had failed.
 void replay_statement(analysis_parts session, server_link& link,
                       const prepared_statement& statement)
 {
@@ -110,13 +110,13 @@ void replay_statement(analysis_parts session, server_link& link,
     link.statements[name] = placed_statement::replayed(statement);
 }
 
-/// Brings a link to where the item finds just what the session has.
+/// Makes the statement or portal that the message names on `link` match the session's.
 void prepare_place(analysis_parts session, server_link& link, const unit_item& item)
 {
     auto& home = session.home();
     if (item.is_lost_portal) {
-        // A Query on another server has closed it for the client: PostgreSQL, protocol-flow,
-        // Extended Query.
+        // A Query on another server has closed the client's unnamed portal. Source: PostgreSQL,
+        // protocol-flow, Extended Query.
         home.replies.close_portal({});
         send_built(home, link);
         link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
@@ -129,8 +129,8 @@ void prepare_place(analysis_parts session, server_link& link, const unit_item& i
     }
 }
 
-/// For a link on which code may have changed settings. The record does not know the way back, so
-/// the server saves the values, until the end of the transaction.
+/// Used if code may have changed settings on the connection. The values to restore are then
+/// unknown, so the server saves them until the end of the transaction.
 settings_detour detour_with_saved_values(const session_settings::text_settings_ptr& from,
                                          const session_settings::text_settings_ptr& to,
                                          bool is_local)
@@ -167,7 +167,7 @@ bool lacks_statement(session_record& record, server_link& link, const prepared_s
         !session_settings::are_equal(wanted.text_settings, record.settings.text_settings_now())) {
         return true;
     }
-    // Of another session or another name, perhaps: from now on it is this one.
+    // Adopt the statement, which may have been prepared for another session or name.
     there->second.id = wanted.id;
     return false;
 }
@@ -193,7 +193,8 @@ settings_detour detour_for(session_record& record, const transaction& transactio
     if (wanted.facts && !wanted.facts->is_multi() && may_run_alone(wanted.facts->first()))
         return {};
     const auto& now = record.settings.text_settings_now();
-    // Under another search_path PostgreSQL reads the text anew, by the settings of then.
+    // After a change of search_path, PostgreSQL would parse the text again under the current
+    // settings.
     if (wanted.search_path != record.settings.search_path_now()) return {};
     if (!routing::is_unlikely(link.residue.doubt()))
         return detour_with_saved_values(now, wanted.text_settings, transaction.status() != 'I');
@@ -258,11 +259,11 @@ bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
     const auto write_before = [&] {
         if (!std::exchange(is_written, true)) link.send(before);
     };
-    // A plain read means no other statement, and takes nothing from sequences.
+    // A plain read names no other statement, and advances no sequence.
     const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
     const bool asks_more = facts && !facts->is_plain_read;
     if (asks_more && !link.ledger.is_skipping()) {
-        // A portal finds what was there for its Bind.
+        // For a portal, this was done before its Bind.
         const bool is_of_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
         if (!is_of_portal) {
             for (const auto& name : foreign_statements(session.record(), session.lease(),

@@ -23,12 +23,12 @@ bool lacks_statement(session_record& record, server_link& link, const prepared_s
                      const std::string& name);
 /// Returns true if `link` lacks a statement that the current request names.
 bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link);
-/// Returns true if the statements are listed and one is missing. All are then prepared again, so
-/// that they appear in the order of their creation.
+/// Returns true if the request reads pg_prepared_statements and a statement is missing. All are
+/// then prepared again, so that they appear in the order of their creation.
 bool must_replay_all(session_record& record, server_link& link,
                      const std::vector<prepared_ptr>& wanted, bool are_listed);
-/// Returns the detour that replays a statement under the settings of its original Parse. Uses SET
-/// LOCAL if the transaction has uncommitted settings, which SET could not restore as such.
+/// Returns the SET commands for replaying a statement under the settings of its original Parse.
+/// Uses SET LOCAL if the transaction has uncommitted settings, which SET could not restore as such.
 settings_detour detour_for(session_record& record, const transaction& transaction,
                            const server_link& link, const prepared_statement& wanted);
 /// Prepares a statement on `link` in the middle of a request.
@@ -41,8 +41,8 @@ void close_stale_names(session_home& home, const session_record& record, const u
 /// extended request; before a Query they need their own Sync.
 void close_forgotten(session_home& home, const session_record& record, server_link& link,
                      bool needs_sync);
-/// Makes `link` look to the item like a dedicated connection of the session. If that takes any
-/// message, first sends `before`, the client's preceding bytes, and returns true.
+/// Prepares `link` so that the message behaves as on a dedicated connection. If that takes any
+/// internal message, first sends `before`, the client's preceding bytes, and returns true.
 bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
                   std::span<const std::byte> before);
 

@@ -11,7 +11,7 @@ namespace pgtorii::core {
 /// Stops the primary's timeout with a Flush if a standby's request takes long. Arms a timer.
 void suspend_idle_timeout(connection_parts session);
 
-/// Stops the timeout for a deferred BEGIN: a connection that has been idle may have little left.
+/// Stops the timeout for a deferred BEGIN, because it may be about to expire on an idle connection.
 void suspend_session_timeout(session_home& home, server_link& primary);
 
 /// Restarts the timeout with a Sync, at a bounded rate, after a request that was served elsewhere.

@@ -46,7 +46,8 @@ task<bool> ask_primary(query_parts session, server_link& link, std::string sql)
     co_return false;
 }
 
-/// Asks one primary. The outcome is `in_progress` if that should be repeated.
+/// Queries one primary for the commit's outcome. The result `in_progress` means that the caller
+/// should retry.
 task<commit_finding> inquire(query_parts session, server_link& link, primary_run& before)
 {
     const auto& work = session.work();
@@ -63,7 +64,8 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
     const auto report = xid_report::read(work.own.value);
     const auto found =
         judge_commit(work.commit.mark(), work.commit.effects(), before, *now, report);
-    // This run has the mark, so the next change of primary can be judged against it.
+    // If the primary changes again, compare the next one with this run, which has the marked
+    // transaction.
     before = *now;
     if (found.outcome != commit_outcome::committed) co_return found;
 
@@ -122,8 +124,9 @@ void add_owed_reply(protocol::message_buffer& out, const protocol::reply_ledger&
         out.ready_for_query('I');
 }
 
-/// Lets `link` stand in for the lost connection, so that the commit has its usual effects on the
-/// session. The link's record is wrong afterwards. Returns false if the session cannot go on.
+/// Substitutes `link` for the lost connection, so that the commit has its usual effects on the
+/// session. The recorded state of `link` is invalid afterwards. Returns false if the session cannot
+/// continue.
 task<bool> complete_request(connection_parts session, server_link& link,
                             protocol::reply_ledger owed)
 {
@@ -176,7 +179,7 @@ task<commit_finding> resolve_on_primary(connection_parts session, primary_run be
         if (found.outcome == commit_outcome::committed &&
             !co_await complete_request(session, *link, owed))
             client.is_gone = true;
-        lease.cancel(*link);  // a barrier would go on waiting after its connection is closed
+        lease.cancel(*link);  // a wait for standbys would continue after the close
         drop_link(client, lease, session.work(), *link);
     }
     client.wants_cancel = false;

@@ -6,7 +6,7 @@
 
 namespace pgtorii::core {
 
-/// What is kept of a connection that was lost during a commit.
+/// The saved state of a connection that was lost during a commit.
 struct lost_commit {
     lost_commit(const server_link& link, clock::time_point lost_at);
 

@@ -22,7 +22,7 @@ using runtime::task;
 
 namespace {
 
-/// Nothing of it is anywhere any more.
+/// Clears all state of a transaction that no longer exists on the primary.
 void forget_transaction(loss_parts session)
 {
     session.record().tracker.lost_transaction();
@@ -37,15 +37,16 @@ void forget_transaction(loss_parts session)
     if (!session.pinning().is_lasting()) session.pinning().unpin();
 }
 
-/// Fails the primary's part of the transaction, after a reader's part has failed: then the primary
-/// itself refuses what follows and answers COMMIT with ROLLBACK, and nothing is committed that the
-/// client was told has failed.
+/// Aborts the transaction on the primary after it has failed on a standby. The primary then rejects
+/// further statements and answers COMMIT with ROLLBACK, so a transaction that the client saw fail
+/// cannot commit.
 task<bool> fail_transaction(replay_parts session)
 {
     auto* const primary = session.lease().main_link();
     if (!primary) co_return true;
     if (session.work().now.take_failure_on_main() && session.transaction().status() == 'I') {
-        // The error was sent before its Sync; whether a BEGIN was in the unit the server tells.
+        // The error was already provoked before the Sync. ReadyForQuery shows whether the request
+        // had a BEGIN.
         (void)co_await finish_internal(session, *primary);
         co_return !primary->is_broken();
     }
@@ -53,15 +54,15 @@ task<bool> fail_transaction(replay_parts session)
         primary->residue.add(residue::broken);
         co_return false;
     }
-    // An ordinary mistake with an ordinary error: no side effect, and it tells the reader of the
-    // server's log why.
+    // This raises an ordinary error without side effects, which explains the reason in the server's
+    // log.
     co_await run_internal(session, *primary,
                           "ROLLBACK TO SAVEPOINT \"pgtorii: a read on a standby has failed\"");
     co_return primary->transport.is_open() && !primary->is_broken() && primary->status == 'E';
 }
 
-/// The client has all answers that it has asked for, and looks for none: an error would reach it
-/// unasked.
+/// Returns true if the client has received all replies and expects none, so that an error would be
+/// unsolicited.
 bool is_answered_already(const client& client, const client_stream& stream,
                          const unit_at_work& work, const server_link& link)
 {
@@ -70,7 +71,7 @@ bool is_answered_already(const client& client, const client_stream& stream,
            client.input.bytes().empty() && !client.socket.is_readable();
 }
 
-/// The client is told of the end of its unit, or at least of its failure.
+/// Sends the client the result of a request whose connection is lost, without ReadyForQuery.
 void end_lost_request(refusal_parts session, const loss_situation& now,
                       const protocol::pg_error& told)
 {
@@ -86,7 +87,7 @@ void end_lost_request(refusal_parts session, const loss_situation& now,
     drop_unended_parts(session);
 }
 
-/// What the client has still to send of its unit is dropped, and the unit ends.
+/// Discards the input that remains of the request, and ends the request.
 void drop_lost_rest(read_parts session)
 {
     auto& work = session.work();
@@ -160,12 +161,12 @@ task<bool> fail_for_certain(loss_parts session)
 task<> fail_own_transaction(loss_parts session)
 {
     if (session.transaction().status() != 'T' || session.transaction().is_lost()) co_return;
-    // It must not move to the next primary as if nothing had failed.
+    // The transaction must not move to the next primary as if nothing had failed.
     if (!session.lease().main_link()) co_return lose_transaction(session);
     if (co_await fail_for_certain(session)) {
         if (!session.transaction().is_lost()) session.record().tracker.ready('E');
     } else {
-        session.client().is_gone = true;  // how it stands can't be told: when in doubt, close
+        session.client().is_gone = true;  // the transaction's state is unknown, so disconnect
     }
 }
 
@@ -184,7 +185,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
     auto& tracker = session.record().tracker;
     auto& transaction = session.transaction();
     const int node = link.node();
-    // By what it was when the unit began: the view may know already that it is down.
+    // Use the primary from the start of the request, because the view may already show it as down.
     const int main = transaction.writing_node();
     const bool is_main = session.lease().is_exclusive || node == main;
     const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
@@ -216,12 +217,12 @@ task<bool> lose_link(connection_parts session, server_link& link)
     if (has_queued(work))
         now.may_be_committed |=
             ends ? work.pipeline->has_writes() : is_open && work.pipeline->commits_block();
-    // Its last statement may have been committed: the session's reads have to see it.
+    // The last statement may have committed, and the session's later reads must see it.
     if (is_main && transaction.take_write()) session.causal().publish(work.written);
     const auto state_lost = state_lost_error(session.lease(), session.pinning(), node);
     if (!ends && is_answered_already(client, session.stream(), work, link)) {
-        // With its next statement it hears of an open transaction. What was done without one is
-        // undone, and that must be told before anything more is done.
+        // The loss of a transaction block is reported at the next statement. Work outside a block
+        // has been rolled back, which must be reported before anything else runs.
         if (is_open || !tracker.unit_is_at_work()) {
             work.now.stop_sending();
             work.now.is_marked = false;
@@ -239,7 +240,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
     }
     lost_commit lost{link, lost_at};
     drop_link(client, session.lease(), work, link);
-    if (is_cut) co_return false;  // in the middle of a message nothing else can be said
+    if (is_cut) co_return false;  // an error cannot follow a partly forwarded message
     if (is_main && tracker.unit_may_commit() && work.commit.is_enabled() &&
         !work.now.has_failed()) {
         const auto found = co_await resolve_commit(session, std::move(lost));

@@ -19,7 +19,7 @@ inline bool ends_transaction(const routing::statement_facts& facts)
            facts.kind == routing::statement_kind::prepare_transaction;
 }
 /// Waits briefly, and returns true if the node fails its health check or rejects connections. The
-/// error alone does not tell, because a shutdown and pg_terminate_backend() send the same one.
+/// error alone is ambiguous, because a shutdown and pg_terminate_backend() send the same one.
 runtime::task<bool> is_gone(client& client, lease& lease, int node);
 /// Returns the error for lost session state, which the client would otherwise not notice.
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);

@@ -40,13 +40,13 @@ bool changes_session(const routing::statement_facts& statement)
 }
 
 /// Returns true if the first request in `rest` may leave a transaction block open or change the
-/// session's state, and more input has arrived behind it.
+/// session's state, and more input has arrived after it.
 bool has_dependent_requests(const client& client, const session_record& record,
                             std::span<const std::byte> rest)
 {
     bool is_open = false;
     bool leaves_state = false;
-    bool has_parse = false;  // it may replace the statement that a Bind finds in the record
+    bool has_parse = false;  // a Parse may replace the recorded statement that a Bind names
     while (const auto message = protocol::whole_message(rest)) {
         const auto body = message->whole.subspan(protocol::frame_header::size);
         rest = rest.subspan(message->whole.size());

@@ -12,7 +12,8 @@ bool may_move_transaction(inspect_parts session)
     const auto& tracker = session.record().tracker;
     if (!work.reads.has_only_read() || tracker.status() != 'T') return false;
     const auto level = tracker.traits().transaction_isolation;
-    // The next primary shows the defaults of the role and the database, but not this server's.
+    // The defaults of the role and the database are checked on the next primary, but this server's
+    // own default must be checked here.
     const auto& nodes = session.cluster().view->nodes;
     const auto node = static_cast<std::size_t>(session.transaction().node());
     const bool may_be_read_committed = level == routing::isolation::read_committed ||

@@ -6,11 +6,11 @@
 // until move_transaction() begins it again elsewhere.
 namespace pgtorii::core {
 
-/// Returns true if the open transaction has nothing on a server that could not be made again.
+/// Returns true if all state of the open transaction can be replayed on another server.
 bool may_move_transaction(inspect_parts session);
 
-/// Closes a connection during a checkout. A transaction that could not move before, for what was on
-/// that connection, cannot move afterwards.
+/// Closes a connection during a checkout. If state on that connection kept the transaction from
+/// moving, the transaction remains unmovable.
 void drop_link_at_checkout(connection_parts session, server_link& link);
 
 /// Records that a transaction that may move has lost its connection to the primary `node`.

@@ -13,13 +13,14 @@ namespace {
 const protocol::pg_error shutting_down{
     .sqlstate = "57P01", .message = "terminating connection due to administrator command"};
 
-/// 57P01 tells a client that it may repeat its transaction, which would be wrong here.
+/// 57P01 would suggest that the client can safely repeat its transaction.
 const protocol::pg_error shutting_down_in_doubt{
     .sqlstate = "08007",
     .message = "terminating connection due to administrator command",
     .detail = "The statement may have been committed, or may still commit."};
 
-/// PostgreSQL then sends 57P01 in any case. resolve_commits promises 08007 for an unknown outcome.
+/// After pg_terminate_backend(), PostgreSQL always sends 57P01. resolve_commits still promises
+/// 08007 for an unknown outcome.
 bool is_terminated_by_sql(const unit_at_work& work)
 {
     return work.process_ids && work.process_ids->is_terminated && !work.commit.is_enabled();
@@ -94,7 +95,7 @@ void abandon_request(refusal_parts session)
 bool refuses_statements(client& client, const session_record& record)
 {
     const auto limit = static_cast<std::size_t>(client.settings->prepared_statement_size_max);
-    constexpr std::size_t fair_part = 100;  // who has less is not the one
+    constexpr std::size_t fair_part = 100;  // a client with under 1% of the limit is spared
     if (prepared_statements::total_size() <= limit || record.prepared.size() <= limit / fair_part)
         return false;
     client.send_fatal(
@@ -122,7 +123,7 @@ request_outcome refuse_request(refusal_parts session, const unit& what)
     const bool is_idle = session.transaction().status() == 'I';
     const bool is_over = is_session_over(session);
     if (is_idle && !is_over)
-        end_writes(client, session.effects(), session.caching());  // that were announced
+        end_writes(client, session.effects(), session.caching());  // those announced in memcached
     if (is_over || (is_idle && ends_after_refusal(client, session.record(), client.unread()))) {
         record_refusal(client, session.record());
         return request_outcome::session_ended;

@@ -18,8 +18,8 @@ void drop_unended_parts(refusal_parts session);
 /// Undoes a partly sent request, and drops the rest up to the Sync. The client has the error.
 void abandon_request(refusal_parts session);
 
-/// Servers don't bound what a client prepares; here one client's statements could take the memory
-/// of all. True: the client has been told.
+/// Enforces prepared_statement_size_max. PostgreSQL has no such limit, but here one client could
+/// exhaust the memory of all. Returns true if the client has received a FATAL error.
 bool refuses_statements(client& client, const session_record& record);
 /// Sends the FATAL error of a shutdown, unless a message to the client is incomplete.
 void report_shutdown(refusal_parts session);

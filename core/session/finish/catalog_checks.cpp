@@ -82,7 +82,8 @@ task<> check_catalog(loss_parts session, server_link* link)
     if (said && effects.confirm_search_path()) note_namespace(session, *said);
     if (said) effects.confirm_temporary(said->has_temporary);
     auto& catalog = session.client().catalog();
-    // A suspicion would overtake further transactions, and so on without end.
+    // Only reread the catalog: suspect_catalog() would look like concurrent DDL to further
+    // transactions, and so on without end.
     if (effects.catalog.take_concurrent_ddl())
         catalog.reread(said ? catalog.changes_in(*said) : routing::ddl_scope::database);
     const bool has_changed =

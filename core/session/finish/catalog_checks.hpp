@@ -5,9 +5,9 @@
 
 namespace pgtorii::core {
 
-// Asks the server, after a transaction with an unknown verdict, whether the catalog has changed and
+// Queries the server, after a transaction with unknown effects, whether the catalog has changed and
 // how names resolve. The check precedes ReadyForQuery, so that whatever the client does or triggers
-// next is judged by the new catalog.
+// next is analyzed with the new catalog.
 
 /// Runs the check, ends the transaction's writes, and sends ReadyForQuery. `link` is null if lost.
 runtime::task<> check_catalog(loss_parts session, server_link* link);

@@ -28,7 +28,7 @@ constexpr std::string_view hides_warning_sql =
     "SELECT pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error' AND "
     "pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.<>) ALL ('{off,local}')";
 
-/// The transaction that COMMIT AND CHAIN has begun must be left as new.
+/// The client's transaction after COMMIT AND CHAIN must stay unused, so chain a new one.
 std::string as_transaction(std::string_view sql, const server_link& link)
 {
     return std::string{sql} + (link.status == 'I' ? "" : "; COMMIT AND CHAIN");
@@ -79,7 +79,7 @@ task<> confirm_commit(loss_parts session, server_link* link)
     if (link && (link != session.lease().main_link() || !link->ledger.is_idle())) link = nullptr;
     const char status = link ? link->status : 'I';
     const bool is_confirmed = co_await is_commit_confirmed(session, link);
-    // The loss is found like that of an idle connection.
+    // The loss is handled later, like that of an idle connection.
     if (link && (!link->ledger.is_idle() || link->status != status)) {
         link->residue.add(residue::lost);
         link->residue.add(residue::broken);

@@ -19,7 +19,8 @@ using runtime::task;
 
 namespace {
 
-/// pool_mode = statement has no transactions of several statements. True: the client has been told.
+/// Rejects a transaction block with pool_mode = statement. Returns true if the client has received
+/// a FATAL error.
 bool refuses_transaction(client& client, const transaction& transaction)
 {
     if (client.mode != config::pool_mode::statement || transaction.status() == 'I') return false;
@@ -28,13 +29,13 @@ bool refuses_transaction(client& client, const transaction& transaction)
     return true;
 }
 
-/// A reader's part of the transaction has failed, and the client has its error: now the primary's
-/// part fails, and the unit ends. False: the session is over.
+/// Aborts the transaction on the primary and ends the request, after the client has received a
+/// standby's error. Returns false if the session is over.
 task<bool> abort_on_primary(connection_parts session)
 {
     auto& transaction = session.transaction();
     session.work().now.begin_abort();
-    // When it can't be told how the primary's part stands: when in doubt, close.
+    // Disconnect if the state of the transaction on the primary is unknown.
     if (!co_await fail_for_certain(session) || session.client().is_over()) co_return false;
     const auto* const primary = session.lease().main_link();
     if (!primary && !transaction.is_lost()) co_return false;
@@ -50,7 +51,7 @@ task<bool> abort_on_primary(connection_parts session)
     co_return true;
 }
 
-/// The request is no longer the current one. Returns false if the session is over.
+/// Ends the current request. Returns false if the session is over.
 bool leave_request(session_state& session)
 {
     session.idle_time.end();
@@ -119,7 +120,8 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
     }
     if (now.awaits_catalog_check()) {
         co_await check_catalog(session, is_lost ? nullptr : link);
-        // The request has been answered. The loss is found like that of an idle connection.
+        // The request has been answered. The loss is handled later, like that of an idle
+        // connection.
         if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
     }
     if (now.commit_wait.is_holding()) co_await confirm_commit(session, is_lost ? nullptr : link);

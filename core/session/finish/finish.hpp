@@ -17,7 +17,7 @@ inline bool must_settle(const unit_at_work& work, const relay_state& relayed)
            work.now.awaits_abort() || work.now.awaits_signals() ||
            work.now.commit_wait.is_holding();
 }
-/// Ends a relayed request of which must_settle() is true.
+/// Ends a relayed request for which must_settle() is true.
 runtime::task<request_outcome> settle_request(session_state& session, relay_state relayed);
 /// Ends any other relayed request. `link` may be null, see relay_state.
 request_outcome close_request(session_state& session, server_link* link);

@@ -61,7 +61,7 @@ task<> wait_for_signals(loss_parts session, server_link* link)
     session.home().loop.arm(limit, signal_wait_limit);
     const auto sent = std::exchange(work.process_ids->sent, {});
     for (const auto& each : sent) co_await wait_for_signal(session, link, each, limit);
-    if (work.now.awaits_catalog_check()) co_return;  // that sends ReadyForQuery
+    if (work.now.awaits_catalog_check()) co_return;  // check_catalog() sends ReadyForQuery
     session.home().replies.ready_for_query(session.transaction().status());
     pass(session.client(), session.caching(), work, session.home().replies.take());
 }

@@ -23,7 +23,8 @@ using routing::statement_kind;
 
 namespace {
 
-/// The only read of an extended unit. Nothing: there is more in it, or less, or a row limit.
+/// Returns the read of an extended request, or nullopt unless the request runs exactly one
+/// statement without a row limit.
 std::optional<cacheable_read> read_of_items(const client& client, const unit_at_work& work)
 {
     cacheable_read found;
@@ -37,7 +38,7 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
         found.has_named_portal |= item.names_portal && item.name_bytes > 0;
         switch (item.type) {
         case 'P':
-            // What no server has read may be wrong.
+            // Any further Parse must go to a server, because its text may be invalid.
             if (parsed || found.statement) return std::nullopt;
             parsed = item.statement.get();
             found.needs_types =
@@ -64,7 +65,7 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
             found.wants_description = true;
             break;
         case 'E':
-            // Another portal may not be open.
+            // An Execute of another portal may have to fail.
             if (!found.statement || item.statement.get() != found.statement) return std::nullopt;
             if (item.max_rows != 0 || ++execute_count > 1) return std::nullopt;
             break;
@@ -80,7 +81,7 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
     return found;
 }
 
-/// The one read that the unit is.
+/// Returns the only statement of a complete request, or nullopt.
 std::optional<cacheable_read> read_of(const client& client, const unit_at_work& work,
                                       const unit& what)
 {
@@ -92,7 +93,7 @@ std::optional<cacheable_read> read_of(const client& client, const unit_at_work& 
     return cacheable_read{.facts = &work.facts, .sql = body.substr(0, body.find('\0'))};
 }
 
-/// Another statement of a transaction sees what was committed before it.
+/// Returns true if the transaction is known to be READ COMMITTED.
 bool is_read_committed(session_record& record, const lease& lease)
 {
     const auto known = record.tracker.traits();
@@ -144,7 +145,7 @@ void settle_portals(local_parts session, const cacheable_read& read)
     auto& work = session.work();
     work.portals.go_back();  // no server gets the Bind
     if (session.transaction().status() == 'I') return work.portals.close_all();
-    session.transaction().note_read_elsewhere();  // for its characteristics
+    session.transaction().note_read_elsewhere();  // SET TRANSACTION must fail from now on
     work.reads.before_read(session.cluster().view->loss_count);
     work.reads.note_result();
     if (!read.statement) return;
@@ -216,7 +217,7 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
     if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))
         return cache_refusal::catalog_unknown;
     if (!read.statement) return cache_refusal::none;
-    // Its constants were read under the settings of its Parse.
+    // The statement's literals were parsed under the settings at the time of its Parse.
     const auto& then = read.statement->text_settings;
     const auto& now = record.settings.text_settings_now();
     const bool are_equal = then == now || (then && now && *then == *now);
@@ -272,7 +273,8 @@ bool build_cached_reply(local_parts session, const cacheable_read& read, const c
     if (read.needs_types && !known.description.starts_with('t')) return false;
     auto& home = session.home();
     add_answer(home, session.record(), session.work(), read, known);
-    session.cluster().cache->count_hit(home.loop.index());  // before anybody can be told
+    // Before the client can query the statistics.
+    session.cluster().cache->count_hit(home.loop.index());
     record_without_server(session.client(), session.record(), session.work(), read.sql,
                           execution_kind::cache, rows_in(known.rows));
     if (!read.statement) end_unnamed(session.record(), session.work());

@@ -19,7 +19,7 @@ struct cacheable_read {
     bool wants_description = true;
     bool describes_statement = false;  ///< The description includes the parameter types.
     bool is_parsed_now = true;         ///< The request has the text, and not only a Bind.
-    bool needs_types = false;          ///< needs_internal_describe() is true of its Parse.
+    bool needs_types = false;          ///< needs_internal_describe() is true for the Parse.
     bool has_named_portal = false;
 };
 

@@ -17,10 +17,10 @@ using routing::cache_refusal;
 
 namespace {
 
-/// ReadyForQuery and its like, besides the result.
+/// Room for ReadyForQuery and the other replies that accompany a result.
 constexpr std::size_t other_reply_bytes = 64;
 
-/// The tables as they are now. Nothing: one of them is being written.
+/// Returns the current versions of the read's tables, or nullopt if one of them is being written.
 std::optional<std::vector<seen_table>> read_table_versions(const client& client,
                                                            const routing::catalog_facts& catalog)
 {
@@ -111,7 +111,8 @@ bool is_recent_enough(const causal_reads& causal, const cached_result& known)
     if (!causal.is_on()) return true;
     if (causal.is_cluster_wide())
         return known.snapshot != 0 && known.snapshot == causal.sample().snapshot;
-    // What nothing invalidates may be older than what this session has to see.
+    // A result without automatic invalidation may be older than the writes that this session must
+    // see.
     return !known.made_from.empty() || known.ticket >= causal.ticket();
 }
 
@@ -264,7 +265,7 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
     auto& cache = *session.cluster().cache;
     const auto key = key_of(session, *read);
     const auto hash = cache.results.hash_of(key);
-    // Under load most texts come once: to keep them all would cost more than it saves.
+    // Under load most queries run only once, and caching them all would cost more than it saves.
     const bool is_admitted = cache.has_met(home.loop.index(), hash) ||
                              routing::wish_of(read->sql) == routing::cache_wish::force ||
                              cache.admission(home.loop.index()).admit_first_run(home.loop.now());
@@ -320,10 +321,10 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     auto& cache = *client.cluster().cache;
     if (recorded->is_too_large())
         return cache.count_miss(client.home.loop.index(), cache_refusal::too_large);
-    // Somebody has written meanwhile: it would never be given out.
+    // A result whose tables were written meanwhile would never be served.
     auto result = recorded->finish();
     if (!result || !result->holds()) return;
-    // Its key may have the version of a definition that the server no longer had.
+    // After concurrent DDL, the key may refer to a definition that the server no longer had.
     if (client.catalog().altered_at() > work.way.catalog_revision) return;
     const bool is_standby = link.node() != client.cluster().view->primary;
     if (!link.plan_age.is_current(client.catalog().name_hidden_at(), is_standby)) return;

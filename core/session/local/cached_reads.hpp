@@ -11,10 +11,10 @@
 namespace pgtorii::core {
 
 /// Answers the current request from the cache, without a connection or a pool slot. Returns false
-/// on a miss, and then records the answer from the node of `route` if it is cacheable.
+/// on a miss, and then starts to record the result from the node of `route` if it is cacheable.
 bool answer_from_cache(local_parts session, const unit& what, const unit_route& route);
-/// With causal_reads = cluster, waits up to causal_reads_timeout for the sample of the primary
-/// without which a cacheable read bypasses the cache.
+/// With causal_reads = cluster, waits up to causal_reads_timeout for a sample of the primary's
+/// snapshot. Without one, a cacheable read bypasses the cache.
 runtime::task<> wait_for_snapshot(local_parts session, const unit& what);
 /// Returns true if the answer can be recorded only after wait_for_replay().
 bool awaits_replay(const cache_state& caching);
@@ -24,7 +24,7 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_wo
 /// Caches the recorded answer of a completed request, if `link` is to the expected node.
 void keep_recorded(const client& client, cache_state& caching, const unit_at_work& work,
                    const server_link& link);
-/// Returns why a text's result does or does not come from the cache, for EXPLAIN (ROUTE).
+/// Returns why a query's result does or does not come from the cache, for EXPLAIN (ROUTE).
 std::string explain_caching(local_parts session, const routing::query_facts_ptr& facts,
                             std::string_view sql);
 

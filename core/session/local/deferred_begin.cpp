@@ -168,11 +168,12 @@ bool defer_begin(reply_parts session, server_link& link, const unit& what)
     auto& client = session.client();
     const auto& facts = session.work().facts;
     if (!facts || facts->first().kind != statement_kind::begin) return false;
-    // Requests can be sent behind a BEGIN only if the client will learn of its failure.
+    // Requests can be pipelined after a BEGIN only if the client would learn of its failure.
     if (has_several_requests(client.unread().subspan(what.bytes)) &&
         !session.transaction().expects_standby_only())
         return false;
-    // A command in the same request has opened it, and it lives on in the transaction block.
+    // A pgtorii command in the same request has opened a portal, which must survive in the
+    // transaction block.
     if (session.work().portals.has_named()) return false;
     const auto& begin = facts->first();
     const bool is_unbound =

@@ -109,7 +109,8 @@ command_error describe_command_item(local_parts session, const unit_item& item)
     return std::nullopt;
 }
 
-/// A simple Query does this while it is routed.
+/// Waits for the catalog facts of the statement in EXPLAIN (ROUTE). A simple Query does this while
+/// it is routed.
 task<> look_up_explained(local_parts session)
 {
     auto& work = session.work();
@@ -149,7 +150,7 @@ task<command_error> answer_command_item(local_parts session, const unit_item& it
         close_locally(session, item);
         co_return std::nullopt;
     }
-    // PostgreSQL does these before it looks at the state of the transaction.
+    // PostgreSQL makes these checks before it tests for a failed transaction.
     if (!item.statement) {
         co_return message_error("26000", fmt::format("prepared statement \"{}\" does not exist",
                                                      item.more().unknown_name));

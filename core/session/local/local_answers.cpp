@@ -16,8 +16,8 @@ using runtime::task;
 
 namespace {
 
-/// Asks the admin side. PGPOOL SET takes effect from the next statement on, whatever becomes of the
-/// transaction.
+/// Runs a command in the admin module. PGPOOL SET takes effect from the next statement on, even if
+/// the transaction is rolled back.
 std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
                                             const unit_at_work& work, protocol::message_buffer& out,
                                             const census* everybody)
@@ -49,7 +49,7 @@ std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
     } else if (!refused) {
         client.changed->refresh(home.settings, true);
     }
-    client.take_settings();  // the limits of an idle client count from now on
+    client.take_settings();  // new idle limits apply at once
     return refused;
 }
 
@@ -126,7 +126,8 @@ command_error run_local_command(local_parts session, const census& everybody,
 {
     const auto& command = session.work().facts->first();
     if (command.kind != statement_kind::explain_route) {
-        // The session's load balance node, as Pgpool-II has chosen it when the session began.
+        // Choose the load balance node now, because Pgpool-II shows one from the start of the
+        // session.
         if (session.lease().balanced_node < 0)
             (void)resolve(session, {target::balanced, routing::reason::read_balanced});
         return ask_admin(session.client(), session.lease(), session.work(), out, &everybody);

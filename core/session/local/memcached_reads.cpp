@@ -17,7 +17,7 @@ using runtime::task;
 
 namespace {
 
-/// What memcached knows of the read and its tables.
+/// Fetches the cached result and the versions of its tables from memcached.
 task<shared_results::sight> look(cache_parts session, const routing::catalog_facts& catalog,
                                  std::string item)
 {
@@ -32,7 +32,7 @@ task<shared_results::sight> look(cache_parts session, const routing::catalog_fac
     add(database, {});
     for (const auto& each : catalog.tables) add(database, each);
     auto found = co_await look_up_in_memcached(session, std::move(tables), std::move(item));
-    // What another pgtorii has written a standby of ours may not have yet.
+    // The standbys may not have replayed the writes of another pgtorii yet.
     for (std::size_t i = 0; i < found.versions.size(); ++i) {
         if (known[i]->is_new_elsewhere(std::hash<std::string>{}(found.versions[i])))
             known[i]->note_written_elsewhere(session.cluster().causal.request());
@@ -40,7 +40,7 @@ task<shared_results::sight> look(cache_parts session, const routing::catalog_fac
     co_return found;
 }
 
-/// `none`: it has been answered, or its answer is recorded.
+/// Returns `none` if the read has been answered from the cache, or its result is being recorded.
 task<cache_refusal> answer(local_parts session, const unit& what, const unit_route& route,
                            bool& is_told)
 {
@@ -49,7 +49,7 @@ task<cache_refusal> answer(local_parts session, const unit& what, const unit_rou
     const auto judged = judge_read(session, read);
     if (judged.why != cache_refusal::none) co_return judged.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
-    const auto catalog = *judged.catalog;  // it may be forgotten meanwhile
+    const auto catalog = *judged.catalog;  // a copy: the entry may be evicted during the wait
 
     std::string key{key_of(session, read)};
     const auto item = short_name(key);
@@ -58,12 +58,12 @@ task<cache_refusal> answer(local_parts session, const unit& what, const unit_rou
     if (seen.what == shared_results::sight::kind::unreachable) co_return cache_refusal::unreachable;
     if (seen.what == shared_results::sight::kind::being_written)
         co_return cache_refusal::being_written;
-    // The client's input may have moved, and memcached may have told of DDL.
+    // The client's input may have moved, and memcached may have revealed DDL.
     read = *cacheable_read_of(session.client(), session.work(), what);
     const auto* const now = facts_of(session, *read.facts);
     if (key.empty() || !now || now->version != catalog.version)
         co_return cache_refusal::catalog_unknown;
-    // The snapshot is sealed as one more version. No result has the snapshot zero.
+    // The snapshot is authenticated like one more table version. No result has snapshot zero.
     const bool has_snapshot = session.causal().is_cluster_wide();
     if (has_snapshot) seen.versions.push_back(std::to_string(session.causal().sample().snapshot));
     const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
@@ -88,7 +88,7 @@ task<bool> answer_from_memcached(local_parts session, const unit& what, const un
     bool is_told = false;
     if (why == cache_refusal::none) why = co_await answer(session, what, route, is_told);
     if (why == cache_refusal::catalog_unknown && session.work().way.has_looked_at_shared) {
-        // memcached has told of DDL through another pgtorii.
+        // memcached has revealed DDL through another pgtorii.
         const auto text = *cacheable_read_of(session.client(), session.work(), what)->facts;
         const auto until =
             session.home().loop.now() + session.client().settings->catalog_wait_timeout;

@@ -12,9 +12,10 @@ namespace pgtorii::core {
 /// Each `take_` function returns a finding once, to the caller that acts on it.
 class catalog_changes {
 public:
-    /// Describes the cached facts by which the transaction's writes and code were judged.
+    /// Identifies the cached catalog facts used to analyze the transaction's writes and function
+    /// calls.
     struct reliance {
-        std::uint64_t revision = 0;  ///< The oldest, or zero.
+        std::uint64_t revision = 0;  ///< The oldest catalog revision used, or zero.
         routing::name_mask names = 0;
     };
     bool has_reliance() const { return reliance_.revision != 0; }

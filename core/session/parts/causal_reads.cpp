@@ -16,7 +16,8 @@ std::size_t database_key(const client& client)
 
 }  // namespace
 
-// A write that the read must see precedes both tickets, so a session needs no list of its tables.
+// Any write that the read must see precedes both the session's ticket and the tables' last write,
+// so the session needs no list of the tables it has written.
 std::uint64_t causal_reads::ticket_for(const routing::catalog_facts* read) const
 {
     if (!read || !read->read_keys || !client_.settings->causal_reads_by_table || is_cluster_wide())
@@ -51,7 +52,8 @@ void causal_reads::publish(const write_set& written)
 
 void add_writes(const client& client, write_set& written, const routing::verdict& found)
 {
-    // Unless the catalog cache is relied on, sessions do not report all that may outdate it.
+    // While no session relies on the catalog cache, DDL may go unreported and the table list be
+    // wrong.
     if (client.settings->causal_reads != config::causality::off && client.catalog().is_relied_on())
         written.add(client.cluster().causal, database_key(client), found);
     else if (found.touches_data)

@@ -10,7 +10,8 @@
 
 namespace pgtorii::core {
 
-/// Tracks the writes that a session's reads must see. ha::causal_board explains the tickets.
+/// Tracks the writes that a session's reads must see. A ticket numbers a moment in time; a standby
+/// has replayed the ticket once it shows all earlier commits. See ha::causal_board.
 class causal_reads {
 public:
     explicit causal_reads(const client& whose) : client_(whose) {}
@@ -25,12 +26,14 @@ public:
     std::uint64_t ticket() const { return is_on() ? ticket_ : 0; }
     /// Returns the ticket that a read with these facts must see. Null stands for any table.
     std::uint64_t ticket_for(const routing::catalog_facts* read) const;
-    /// Records that the primary may have committed these writes. Must precede the client's result.
+    /// Records that the primary may have committed these writes. Call it before the client receives
+    /// the result.
     void publish(const write_set& written);
-    /// Makes a read see all sessions' earlier writes: in `global` mode, and after a setting that
-    /// would keep the read on the primary without causal reads. Otherwise it must see those that
-    /// notifications have announced. Not to be called again after a wait, so that later writes
-    /// cannot delay the read. `ahead_bytes` is the size of a request that is sent ahead.
+    /// Chooses the commits that the next read must see. These are the earlier commits of all
+    /// sessions in `global` mode, and after a setting that would keep the read on the primary
+    /// without causal reads. Otherwise the commits announced by notifications are added. Do not
+    /// call it again after a wait, or later writes could delay the read. `ahead_bytes` is the size
+    /// of a pipelined request.
     void take_ticket(const routing::session_tracker& tracker, std::size_t ahead_bytes = 0)
     {
         if (!is_on()) return;
@@ -42,7 +45,7 @@ public:
             (tracker.has_chosen_tenant() && !settings.load_balance_after_set_config);
         ticket_ = sees_all ? board.last_ticket() : std::max(ticket_, board.notified_ticket());
     }
-    /// Lets the requests that have arrived with the current one, of this size, share its ticket.
+    /// Lets the requests that arrived together with the current one share its ticket.
     void begin_pipeline(std::size_t current_bytes)
     {
         if (covered_bytes_ == 0) return;
@@ -58,7 +61,7 @@ private:
 
     const client& client_;
     std::uint64_t ticket_ = 0;
-    std::size_t covered_bytes_ = 0;  // of the client's input, which arrived before the ticket
+    std::size_t covered_bytes_ = 0;  // client input that arrived before the ticket was taken
 };
 
 /// Adds the tables of a statement that is about to be sent to the primary.

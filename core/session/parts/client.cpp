@@ -113,8 +113,8 @@ void client::note(std::uint32_t happened)
     if (happened & event_cancel) wants_cancel = true;
 
     if (happened & event_client_in && !is_gone) {
-        // Once more after a read that came short only if the peer has closed: its end has no edge
-        // of its own.
+        // After a short read the socket stays readable only if the peer has closed it, because
+        // epoll reports no separate edge for the end of file.
         while (socket.is_readable() && input.has_room() && read(input.size() + 1)) {
         }
         if (!input.has_room() && socket.has_hung_up()) is_gone = true;

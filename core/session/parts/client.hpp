@@ -31,11 +31,11 @@
 
 namespace pgtorii::core {
 
-/// Tells which limits on clients a client counts against.
+/// The connection limits that a client counts against.
 enum class client_slot : std::uint8_t {
     none,
     held,     ///< max_client_connections.
-    counted,  ///< Also those of its user and database: see client_counts.
+    counted,  ///< Also the limits of its user and database: see client_counts.
 };
 
 /// Holds a client's connection, identity and pending events, and writes its log lines. Only the
@@ -89,10 +89,10 @@ public:
     bool is_superuser = false;
     bool is_replication = false;  ///< Bytes pass through unchanged.
     config::pool_mode mode = config::pool_mode::session;
-    routing::text_rules text_rules;  ///< How the client's texts are parsed.
+    routing::text_rules text_rules;  ///< How the client's SQL is parsed.
     const std::uint64_t id;
     const clock::time_point began = clock::now();
-    std::string peer_host;  ///< A PROXY protocol header replaces it and the port.
+    std::string peer_host;  ///< A PROXY protocol header overrides the host and port.
     std::unique_ptr<const std::string> known_name;  ///< The host name; if null, peer_host applies.
     int peer_port;
     std::uint32_t pid = 0;             ///< Part of the registered cancel key.
@@ -121,7 +121,7 @@ public:
     std::string_view application_name() const { return names_ ? names_->now : pool_name(); }
     std::string_view start_name() const { return names_ ? names_->at_start : pool_name(); }
     void set_application_name(std::string_view value);
-    /// Takes a reported setting. Some settings change how texts are parsed.
+    /// Applies a ParameterStatus. Some settings change how SQL is parsed.
     void note_parameter(std::string_view name, std::string_view value);
     /// Returns the host for log lines and SHOW: its name if log_hostname is on.
     const std::string& peer_name() const { return known_name ? *known_name : peer_host; }
@@ -139,7 +139,7 @@ public:
     }
     /// Counts the session for its user and database from now on. Call it once, after the login.
     void begin_statistics();
-    /// Moves the session to another activity in the statistics, which count it once.
+    /// Changes the activity under which the statistics count the session.
     void note_activity(session_activity what);
 
     /// `co_await wait()` suspends the session and returns the session_event bits that woke it.
@@ -188,7 +188,7 @@ public:
     /// Resets the state that belongs to one request.
     void begin_request()
     {
-        wants_cancel = false;  // a cancel request that came too late for the last one
+        wants_cancel = false;  // ignore a late cancel request for the previous statement
         sqlstate_.front() = 0;
         state_since = home.loop.now();
         take_settings();  // a reload takes effect between requests
@@ -199,7 +199,8 @@ public:
     {
         return check_message_size(header, settings->message_size_max);
     }
-    /// Sends the error for a request that has waited: "canceled" if it was, else `otherwise`.
+    /// Fails a request that was waiting: with 57014 if the client canceled it, else with
+    /// `otherwise`.
     void send_refusal(const protocol::pg_error& otherwise);
     /// Rejects an invalid, unexpected or oversized message. The next message cannot be located.
     void refuse_message(protocol::frame_header header);
@@ -213,7 +214,8 @@ public:
     /// Writes to the server log only.
     void write_log(config::message_level level, const runtime::log::entry& what,
                    std::source_location where = std::source_location::current()) const;
-    /// Logs at level LOG for a logging parameter. No entry is suppressed.
+    /// Logs at level LOG on behalf of a parameter such as log_statement. Such entries are never
+    /// suppressed.
     [[gnu::noinline]] void log_asked(std::string_view message, std::string_view detail = {},
                                      std::source_location where = std::source_location::current());
     /// Sends a notice from pgtorii if client_min_messages allows it.
@@ -259,8 +261,8 @@ private:
     std::array<char, 5> sqlstate_{};
     bool is_gathering_ = false;
     cluster_context* cluster_ = nullptr;           // null before the startup message
-    std::unique_ptr<application_names> names_;     // null: both are the pool's
-    std::unique_ptr<std::string> held_notices_;    // null: none
+    std::unique_ptr<application_names> names_;     // null if both equal the pool's application_name
+    std::unique_ptr<std::string> held_notices_;    // null if no notice is waiting
     mutable database_catalog* catalog_ = nullptr;  // see catalog()
     runtime::deadline timeout_;
 };

@@ -15,10 +15,10 @@ namespace pgtorii::core {
 
 namespace {
 
-/// More notices than that are not kept for a client.
+/// Limits the notices buffered for one client. Further notices are dropped.
 constexpr std::size_t held_bytes_max = 64 * 1024;
 
-/// A text as it stands in a message: up to its zero byte, or what is there of it.
+/// Returns the string up to its zero byte, or all of `bytes` if the string is incomplete.
 std::string_view text_at(std::span<const std::byte> bytes)
 {
     const std::string_view all{reinterpret_cast<const char*>(bytes.data()), bytes.size()};
@@ -71,13 +71,14 @@ void client::log(config::message_level level, const runtime::log::entry& what,
                    .detail = std::string{what.detail}});
 }
 
-/// Whether the client gets a notice of this level from us now.
+/// Returns true if pgtorii may send the client a notice of this level now.
 bool client::is_told_of(config::message_level level) const
 {
-    // An error has its own way to the client.
+    // Errors reach the client as ErrorResponse, not as notices.
     const bool is_wanted = level < config::message_level::error &&
                            config::is_sent_to_client(level, settings->client_min_messages);
-    // In a login clients expect none, and in a replication connection bytes pass unread.
+    // Clients expect no notices during login, and a replication stream is forwarded without being
+    // parsed.
     return is_wanted && is_served && !is_over() && !has_said_goodbye;
 }
 
@@ -99,8 +100,8 @@ void client::release_notices()
     send(std::as_bytes(std::span{*held}));
 }
 
-/// What log_client_messages and log_statement write of messages. The last one may be there in part:
-/// then it is too long to be kept.
+/// Logs messages for log_client_messages and log_statement. The last message is incomplete if it is
+/// too long to buffer.
 void client::log_messages(std::span<const std::byte> bytes)
 {
     while (const auto header = protocol::peek_header(bytes)) {
@@ -165,7 +166,7 @@ void client::log_message(char type, std::span<const std::byte> body, bool is_who
               detail);
 }
 
-/// All CopyData messages of a COPY are told at its end, by their number.
+/// Logs the number of CopyData messages at the end of a COPY.
 void client::log_copy_data()
 {
     const auto count = std::exchange(copy_data_count, 0);

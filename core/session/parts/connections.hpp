@@ -8,7 +8,7 @@
 namespace pgtorii::core {
 
 /// Returns true if the session certainly has state on the primary that cannot be replayed. State
-/// that user code only may have left does not count.
+/// that is merely suspected after user code does not count.
 inline bool is_bound(const lease& lease, const pinning& pinning)
 {
     return lease.is_exclusive || pinning.is_certain();

@@ -4,7 +4,8 @@
 
 namespace pgtorii::core {
 
-/// Recognizes a restore or a migration: 8 transactions with DDL, and then about one in 32.
+/// Recognizes a restore or a migration. A series begins after 8 transactions with DDL, and
+/// continues while about one transaction in 32 has DDL.
 class ddl_series {
 public:
     void note_ddl() { score_ = std::min(score_ + ddl_weight, 2 * threshold); }

@@ -34,7 +34,7 @@ void idle_time::tell(const idle_limit& passed)
     const auto told = idle_limit_error(passed);
     client_.log(config::message_level::log,
                 {.message = told.message, .detail = told.detail, .sqlstate = told.sqlstate});
-    // In the middle of a message (a notification that came in part) nothing else can be said.
+    // An error cannot be inserted into a partly forwarded message, such as a notification.
     if (!client_.is_in_message) client_.send_fatal(told);
 }
 

@@ -40,7 +40,7 @@ void run_within(session_home& home, server_link& link, std::string_view sql, std
 {
     using protocol::expected_kind;
     auto& out = home.replies;
-    // One that has failed has left it there.
+    // If the previous internal statement failed, it is still prepared.
     out.close_statement(internal_name);
     out.parse(internal_name, sql).bind(internal_name, internal_name).execute(internal_name);
     out.close_portal(internal_name).close_statement(internal_name);

@@ -8,18 +8,19 @@
 
 namespace pgtorii::core {
 
-// Sends internal messages to servers. They are built in the worker's reply buffer, which is empty
-// before and after. The connection's ledger marks them, so that their replies are not forwarded.
+// Sends pgtorii's own messages to servers. They are built in the worker's reply buffer, which is
+// empty before and after. The connection's ledger (its queue of expected replies) marks them as
+// internal, so that their replies are not forwarded.
 
-/// Tags internal messages for which the session keeps no note.
+/// Tags internal messages whose replies need no special handling.
 inline constexpr std::uint32_t internal_tag = 0xffff'ffff;
 /// Tags state that is replayed just before a message needs it. The client receives its errors.
 inline constexpr std::uint32_t replay_tag = 0xffff'fffe;
 /// Marks a deferred BEGIN. If that fails, the connection counts as lost.
 inline constexpr std::uint32_t begin_tag = 0xffff'fffd;
-/// Tags the mark of resolve_commits. The client receives its errors.
+/// Tags the query that marks a transaction for resolve_commits. The client receives its errors.
 inline constexpr std::uint32_t mark_tag = 0xffff'fffc;
-/// Tags the extended messages that stand for a client's Query.
+/// Tags the extended-protocol messages into which a client's Query was converted.
 inline constexpr std::uint32_t converted_tag = 0xffff'fffb;
 /// Tags an effect check that precedes a client's request. Its result is only a baseline.
 inline constexpr std::uint32_t baseline_tag = 0xffff'fffa;

@@ -14,7 +14,7 @@ using runtime::task;
 
 namespace {
 
-/// The longest time that a link may take from connect to ReadyForQuery beyond the connect itself.
+/// Limits the time from the established connection to the server's first ReadyForQuery.
 constexpr std::chrono::seconds link_login_limit{60};
 
 const ha::node_view* node_of(const ha::cluster_view& view, int id)
@@ -34,7 +34,7 @@ lease::~lease()
 
 void lease::drop(server_link& link)
 {
-    // A checkout that replaces the connection must not queue again.
+    // Keep the slot, so that the session need not queue again to replace the connection.
     if (link.slot && unused_slot_ < 0 && shares_links()) {
         link.slot = {};
         note_slot(link.node());
@@ -53,7 +53,7 @@ bool lease::has_dead_link() const
     return std::ranges::any_of(links, [this](const auto& link) { return is_dead(*link); });
 }
 
-/// A primary that has crashed may let readers in before its recovery has ended.
+/// A primary that has crashed may accept read-only connections before its recovery has ended.
 bool lease::is_main_in_recovery(const server_link& link) const
 {
     const auto node = static_cast<std::size_t>(link.node());
@@ -124,7 +124,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
             parked = cluster_->links.take(*client_.pool, node);
         if (is_passed_over && !parked) log_foreign_names();
     }
-    // The pool mode has changed since the last session that had it.
+    // The pool mode has changed since the connection was last used.
     if (parked && !shares_links() && !parked->is_fresh()) parked.reset();
     if (parked && !cluster_->view->is_current(node, parked->node_generation)) parked.reset();
     if (parked) {
@@ -142,7 +142,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
                          .detail = fmt::format("Server {} does not accept new connections.", node)};
         co_return outcome;
     }
-    const bool is_main = node == cluster_->view->primary;  // that may change meanwhile
+    const bool is_main = node == cluster_->view->primary;  // may change during the wait
     auto made = co_await make_link(node);
     if (!made) {
         outcome.what = opening::outcome::no_room;
@@ -194,8 +194,8 @@ task<> lease::open_ahead(bool needs_proof)
     return_turn();
 }
 
-/// Nobody waits for this link any more, or nobody will answer on it: a server that hangs says
-/// nothing, so what the control plane has found out counts.
+/// Returns true, and sets `outcome`, if the client no longer waits for this connection or the
+/// server is down. A hung server sends nothing, so the cluster view decides.
 bool lease::is_given_up(const server_link& link, opening& outcome) const
 {
     if (client_.is_over() || client_.is_timed_out()) {
@@ -218,7 +218,7 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
     }
     const auto limit = node->connect_timeout;
     const bool was_waiting = node->status == ha::node_status::waiting;
-    // While a client logs in, its own timer is running and is the shorter one.
+    // During login, authentication_timeout is already running and is the shorter limit.
     const bool uses_timer = !client_.has_timeout();
     scoped_timeout timeout{client_};
     auto outcome = co_await reach_server(link, relay, limit, uses_timer ? &timeout : nullptr);
@@ -239,8 +239,8 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
     co_return outcome;
 }
 
-/// `limit`: for the connection itself; zero is none. `login_timeout`, unless null, is started when
-/// the connection is made.
+/// `limit` is the connect timeout, or zero for none. `login_timeout`, unless null, is started once
+/// the socket is connected.
 task<opening> lease::reach_server(server_link& link, const challenge_relay& relay,
                                   std::chrono::milliseconds limit, scoped_timeout* login_timeout)
 {
@@ -282,8 +282,8 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
     }
 }
 
-/// His writes go to the primary, whoever lets him in. Drivers that look for one
-/// (target_session_attrs, targetServerType) go by this.
+/// The client's writes go to the primary even if a standby has authenticated it. Drivers recognize
+/// a primary by these parameters (target_session_attrs, targetServerType).
 welcome lease::welcome_by(const server_link& link) const
 {
     welcome told{link.parameters, cluster_->loop.now()};
@@ -296,7 +296,8 @@ welcome lease::welcome_by(const server_link& link) const
         is_primary_known && view.nodes[static_cast<std::size_t>(view.primary)].is_read_only;
     for (auto& [name, value] : told.parameters) {
         if (name == "in_hot_standby") value = text_of(false);
-        // What its role has set is the same everywhere.
+        // A value that differs from the server's default comes from the role, and applies on all
+        // servers.
         const bool is_of_server = name == "default_transaction_read_only" &&
                                   value == text_of(view.nodes[node].is_read_only);
         if (is_of_server) value = text_of(is_read_only);
@@ -330,7 +331,7 @@ void lease::cancel_now(server_link& link)
     std::string request{protocol::as_text(client_.home.replies.bytes())};
     client_.home.replies.clear();
     ++link.cancels_under_way;
-    // Found again by its node: the link may be gone by the time the request is through.
+    // Look the connection up again, because it may be closed before the cancel request completes.
     auto done = [this, node = link.node(), pid = link.backend_pid](bool may_strike) {
         if (auto* const there = link_to(node); there && there->backend_pid == pid) {
             --there->cancels_under_way;

@@ -27,11 +27,12 @@
 
 namespace pgtorii::core {
 
-/// Holds a session's pool slots and server connections (`links`), and obtains more. The slot of
-/// the primary (`turn`) is the session's; that of a standby belongs to its connection.
+/// Holds a session's pool slots and server connections (`links`), and obtains more. A pool slot is
+/// the right to hold one server connection. The primary's slot belongs to the session, and a
+/// standby's slot to the connection.
 ///
 /// Invariants:
-/// - A session has at most one connection to each node, and takes a slot before it gets one.
+/// - A session has at most one connection to each node, and takes the slot before the connection.
 /// - A session is queued at most once, and a granted slot is never lost.
 /// - Nothing is sent on a connection while a cancel request for it is in progress.
 class lease {
@@ -42,7 +43,7 @@ public:
           transaction_(at_hand)
     {
     }
-    /// Returns what the session holds, even if it was cut short.
+    /// Releases all slots and connections, even if the session was aborted.
     ~lease();
     lease(const lease&) = delete;
     lease& operator=(const lease&) = delete;
@@ -60,13 +61,14 @@ public:
     {
         return has_turn_ || unused_slot_ >= 0 || (!links.empty() && !has_extra_turn_);
     }
-    /// Returns the budget that a connection to `node` counts in. -1 stands for the next primary.
+    /// Returns the slot budget that a connection to `node` counts against. Node -1 means the next
+    /// primary.
     int budget_of(int node) const
     {
         return node == cluster_->view->primary || node == main_node() ? primary_budget : node;
     }
     /// Returns true if the session needs no further slot to use `node`. An open transaction takes
-    /// none for the primary, since another connection than its own could come with it.
+    /// no slot for the primary, because the slot could come with a different connection.
     bool has_slot_for(int node) const
     {
         if (has_extra_turn_ || link_to(node)) return true;
@@ -102,9 +104,9 @@ public:
     /// Takes a connection and its slot that a session of this worker and pool has released. The
     /// session must have no slot in the budget `server`.
     bool take_idle(int server);
-    /// Returns all slots that no connection owns.
+    /// Releases all slots that no connection owns.
     void return_turn();
-    /// Returns the slots that the session holds without need.
+    /// Releases the slots that the session does not need.
     void return_unused_slots();
     /// Records that a server has authenticated the client.
     void end_being_stranger();
@@ -144,9 +146,9 @@ public:
     void drop(server_link& link);
     /// Closes the remaining connections and cancel requests.
     void close();
-    /// Works like link_pool::make(), but waits while connections without a slot in the node's
-    /// budget fill it, as after a failover. Returns null if the wait fails, or the session has a
-    /// way out.
+    /// Works like link_pool::make(), but waits while the node's limit is filled by connections that
+    /// have no slot in its budget, as after a failover. Returns null if the wait fails, or at once
+    /// if the session has a fallback.
     runtime::task<std::unique_ptr<server_link>> make_link(int node);
     /// Gets an idle or new connection to a node that the session has none to. `is_blind` means that
     /// the current request cannot reveal which custom settings the server knows.
@@ -170,7 +172,7 @@ public:
         return !cluster_->view->is_valid(link.node(), link.node_generation);
     }
     bool has_dead_link() const;
-    /// Takes a ParameterStatus. A standby that reports its promotion is probed at once.
+    /// Inspects a ParameterStatus. A standby that reports its promotion is probed at once.
     void note_role(int node, std::string_view parameter, std::string_view value) const;
     /// Returns true if a connection has input or unsent output, or its node's status has changed.
     bool has_news() const
@@ -224,18 +226,19 @@ public:
     /// Returns true if the node is the primary, and is unused only for lack of a watchdog quorum.
     /// It may still authenticate a client, which can then run SHOW commands.
     bool is_for_logins_only(int node) const;
-    /// A new cluster view wakes the session, whatever connections it has.
+    /// If set, a new cluster view wakes the session even if its connections are unaffected.
     bool waits_for_view = false;
-    /// Returns true if PAUSE holds the session back. One with connections goes on, and PAUSE waits.
+    /// Returns true if PAUSE blocks the session. A session that holds connections continues, and
+    /// PAUSE waits for it.
     bool is_held_back() const { return cluster_->paused && links.empty() && is_paused(); }
     runtime::task<> wait_for_resume();
-    /// Returns since when PAUSE has held the session back, or the clock's epoch.
+    /// Returns when PAUSE began to block the session, or the clock's epoch.
     clock::time_point held_since() const
     {
         return seldom_ ? seldom_->held_since : clock::time_point{};
     }
 
-    // Sequence values, for which released connections are reserved: lease_sequences.cpp
+    // Reservation of a released connection for currval(): lease_sequences.cpp
     bool keeps_numbers() const { return reservation_.is_active(); }
     void note_sequence_advanced();
     void note_sequence_read() { reservation_.note_call(); }
@@ -245,7 +248,8 @@ public:
     void note_numbers_missed();
     /// Counts a function call that needs DISCARD SEQUENCES. Returns true if there have been many.
     bool count_discard_for_call();
-    /// Logs, at a bounded rate, that custom setting names of other sessions cost a connection.
+    /// Logs, at a bounded rate, that a connection is replaced because another session has defined
+    /// custom settings on it.
     void log_foreign_names() const;
     void end_reservation();
     void forget_numbers();
@@ -265,9 +269,9 @@ public:
     void prefer_last_links() { prefers_last_links_ = true; }
 
 private:
-    /// Holds what most sessions never need.
+    /// Holds rarely used state, which is allocated on demand.
     struct seldom_needed {
-        std::unique_ptr<runtime::deadline> keeping;  // limits the reservation if others wait
+        std::unique_ptr<runtime::deadline> keeping;  // ends the reservation if clients wait
         std::vector<int> avoided;
         std::uint64_t avoided_epoch = 0;  // the view in which `avoided` were unreachable
         std::forward_list<std::unique_ptr<cancel_sender>> cancels;
@@ -303,20 +307,21 @@ private:
     void bound_keeping();
 
     client& client_;
-    cluster_context* cluster_ = nullptr;  // the client's; the copy saves a load
+    cluster_context* cluster_ = nullptr;  // copied from the client to save a memory load
     session_record& record_;
     const transaction& transaction_;
     std::unique_ptr<waiting_session> waiting_;  // null unless the session is queued
     std::unique_ptr<seldom_needed> seldom_;
     bool prefers_last_links_ = false;
     bool has_turn_ = false;
-    std::int16_t unused_slot_ = -1;  // the standby for which it has a slot but no connection
+    std::int16_t unused_slot_ = -1;  // a standby with a slot but no connection, or -1
     bool has_strangers_turn_ = false;
     bool has_extra_turn_ = false;    // for a login or a signal
     bool has_left_numbers_ = false;  // sequence values are on a released connection
     sequence_reservation reservation_;
     std::uint8_t discards_for_calls_ = 0;
-    std::uint16_t numbers_version_ = 0;  // changes when released values replace earlier ones
+    // Identifies the connection with the latest sequence values.
+    std::uint16_t numbers_version_ = 0;
 };
 
 }  // namespace pgtorii::core

@@ -92,7 +92,7 @@ runtime::task<bool> lease::make_room_on_server(int node)
         !client_.is_logged_in && !cluster_->links.welcome_of(*client_.pool, {});
     if (client_.is_over() || !cluster_->links.close_idle_for(*client_.pool, node, includes_own))
         co_return false;
-    cluster_->loop.arm(pause, std::chrono::milliseconds{100});  // for its process to exit
+    cluster_->loop.arm(pause, std::chrono::milliseconds{100});  // lets the backend exit
     while (!pause.has_passed()) client_.note(co_await client_.wait());
     co_return !client_.is_over() && !client_.is_timed_out();
 }

@@ -9,7 +9,7 @@
 
 namespace pgtorii::core {
 
-/// A link of the session's pool is its own now, with the record of what it has.
+/// Updates the recorded state of a pooled connection that the session has just checked out.
 void lease::note_taken_over(server_link& link)
 {
     link.note_leased(cluster_->loop.now());
@@ -26,7 +26,7 @@ void lease::note_taken_over(server_link& link)
     }
     if (needs_reset) [[unlikely]]
         link.settings = session_settings::with_unknown(link.settings);
-    // Most often it is as the session wants it, and nothing has to be brought.
+    // Usually the connection already has the session's settings, and needs no replay.
     if (link.settings_version != server_link::unknown_version || !record_.settings.is_certain() ||
         link.residue.has(residue::foreign_plans)) {
         return;
@@ -57,7 +57,8 @@ server_link& lease::add_link(std::unique_ptr<server_link> link)
     return *links.emplace_back(std::move(link));
 }
 
-/// Takes a link and its slot that another session of this worker and pool has left, still watched.
+/// Takes a connection and its slot that another session of this worker and pool has released. Its
+/// socket is still registered with the event loop.
 void lease::take_over(std::unique_ptr<server_link> link)
 {
     if (link->slot.account->server() == primary_budget) {
@@ -102,7 +103,7 @@ bool lease::take_slot_now(int server)
     if (shares_links() && client_.is_logged_in && take_idle(server)) return true;
     const auto slot = slot_in(server);
     if (slot.account->is_contended()) return false;
-    // Idle slots of this worker, of whatever pool, make room.
+    // Free a slot by releasing this worker's idle connections, whichever pool they belong to.
     for (const budget_limit* exhausted = nullptr; !cluster_->links.take_slot(slot, &exhausted);) {
         if (!cluster_->idle.release_oldest(exhausted)) return false;
     }
@@ -163,7 +164,8 @@ void lease::hand_on()
 {
     const auto keeper = keeper_of_numbers();
     const int primary = cluster_->view->primary;
-    // The primary's comes last, so that the next transaction finds the standby's slot free.
+    // The primary's connection is released last, so that the next transaction finds the standby's
+    // slot free.
     std::unique_ptr<server_link> main;
     for (auto& link : links) {
         if (link->slot && link->node() != primary)

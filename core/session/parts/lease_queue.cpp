@@ -14,13 +14,13 @@ using runtime::task;
 
 namespace {
 
-/// Where sessions share links: a client that has waited so long is told.
+/// If connections are shared, a client gets a notice after waiting this long.
 constexpr std::chrono::seconds long_wait{2};
-/// ... and told again after that time: when all clients wait long for each statement, the notices
-/// would add to what they wait for.
+/// The minimum interval between such notices. In an overloaded pool, a notice for each statement
+/// would add to the load.
 constexpr std::chrono::seconds long_wait_reminder{60};
 
-/// Whose connections are all in use, and what the number of them comes from.
+/// The message texts for each kind of connection limit.
 struct bound_words {
     turn_bound::kind what;
     std::string_view whose;
@@ -77,7 +77,7 @@ void lease::tell_of_wait()
          .hint = std::string{words.hint}});
 }
 
-/// Returns false if the request was decided at once. Either way leave_queue() must follow.
+/// Returns false if the slot was granted or refused at once. Either way leave_queue() must follow.
 bool lease::join_queue(int server, bool is_stranger, bool is_brief)
 {
     waiting_ = std::make_unique<waiting_session>();
@@ -87,8 +87,8 @@ bool lease::join_queue(int server, bool is_stranger, bool is_brief)
     waiting_->is_unauthenticated = is_stranger;
     waiting_->is_brief = is_brief;
     waiting_->accepts_link = client_.is_logged_in && shares_links();
-    // It captures no more than a std::function holds without an allocation. The session is there:
-    // it can't end without leaving the queue.
+    // The capture is small enough for std::function not to allocate. `this` stays valid, because
+    // the session leaves the queue before it ends.
     waiting_->wake = [this](bool is_here) {
         if (is_here) return client_.events.raise(event_turn);
         cluster_->loop.post(
@@ -97,8 +97,8 @@ bool lease::join_queue(int server, bool is_stranger, bool is_brief)
     return cluster_->links.take_slot_or_queue(*waiting_) == pool_budget::outcome::queued;
 }
 
-/// A slot that has been granted meanwhile is kept, for the next statement or until the session has
-/// nothing to do.
+/// A slot that has been granted meanwhile is kept for the next statement, or until the session goes
+/// idle.
 lease::turn_outcome lease::leave_queue()
 {
     const auto request = std::move(waiting_);
@@ -128,7 +128,7 @@ task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_tell, bool i
     runtime::deadline pause{client_.events, event_pause};
     scoped_timeout timeout{client_};
     if (may_tell) {
-        // Where links are shared, a short wait is nothing to speak of.
+        // Short waits are normal when connections are shared, so the notice is delayed.
         if (!shares_links()) {
             tell_of_wait();
         } else if (!seldom_ || seldom_->told_of_wait_at == clock::time_point{} ||
@@ -147,7 +147,7 @@ task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_tell, bool i
     while (!is_decided && !client_.is_over() && !client_.wants_cancel && !client_.is_timed_out() &&
            !is_withdrawn()) {
         const auto events = co_await client_.wait();
-        // What is told may be an earlier wait's, which has not been waited for to its end.
+        // The event may be left over from an earlier wait that was abandoned.
         if (events & event_turn) is_decided = !cluster_->links.is_queued(*waiting_);
         client_.note(events);
         if (pause.has_passed() && !is_decided) {
@@ -159,7 +159,7 @@ task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_tell, bool i
     waits_for_view = false;
     count_wait();
     const auto outcome = leave_queue();
-    // A client that left in the same moment: the session ends, and the slot goes on to the next.
+    // If the client has just disconnected, the session ends and passes the slot to the next waiter.
     if (client_.is_over()) co_return turn_outcome::missed;
     if (is_decided) co_return outcome;
     co_return is_withdrawn() ? turn_outcome::withdrawn : turn_outcome::missed;

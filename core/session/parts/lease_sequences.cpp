@@ -10,8 +10,8 @@
 
 namespace pgtorii::core {
 
-/// They are asked for in another transaction than they were taken in. This time they may be gone,
-/// since another session has had the link: it shall not happen again.
+/// Called when currval() or lastval() runs in a later transaction than nextval(). Another session
+/// may have used the connection in between, so the pool reserves connections from now on.
 void lease::note_numbers_missed()
 {
     if (!cluster_->links.keep_numbers(*client_.pool)) return;
@@ -22,8 +22,8 @@ void lease::note_numbers_missed()
                             client_.user(), client_.database()));
 }
 
-/// Nothing shows in advance that an application will call currval(), so the first values of a pool
-/// are reserved on trial.
+/// Nothing shows in advance that an application will call currval(), so the first few nextval()
+/// calls in a pool reserve their connection on trial.
 void lease::note_sequence_advanced()
 {
     constexpr unsigned trial_count = 16;
@@ -41,8 +41,8 @@ bool lease::count_discard_for_call()
     return false;
 }
 
-/// The links go. For whom they are kept, since a program that asks for its numbers does so soon:
-/// this session, or nobody.
+/// Called when the connections are released. Returns this session's key if they are reserved for
+/// its currval() calls, which usually follow soon. Otherwise returns an empty key.
 session_key lease::keeper_of_numbers()
 {
     for (const auto& link : links) {
@@ -57,7 +57,7 @@ session_key lease::keeper_of_numbers()
     return keeps_numbers() ? client_.identity() : session_key{};
 }
 
-/// When others wait for links, those that are kept for this session are kept for a moment only.
+/// Starts the timer that ends the reservation if other clients are waiting.
 void lease::bound_keeping()
 {
     if (!keeps_numbers()) return;
@@ -73,7 +73,7 @@ void lease::end_reservation()
     if (seldom_) seldom_->keeping.reset();
 }
 
-/// DISCARD ALL has run, or the session ends.
+/// Called after DISCARD ALL and at the end of the session.
 void lease::forget_numbers()
 {
     end_reservation();

@@ -14,14 +14,14 @@ namespace pgtorii::core {
 struct listener_state {
     explicit listener_state(runtime::event_set& events) : delay(events, event_notification) {}
 
-    /// Is paused or null while the channels are not shared. A paused subscription keeps the
-    /// listening connection open for the return of the channels.
+    /// The subscription is paused or null while the channels are not shared. A paused subscription
+    /// keeps the listening connection open until they are shared again.
     subscription_ptr subscribed;
     /// Receives the notifications of the session's own connection while the channels move.
     std::unique_ptr<channel_transfer> transfer;
     /// Receives the rows of the internal query that lists the channels.
     std::optional<std::vector<std::string>> rows;
-    /// While it is armed, the channels stay on the session's own connection.
+    /// While this timer is armed, the channels stay on the session's own connection.
     runtime::deadline delay;
     bool is_shared = false;
     bool is_check_owed = false;  ///< A state check is due at the end of the delay.

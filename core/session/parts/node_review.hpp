@@ -8,7 +8,7 @@
 
 namespace pgtorii::core {
 
-/// Tells when a session must reconsider its load balance node. `epoch` is always
+/// Decides when a session must reconsider its load balance node. `epoch` is always
 /// cluster_context::balance_epoch().
 class node_review {
 public:
@@ -29,7 +29,8 @@ public:
         is_pending_ = true;
         due_ = ticks_of(until);
     }
-    /// Records that a request has waited in vain. The intervals double, up to about a minute.
+    /// Records that a wait to change nodes has failed. The retry interval doubles, up to about a
+    /// minute.
     void back_off(std::uint16_t epoch, clock::time_point now)
     {
         postpone(epoch, now + std::chrono::seconds{1 << failure_count_});

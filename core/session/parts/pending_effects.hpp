@@ -9,10 +9,10 @@
 
 namespace pgtorii::core {
 
-/// Records what a transaction owes to other pgtorii instances that share a memcached.
+/// Records what a transaction must publish to other pgtorii instances that share a memcached.
 class shared_cache_duties {
 public:
-    /// Keeps the version of all databases that the transaction has seen first.
+    /// Keeps the first cluster-wide cache version that the transaction has seen.
     void note_version(std::uint32_t version, bool begins_transaction)
     {
         if (begins_transaction || !has_version_) version_ = version;
@@ -35,18 +35,20 @@ private:
 /// them. What they may have left on one connection is in connection_residue.
 class pending_effects {
 public:
-    // What statements may have done.
+    // These functions record what statements may have done.
     void note_unknown_state() { may_have_unknown_state_ = true; }
     void note_search_path_change() { search_path_may_differ_ = true; }
     void note_unconfirmed_names() { has_unconfirmed_names_ = true; }
     void note_unknown_code_on_primary() { commit_may_run_code_ = true; }
-    /// A server may have parsed a shared statement under a TimeZone or the like that no record has.
+    /// A server may have parsed a shared prepared statement under an unrecorded setting, such as
+    /// TimeZone.
     void note_private_plans() { has_private_plans_ = true; }
-    /// Returns true if the session had none before.
+    /// Returns true if the session had no temporary object before.
     bool note_temporary_object() { return !std::exchange(may_have_temporary_, true); }
 
-    // What resolves that.
-    /// No connection has residue::unknown_state, so the record of settings is complete.
+    // These functions resolve the uncertainty.
+    /// Records that no connection has residue::unknown_state, so the recorded settings are
+    /// complete.
     void confirm_state() { may_have_unknown_state_ = search_path_may_differ_ = false; }
     /// A server has reported search_path and the role. Returns true if they were uncertain.
     bool confirm_search_path() { return std::exchange(search_path_may_differ_, false); }
@@ -54,7 +56,7 @@ public:
     void confirm_temporary(bool exist) { may_have_temporary_ = exist; }
     void note_discard_all() { search_path_may_differ_ = may_have_temporary_ = false; }
     void end_transaction() { commit_may_run_code_ = false; }
-    /// Called when the session releases its connections, which carry the fact from then on.
+    /// Called when the session releases its connections. The flag then moves to the connections.
     bool take_private_plans() { return std::exchange(has_private_plans_, false); }
 
     /// Returns false if no connection of the session has residue::unknown_state.

@@ -13,7 +13,7 @@ void pinning::pin(const char* why, pin_end until, std::uint8_t traces)
 {
     traces_ |= traces;
     is_by_standbys_ = false;
-    is_doubtful_ = true;  // a statement that fails, or ends at once what it does, leaves nothing
+    is_doubtful_ = true;  // the statement may fail, or leave no lasting state
     if (until == pin_end::discard) is_lasting_ = true;
     if (pin_) return;
     pin_ = why;

@@ -11,8 +11,8 @@ namespace pgtorii::core {
 /// and cannot be replayed.
 ///
 /// Invariants:
-/// - The pin board lists a session while it is pinned or unpooled, or its state keeps its reads on
-/// the primary.
+/// - SHOW POOL_PINS lists a session while it is pinned or unpooled, or its state keeps its reads on
+///   the primary.
 /// - No state check ends a pin that lasts until DISCARD ALL.
 class pinning {
 public:
@@ -42,10 +42,10 @@ public:
     void unpin();
     /// Records that the client has authenticated to one server, and keeps that connection.
     void note_unpooled();
-    /// Lists a session whose reads stay on the primary. Null ends that.
+    /// Lists in SHOW POOL_PINS a session whose reads stay on the primary. Null removes the entry.
     void list_unless_pinned(const char* why);
     bool is_listed() const { return listed_ != nullptr; }
-    /// Returns the reason that the pin board shows, or null.
+    /// Returns the reason that SHOW POOL_PINS displays, or null.
     const char* listed_for() const { return listed_; }
     /// Returns why the session keeps its connections in any pool mode, or null.
     const char* pinned_by() const { return pin_; }
@@ -73,8 +73,8 @@ public:
     /// Returns the node with that state, or -1.
     int state_node() const { return state_ ? state_node_ : -1; }
 
-    /// Returns true if the session cannot move to another connection unnoticed. State that user
-    /// code only may have left, which a state check would look for, does not count.
+    /// Returns true if the client would notice a move to another connection. State that is merely
+    /// suspected after user code does not count.
     bool is_certain() const { return state_ || is_lasting_; }
     /// Describes the state, for the error that reports its loss.
     std::string_view words() const { return pin_ ? pin_ : state_ ? state_ : ""; }

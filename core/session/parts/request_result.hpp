@@ -11,7 +11,7 @@
 
 namespace pgtorii::core {
 
-/// Tells how a request ended. Each stage that can end a request returns one of these.
+/// How a request ended. Each stage that can end a request returns one of these.
 enum class request_outcome : std::uint8_t {
     pending,           ///< The request goes on to the next stage.
     answered,          ///< A server has answered it, possibly with an error.
@@ -41,11 +41,11 @@ constexpr std::string_view name_of(request_outcome outcome)
 struct request_result {
     request_outcome outcome = request_outcome::pending;
     unit_route route;
-    bool was_in_transaction = false;  ///< When it was sent.
-    std::optional<unit_watch> watch;  ///< Runs from when it was sent to a server.
+    bool was_in_transaction = false;  ///< At the time the request was sent.
+    std::optional<unit_watch> watch;  ///< Measures the time since the request was sent to a server.
 
     bool is_pending() const { return outcome == request_outcome::pending; }
-    /// Takes the outcome of a stage. A request ends only once.
+    /// Sets the outcome that a stage has returned. A request ends only once.
     void take(request_outcome of_stage)
     {
         always_assert(is_pending());

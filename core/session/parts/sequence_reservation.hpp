@@ -7,11 +7,11 @@
 namespace pgtorii::core {
 
 /// Decides for how many transactions a session reserves the connection that has its values of
-/// currval(). A reservation lets it pass waiting clients only a few times in a row.
+/// currval(). A reservation lets the session overtake waiting clients only a few times in a row.
 class sequence_reservation {
 public:
     bool is_active() const { return remaining_ > 0; }
-    /// Returns true if it has begun in the current transaction.
+    /// Returns true if the reservation began in the current transaction.
     bool is_new() const { return is_active() && age_ == 0; }
 
     /// The current transaction has advanced a sequence. `is_expected`: the application is known to
@@ -27,10 +27,12 @@ public:
         has_called_ = is_active();
         if (is_active() && age_ <= short_span) last_call_age_ = std::max(last_call_age_, age_);
     }
-    /// A transaction has ended during the reservation. `is_contended`: others wait for its slot.
+    /// Called when a transaction ends during the reservation. `is_contended` means that other
+    /// clients wait for the slot.
     void note_release(bool is_contended)
     {
-        // The best moment to yield is after the last call that the session usually makes.
+        // The best moment to give up the connection is after the last currval() call that the
+        // session usually makes.
         const bool is_done =
             std::exchange(has_called_, false) && (age_ == 0 || age_ >= last_call_age_);
         --remaining_;

@@ -14,7 +14,8 @@ namespace pgtorii::core {
 /// Holds the session state that can be replayed on any server.
 struct session_record {
     session_settings settings;
-    core::custom_names custom_names;  ///< Defined by the client on any server.
+    /// Custom settings that the client has defined on any server.
+    core::custom_names custom_names;
     prepared_statements prepared;
     temporary_tables temporary;  ///< See pending_effects::may_have_temporary().
     routing::session_tracker tracker;

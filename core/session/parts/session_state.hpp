@@ -22,7 +22,7 @@ namespace pgtorii::core {
 
 /// Holds a session's state for the query cache. Each member is null while unused.
 struct cache_state {
-    std::unique_ptr<recording> recorded;     ///< The current answer, which may be cached.
+    std::unique_ptr<recording> recorded;     ///< The current result, which may be cached.
     std::unique_ptr<pending_writes> writes;  ///< The tables that the transaction has written.
 };
 

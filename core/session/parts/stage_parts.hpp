@@ -17,10 +17,10 @@ using inspect_parts =
 /// Finds requests in the client's input, or drops them.
 using read_parts =
     session_view<client, const transaction, const lease, client_stream, unit_at_work>;
-/// Waits for the client, and keeps its idle time.
+/// Waits for the client, and measures its idle time.
 using idle_parts =
     session_view<client, const transaction, lease, idle_time, client_stream, unit_at_work>;
-/// Resolves names of statements, and asks the catalog about texts.
+/// Resolves prepared statement names, and looks up catalog facts.
 using analysis_parts = session_view<const client, session_record, const transaction, const lease,
                                     const pending_effects, unit_at_work>;
 /// Records what a statement may leave on a server, and pins the session for it.
@@ -43,7 +43,7 @@ using check_parts = session_view<client, session_record, transaction, lease, pin
 /// Ends a request that is not served.
 using refusal_parts = session_view<client, session_record, const transaction, lease, client_stream,
                                    pending_effects, cache_state, unit_at_work>;
-/// Fails a transaction, or gives it up with its server.
+/// Aborts a transaction, or handles the loss of its server.
 using loss_parts = session_view<client, session_record, transaction, lease, pinning,
                                 pending_effects, cache_state, unit_at_work, reply_reader>;
 /// Sends the client's messages, and records what they may do.

@@ -104,8 +104,8 @@ const statement_timer::statement& leading_statement(std::span<const statement_ti
     return found != all.end() ? *found : all.back();
 }
 
-/// Joins the texts of Executes, without repetitions. Leaves out BEGIN and its like if others can be
-/// slow.
+/// Joins the texts of Executes, without repetitions. Omits BEGIN and similar commands if another
+/// statement can be slow.
 std::string join_texts(std::span<const statement_timer::statement> all, std::size_t bytes_max)
 {
     const bool has_slow = leading_statement(all).may_be_slow();
@@ -124,7 +124,7 @@ std::string join_texts(std::span<const statement_timer::statement> all, std::siz
     return text;
 }
 
-/// Returns PostgreSQL's words for what has run. A batch has the texts of its statements.
+/// Describes the statements of a batch in the format of PostgreSQL's duration log.
 std::string describe_batch(const statement_timer& timer)
 {
     constexpr std::size_t batch_bytes_max = 8192;
@@ -169,7 +169,7 @@ statement_timer::statement timed_prepared(const client& client, const session_re
     const auto& facts = is_known ? statement->facts : client.home.unreadable_facts;
     auto sent = timed(client, record, facts->first(),
                       is_known ? std::string_view{statement->text} : std::string_view{}, by);
-    if (is_known && statement->is_sql) sent.part = part::whole;  // it runs what was prepared
+    if (is_known && statement->is_sql) sent.part = part::whole;  // runs the query, not the PREPARE
     sent.prepared = statement;
     if (!statement) work.timer.query_text = "(Execute of a cursor)";
     return sent;
@@ -231,7 +231,7 @@ void note_completion(client& client, unit_at_work& work, std::uint64_t rows)
 {
     auto& timer = work.timer;
     const auto now = client.home.loop.now();
-    // A Query is one batch, as in PostgreSQL's log.
+    // All statements of a Query are logged together, as in PostgreSQL.
     if (timer.is_batch_over(now) && !work.now.is_query()) record_statements(client, timer);
     timer.complete(rows, now);
     // The client may take long to send the rest of its request.

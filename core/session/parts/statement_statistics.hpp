@@ -12,7 +12,7 @@
 
 namespace pgtorii::core {
 
-/// Tells who runs a statement.
+/// The node that runs a statement, and how the statistics classify the execution.
 struct statement_target {
     int node = -1;
     execution_kind counts_as = execution_kind::local;
@@ -33,8 +33,8 @@ inline bool times_statements(const client& client)
     return client.home.times_statements || client.changed;
 }
 
-/// Takes the timer's shortcut for a request that consists of this text. Returns false if the caller
-/// must use time_query() or time_execute().
+/// Times a single-statement request on the timer's fast path. Returns false if the caller must use
+/// time_query() or time_execute().
 [[gnu::always_inline]] inline bool time_sole(const client& client, unit_at_work& work,
                                              const routing::query_facts& facts, statement_target by)
 {
@@ -44,13 +44,13 @@ inline bool times_statements(const client& client)
     work.timer.add_sole(std::move(entry), by.counts_as, client.home.loop.now());
     return true;
 }
-/// A Query is about to be sent. Its facts are `work.facts`.
+/// Starts timing a Query that is about to be sent. Its facts are `work.facts`.
 void time_query(const client& client, const session_record& record, unit_at_work& work,
                 std::string_view sql, statement_target by);
-/// An Execute is about to be sent. `statement` is null if the portal is unknown.
+/// Starts timing an Execute that is about to be sent. `statement` is null if the portal is unknown.
 void time_execute(const client& client, const session_record& record, unit_at_work& work,
                   const prepared_ptr& statement, statement_target by);
-/// A Parse, Bind or Execute of an extended request is about to be sent.
+/// Starts timing a Parse, Bind or Execute that is about to be sent.
 void time_item(const client& client, const session_record& record, unit_at_work& work,
                const unit_item& item, int node, int main_node);
 
@@ -88,7 +88,7 @@ void record_without_server(client& client, const session_record& record, unit_at
                            std::string_view sql, execution_kind kind, std::uint64_t rows);
 /// Counts an error for the request at the head of the client's input, which will not be sent.
 void record_refusal(const client& client, const session_record& record);
-/// Settles the statements that a request has left unanswered.
+/// Stops timing the statements that a request has left unanswered.
 void end_timing(client& client, statement_timer& timer, bool has_failed);
 
 /// Returns the beginning of the running statement. In a pipeline that can be any of the unanswered

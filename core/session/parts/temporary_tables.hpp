@@ -21,7 +21,7 @@ public:
 
     /// Records that the session has no temporary object.
     void reset() { names_ = std::make_unique<std::map<std::string, kind, std::less<>>>(); }
-    /// Records that the session may have any object.
+    /// Records that the session's temporary objects are unknown.
     void forget() { names_.reset(); }
     bool are_listed() const { return names_ != nullptr; }
 

@@ -14,12 +14,12 @@ namespace pgtorii::core {
 /// Tracks the status of a client's transaction, and the node that has its writes.
 ///
 /// A transaction that loses its server is `lost` until the client ends it, or until a failed one
-/// replaces it on another server. It looks open until the client is told of the loss, then failed.
+/// replaces it on another server. Its status is T until the loss is reported to the client, then E.
 ///
 /// Invariants:
 /// - A transaction, or a request outside one, keeps its first node even if the view changes.
 /// - The placement changes only as placement_after() allows.
-/// - The client is told of a loss once.
+/// - A loss is reported to the client once.
 class transaction {
 public:
     explicit transaction(const routing::session_tracker& tracker) : tracker_(tracker) {}
@@ -34,7 +34,7 @@ public:
     int node() const { return node_; }
     void set_node(int node) { node_ = node; }
 
-    // A request (`unit`) outside a transaction block is a transaction of its own.
+    // A request outside a transaction block is a transaction of its own.
     void begin_unit(int main)
     {
         always_assert(!is_in_unit_);
@@ -75,7 +75,8 @@ public:
 
     /// Records that BEGIN has been answered without a server.
     void defer() { apply(placement_event::defer); }
-    /// Records that BEGIN is sent to the primary, or that the end is answered without it.
+    /// Records that the deferred BEGIN is sent to the primary, or that the transaction ends without
+    /// it.
     void end_deferral() { apply(placement_event::end_deferral); }
     void begin_move()
     {
@@ -138,8 +139,8 @@ public:
         apply(placement_event::end_lost);
         (void)take_end();
     }
-    /// Begins the replacement by a failed transaction; meanwhile there is none. Returns the
-    /// unreported loss, for end_replacement().
+    /// Begins to replace the lost transaction by a failed one; meanwhile no transaction is open.
+    /// Returns the unreported loss, for end_replacement().
     std::optional<int> begin_replacement()
     {
         apply(placement_event::begin_replacement);
@@ -173,10 +174,12 @@ public:
     }
     /// Returns true once the session has ended three transaction blocks.
     bool may_defer_begin() const { return ended_count_ == 3; }
-    /// Returns true after three such transactions, and for as long as a quarter of all are.
+    /// Returns true after three transactions that did not need the primary, and while at least a
+    /// quarter of the session's transactions are of that kind.
     bool expects_standby_only() const { return standby_score_ >= 9; }
 
-    /// Records that the primary has more to do than BEGIN, local settings and the end.
+    /// Records that the transaction needs the primary for more than BEGIN, local settings and
+    /// COMMIT or ROLLBACK.
     void require_primary() { needs_primary_ = true; }
     bool needs_primary() const { return needs_primary_; }
 

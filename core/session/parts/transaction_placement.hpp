@@ -5,7 +5,7 @@
 
 namespace pgtorii::core {
 
-/// Says where a client's transaction block is.
+/// The location of a client's transaction block.
 enum class placement : std::uint8_t {
     none,        ///< No block is open.
     on_primary,  ///< The primary has it. A standby may have joined for reads.
@@ -45,7 +45,8 @@ constexpr std::optional<placement> placement_after(placement now, placement_even
     case placement_event::displace: return when(has_primary, displaced);
     case placement_event::begin_move: return when(has_primary || now == displaced, moving);
     case placement_event::finish_move: return when(now == moving, deferred);
-    // From `none`, because a request may have sent BEGIN without receiving ReadyForQuery.
+    // This is legal in `none`, because a request may have sent BEGIN without receiving
+    // ReadyForQuery.
     case placement_event::lose: return when(now != replacing, lost);
     case placement_event::forget:
         return when(now != moving && now != replacing, now == lost ? lost : none);

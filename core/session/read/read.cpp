@@ -11,7 +11,7 @@ using runtime::task;
 
 namespace {
 
-/// The parts of a unit that a client writes one by one arrive within that time.
+/// How long to wait for the next message of a request that the client writes in parts.
 constexpr std::chrono::milliseconds rest_wait{5};
 
 }  // namespace
@@ -19,7 +19,7 @@ constexpr std::chrono::milliseconds rest_wait{5};
 unit read_request(read_parts session)
 {
     auto& client = session.client();
-    // A reply that the client has not taken yet comes before more work, so that what waits is
+    // Start no request while the client has unread replies, so that the output buffer stays
     // bounded.
     if (!client.output.is_empty() || session.lease().is_message_under_way()) return {};
     for (;;) {
@@ -65,8 +65,8 @@ unit next_segment(read_parts session, server_link& link)
             if (header->type == 'X') return {.type = unit::kind::terminate};
             const bool is_copy_rest =
                 header->type == 'd' || header->type == 'c' || header->type == 'f';
-            // Data that was sent before the server has asked for it waits for that. A standby never
-            // asks.
+            // COPY data that arrives early waits for the server's CopyInResponse. A standby never
+            // sends one.
             const bool may_copy =
                 link.node() == session.lease().main_node() && !link.ledger.is_skipping();
             if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
@@ -88,7 +88,7 @@ unit next_segment(read_parts session, server_link& link)
 void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::uint32_t events)
 {
     if (events & event_cancel_sent) lease.forget_cancels();
-    // Who comes later has them released himself: see idle_leases.
+    // A client that starts waiting later ends the reservation itself: see idle_leases.
     if (events & event_keeping && lease.links.empty() && lease.is_slot_contended())
         lease.end_reservation();
     if (events & event_evicted && idle_time.is_now()) idle_time.evict();

@@ -20,8 +20,8 @@ using runtime::task;
 
 namespace {
 
-/// In the middle of a unit all that has come was sent on, and what comes next is the client's.
-/// COPY data is not waited for with a limit, as Pgpool-II does not.
+/// Returns true if all input of an unfinished request has been forwarded, and the client must send
+/// more. As in Pgpool-II, the idle limits do not apply to COPY data.
 bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work,
                            const server_link& link)
 {
@@ -29,11 +29,11 @@ bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work
            !link.ledger.is_copying_in() && link.output.is_empty();
 }
 
-/// Before a wait for more of a unit, or for its answer.
+/// Called before a wait for more of a request, or for its replies.
 void note_waiting(idle_parts session, server_link& link)
 {
-    // A segment that ends without a Flush, since its client has paused: the server keeps the end of
-    // a long row, and the next segment waits for that.
+    // If the client has paused without a Flush, the server still buffers the end of a long row,
+    // which the next segment would wait for.
     if (session.work().now.is_segmented() && link.skip_bytes > 0)
         ask_for_replies(session.home(), session.work(), link);
     if (!is_waiting_for_client(session.stream(), session.work(), link)) return;
@@ -41,15 +41,17 @@ void note_waiting(idle_parts session, server_link& link)
         session.idle_time().begin(session.transaction().is_open());
     } else if (session.idle_time().is_limited(session.transaction().is_open())) {
         ask_for_replies(session.home(), session.work(),
-                        link);  // else a statement that is done looks like one at work
+                        link);  // or a finished statement would seem to be running
     }
 }
 
-/// Moves what can be moved of a unit. False: the link is lost.
+/// Forwards all available bytes of a request and its replies. Returns false if the connection is
+/// lost.
 bool pump_request(connection_parts session, server_link& link)
 {
     const auto& now = session.work().now;
-    // What the server says may open the unit again: it takes COPY data, or skips what is to come.
+    // A reply may reopen the request: the server asks for COPY data, or skips messages up to a
+    // Sync.
     if (!now.is_open_ended() && !pump_replies(session, link)) return false;
     return !now.is_open_ended() || pump(session, link);
 }
@@ -71,7 +73,7 @@ void end_wait(session_state& session, relay_state& state)
         (void)forward_cancel(session, *state.link);
 }
 
-/// Goes on at `link`, or ends the relay if that is null.
+/// Continues on `link`, or ends the relay if that is null.
 void continue_at(relay_state& state, server_link* link)
 {
     state.link = link;

@@ -77,7 +77,7 @@ task<bool> continue_transaction(connection_parts session, unit_route& route)
 void end_failed_retry(connection_parts session, std::span<const std::byte> messages)
 {
     auto& client = session.client();
-    end_writes(client, session.effects(), session.caching());  // that were announced
+    end_writes(client, session.effects(), session.caching());  // those announced in memcached
     std::vector<std::byte> requests{messages.begin(), messages.end()};
     const auto later = client.unread();
     requests.insert(requests.end(), later.begin(), later.end());
@@ -94,7 +94,7 @@ void end_failed_retry(connection_parts session, std::span<const std::byte> messa
 
 task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work, server_link& link)
 {
-    // A recovery conflict may have been reported right behind the answer to the previous request.
+    // A recovery conflict may have been reported right after the replies to the previous request.
     if (work.lost_error) (void)work.repair.is_due_by(work.lost_error->sqlstate);
     const bool is_down =
         work.repair.may_run_again() && co_await is_gone(client, lease, link.node());
@@ -118,10 +118,10 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
     }
     client.flush();
     session.caching().recorded = nullptr;
-    work.way.plain_read = nullptr;  // if it was thought to be one
+    work.way.plain_read = nullptr;  // the statement may write after all
     client.log(config::message_level::debug1,
                "retrying a read on the primary because a standby could not serve it");
-    // Nothing of it is on the primary that there was when it began, and another one may be there.
+    // No part of the request is on the original primary, which may have been replaced since.
     session.transaction().move_unit(-1);
     unit_route route =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
@@ -159,7 +159,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
             move_portals(work, link->node());
         send_extended(session, *link, messages);
     }
-    (void)link->flush();  // a failure is found again by the next read
+    (void)link->flush();  // the next read detects a failure
     co_return link;
 }
 

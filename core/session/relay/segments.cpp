@@ -25,8 +25,8 @@ using runtime::task;
 
 namespace {
 
-/// Waits until a link has answered all that was sent of a unit that goes on elsewhere. False: it is
-/// lost, or has refused something, or the session is over.
+/// Waits until `link` has answered its part of a request that continues elsewhere. Returns false if
+/// the connection is lost, the server reports an error, or the session is over.
 task<bool> settle(connection_parts session, server_link& link)
 {
     auto& client = session.client();
@@ -41,13 +41,13 @@ task<bool> settle(connection_parts session, server_link& link)
         client.note(co_await client.wait());
         if (std::exchange(client.wants_cancel, false)) cancel_statement(session, link);
     }
-    // Found again by the caller's next pump.
+    // The caller's next pump() detects the loss.
     if (!goes_on && !client.is_over()) link.residue.add(residue::lost);
     co_return goes_on && !link.ledger.is_skipping();
 }
 
-/// The link for a segment that `link` can't serve. Null: there is none, and the client has been
-/// told (or is gone).
+/// Returns a connection for a segment that must go to another node. Returns null if the client has
+/// received an error or is gone.
 task<server_link*> link_elsewhere(connection_parts session, unit_route& route)
 {
     auto* there = session.lease().link_to(route.node);
@@ -57,8 +57,8 @@ task<server_link*> link_elsewhere(connection_parts session, unit_route& route)
     co_return there;
 }
 
-/// Answers a command of pgtorii behind messages for a server. If it fails, the server's part of the
-/// request fails too.
+/// Answers a pgtorii command that follows messages for a server. If it fails, the server's part of
+/// the request fails too.
 task<> serve_command_segment(connection_parts session, server_link& link, const unit& what)
 {
     auto& work = session.work();
@@ -103,7 +103,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
     session.work().way.catalog_revision = client.catalog().revision();
     auto route = analyze_and_route(session, more);
     if (must_wait(session, route)) {
-        // Nothing may be told to the client, whatever comes of the wait, before what it has asked.
+        // An error from the wait must not overtake the replies to earlier messages.
         if (!co_await settle(session, link)) co_return stopped;
         route = co_await wait_to_route(session, more);
         if (client.is_over()) co_return nothing;
@@ -124,8 +124,8 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         if (client.is_over()) co_return nothing;
     }
     auto* there = &link;
-    // After an error only its Sync is left of the unit, and that is this server's. So is whatever
-    // comes while it takes COPY data.
+    // After an error only the Sync is left, which must go to this server. So must every message
+    // during COPY FROM STDIN.
     if (link.ledger.is_skipping() || link.ledger.is_copying_in()) route.node = link.node();
     if (route.node != link.node()) {
         // After an error the segment is dropped with the rest.

@@ -8,8 +8,8 @@ namespace pgtorii::core {
 // Serves an extended request whose segments may go to different servers. The request changes
 // servers only after the previous one has answered everything without an error.
 
-/// Tells which connection now serves the request, and whether a segment had arrived. `link` is null
-/// if the rest of the request is dropped and the client has received an error.
+/// The connection that now serves the request, and whether a segment had arrived. `link` is null if
+/// the rest of the request is dropped and the client has received an error.
 struct served_segment {
     server_link* link = nullptr;
     bool was_there = false;

@@ -24,8 +24,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// A Query that came inside an extended unit: `bytes` hold what is there of it. Before it goes to
-/// the server, the statements that it may name are made those of this session.
+/// Prepares `link` for a Query inside an extended request, so that the statement names in it refer
+/// to this session's statements. `bytes` is the part of the Query that has arrived.
 void prepare_query_within(pin_parts session, server_link& link, std::span<const std::byte> bytes,
                           bool is_whole)
 {
@@ -72,10 +72,11 @@ void note_query_within(send_parts session, server_link& link, std::span<const st
     work.now.has_query_within = true;
     work.commit.give_up();
     work.portals.close({});
-    link.statements.erase(std::string{});  // as any Query does
+    link.statements.erase(std::string{});  // every Query drops the unnamed statement
 }
 
-/// How much of a message must be there before it can be passed on: all of it when we look into it.
+/// Returns how much of a message must be buffered before it is forwarded: all of it if it is
+/// analyzed.
 std::size_t needed_bytes(const client& client, protocol::frame_header header)
 {
     if (header.type == 'd' || header.type == 'f') return protocol::frame_header::size;
@@ -83,11 +84,11 @@ std::size_t needed_bytes(const client& client, protocol::frame_header header)
     if ((header.type == 'P' || header.type == 'Q') &&
         header.total() <= statement_bytes_max(*client.settings))
         return header.total();
-    // A Bind or Parse that is too long to be kept is known by the names at its head.
+    // Only the names at the start of an oversized Bind or Parse are decoded.
     return std::min(header.total(), head_bytes_max);
 }
 
-/// All the COPY data that is there at once.
+/// Forwards all buffered CopyData messages at once.
 void forward_copy_data(client& client, client_stream& stream, server_link& link,
                        protocol::frame_header first)
 {
@@ -107,7 +108,8 @@ void forward_copy_data(client& client, client_stream& stream, server_link& link,
     client.input.consume(there);
 }
 
-/// One message of an open-ended unit. False: it ends the session, or has to wait.
+/// Forwards one message of an unfinished request. Returns false if the message ends the session or
+/// must wait.
 bool forward_message(send_parts session, server_link& link, protocol::frame_header header)
 {
     auto& work = session.work();
@@ -131,7 +133,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         break;
     case 'Q':
         client.log_received(present.first(there));
-        // A Query inside an extended unit ends it.
+        // A Query inside an extended request ends that request.
         if (session.lease().links.size() > 1) end_request_elsewhere(session, &link);
         prepare_query_within(session, link, present.first(there), is_whole);
         link.ledger.expect(protocol::expected_kind::query);
@@ -173,7 +175,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
             if (!std::exchange(is_written, true)) link.send(present.first(there));
             send_internal_describe(session.home(), work, link, item.statement);
         }
-        // Behind the last byte of a function call only its answer is to come, as behind a Query.
+        // Like a Query, a FunctionCall ends its request with its last byte.
         if (header.type == 'F' && !is_whole) work.now.sent_query(true);
         break;
     }
@@ -184,8 +186,8 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
     return true;
 }
 
-/// Passes on the client's messages of a unit that is not over: the rest of a long statement, an
-/// extended unit served as it comes, COPY data. Whether anything was moved.
+/// Forwards the client's messages of an unfinished request: the rest of a long statement, streamed
+/// extended messages, or COPY data. Returns true if it has made progress.
 bool forward_client(send_parts session, server_link& link)
 {
     auto& work = session.work();
@@ -218,8 +220,8 @@ bool forward_client(send_parts session, server_link& link)
             client.is_ending = true;
             break;
         }
-        // The server would drop it. What it skips is noted nowhere, however much a client sends
-        // without looking at its error.
+        // The server would skip the message. Dropping it here bounds the memory for a client that
+        // keeps sending after an error.
         if (header && link.ledger.is_skipping() && header->type != 'S' && header->type != 'X') {
             stream.drop(header->total());
             continue;
@@ -235,15 +237,15 @@ bool forward_client(send_parts session, server_link& link)
             has_read = has_moved = true;
             continue;
         }
-        // Small messages gather in the link's output, and go out with one call.
+        // Small messages accumulate in the output buffer, and are sent with one system call.
         link.is_corked = true;
         const bool goes_on = forward_message(session, link, *header);
         link.is_corked = false;
         if (!goes_on) break;
         has_moved = true;
     }
-    // What does not fit is found again by pump. A Sync has gone to other links of the unit, too,
-    // and nothing else would send it off.
+    // Flush every connection, because a Sync may be queued on the others too. pump() sends any
+    // remainder.
     for (const auto& each : session.lease().links) (void)each->flush();
     return has_moved;
 }

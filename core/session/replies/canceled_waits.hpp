@@ -10,7 +10,7 @@
 
 namespace pgtorii::core {
 
-/// Forwards the client's cancel request for what runs on `link`.
+/// Forwards the client's cancel request for the statement that runs on `link`.
 void cancel_statement(pin_parts session, server_link& link);
 
 /// Records that a cancel request may hit the commit of the current request.
@@ -19,8 +19,8 @@ void note_cancel_sent(pin_parts session, const server_link& link);
 /// Called before replies are read while replication is synchronous.
 void note_slow_commit(pin_parts session, const server_link& link);
 
-/// Lets commit_wait judge a reply for the client, of which `message` may be only the beginning.
-/// Returns true if it has passed on `earlier`, the unsent replies before this one.
+/// Passes a reply for the client to commit_wait. `message` may be only its beginning. Returns true
+/// if `earlier`, the unsent replies before this one, has been forwarded.
 bool judge_suspected_reply(reply_parts session, std::span<const std::byte> earlier,
                            std::span<const std::byte> message, const protocol::step& reply);
 

@@ -28,7 +28,8 @@ inline void pass(client& client, cache_state& caching, unit_at_work& work,
     }
     if (caching.recorded) caching.recorded->add(bytes);
     if (!repair.takes(bytes)) return client.send(bytes);
-    // A server that sends this much (notices) before its result keeps the request.
+    // The request cannot be retried if the server sends this many bytes of notices before its
+    // result.
     const auto limit = static_cast<std::size_t>(client.settings->repair_bytes_max);
     if (repair.may_run_again() && repair.held_bytes() > limit) release_held(client, work);
 }

@@ -9,21 +9,21 @@
 
 namespace pgtorii::core {
 
-/// A connection to a server is lost while a statement of its session is under way there.
+/// The circumstances in which a server connection is lost during a statement.
 struct loss_situation {
-    bool is_main = false;         ///< The transactions of the session are there; else it only read.
-    bool is_bound = false;        ///< What the session has there can't be made again elsewhere.
-    bool is_by_hand = false;      ///< Somebody has ended this connection, and the server goes on.
-    bool in_transaction = false;  ///< Before the statement, or behind it.
-    bool may_be_committed = false;   ///< What was sent, or a part of it.
-    std::string_view why_unknown{};  ///< Why resolve_commits could not find out.
+    bool is_main = false;            ///< The connection took the session's writes, not only reads.
+    bool is_bound = false;           ///< The session had state there that cannot be replayed.
+    bool is_by_hand = false;         ///< Only this connection was terminated; the server is up.
+    bool in_transaction = false;     ///< Before or after the statement.
+    bool may_be_committed = false;   ///< All or part of the request may have committed.
+    std::string_view why_unknown{};  ///< Why resolve_commits could not determine the outcome.
 };
 
-/// What that means for the client.
+/// The consequence of a lost connection for the client.
 enum class loss : std::uint8_t {
     session_ends,  ///< FATAL
-    unknown,       ///< 08007: it may have been committed.
-    rolled_back,   ///< 40001: nothing of the transaction is left. The client has to end it.
+    unknown,       ///< 08007: the transaction may have committed.
+    rolled_back,   ///< 40001: the transaction was rolled back, and the client must end it.
     failed,        ///< 08006: the statement has no answer, and has changed nothing.
 };
 
@@ -35,7 +35,7 @@ constexpr loss loss_of(const loss_situation& now)
     return now.in_transaction ? loss::rolled_back : loss::failed;
 }
 
-/// What a client hears whose transaction went with its server.
+/// Returns the error for a transaction that was lost with its server.
 inline protocol::pg_error rolled_back_error(int node)
 {
     return {.sqlstate = "40001",
@@ -44,7 +44,7 @@ inline protocol::pg_error rolled_back_error(int node)
             .hint = "Run the transaction again."};
 }
 
-/// What the client is told of a loss that its session outlives, or that leaves it in doubt.
+/// Returns the error for a loss that the session survives, or that leaves a commit in doubt.
 inline protocol::pg_error error_of_loss(const loss_situation& now, int node)
 {
     auto told = rolled_back_error(node);

@@ -18,7 +18,8 @@ void send_results(client& client, cache_state& caching, unit_at_work& work)
     work.held_results.clear();
 }
 
-/// The mark is over with its row, or with any error, after which the server may skip it.
+/// Completes the mark query when its row arrives, or at any error, after which the server may skip
+/// it.
 void note_mark(unit_at_work& work, server_link& link, char type, std::span<const std::byte> body,
                const protocol::step& reply)
 {
@@ -44,7 +45,8 @@ bool take_marked_reply(reply_parts session, server_link& link, std::span<const s
     const bool is_end = type == 'Z' && !reply.swallowed;
     if (told.empty() && !is_end) return false;
 
-    // A Query completes after its commit: notices of the commit come first, an error instead.
+    // For a Query, CommandComplete follows the commit. Notices of the commit precede it, and an
+    // error replaces it.
     const bool is_query = work.now.is_query() && !work.now.has_query_within;
     if (!is_query || type != 'N') {
         if (!is_query || type != 'E') work.held_results += work.held_completion;

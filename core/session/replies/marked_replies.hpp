@@ -9,8 +9,8 @@
 // so that the client does not take them for an acknowledgment.
 namespace pgtorii::core {
 
-/// Takes a reply that has been applied to the session. `message` is its beginning if it is long.
-/// Returns true if the client receives it, and so its rest.
+/// Holds or forwards a reply that has been applied to the session. `message` is only the beginning
+/// of a long reply. Returns true if the client receives the reply, including its remainder.
 bool take_marked_reply(reply_parts session, server_link& link, std::span<const std::byte> message,
                        const protocol::step& reply, bool is_clients);
 

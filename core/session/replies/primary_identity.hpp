@@ -2,7 +2,8 @@
 
 #include "core/session/parts/stage_parts.hpp"
 
-// Learns which run of a primary a connection leads to, for resolve_commits.
+// Identifies the run (the time between two restarts) of the primary that a connection leads to, for
+// resolve_commits.
 namespace pgtorii::core {
 
 /// Returns true if learn_run() is due before the next transaction on this connection.

@@ -27,18 +27,18 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Replies that we look into are taken whole up to this size; longer ones (an error with a megabyte
-/// of text) stream.
+/// Inspected replies are buffered up to this size. Longer ones, such as a huge error, are streamed.
 constexpr std::size_t seen_bytes_max = 32 * 1024;
 
-/// Shorter rows are never sent by halves: a client can be told an error between two of them.
+/// Shorter rows are forwarded only when complete, so that an error can always be sent between two
+/// of them.
 constexpr std::size_t held_row_bytes_max = 2048;
 
 /// The ledger needs this much of an ErrorResponse.
 constexpr std::size_t error_bytes_min = 69;
 
-/// Replies that tell the client something of a statement's outcome: after them it can't be run
-/// again elsewhere without the client noticing. An error is judged on its own.
+/// Returns true for replies that reveal a statement's outcome, after which it cannot be retried
+/// transparently. Errors are handled separately.
 constexpr bool ends_hold(char type)
 {
     switch (type) {
@@ -63,7 +63,7 @@ bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> bo
     const auto notice = protocol::read_error(body);
     if (signal_for_warning(client, work, notice, reply)) return false;
     const bool is_internal = is_ours || work.own.is_at_work;
-    // The message may be translated. The routine has only warnings.
+    // Test the routine, because the message may be translated. This routine raises only warnings.
     if (notice.routine == "SyncRepWaitForLSN") {
         if (is_internal) {
             work.own.was_wait_canceled = true;
@@ -72,14 +72,14 @@ bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> bo
             if (work.repair.may_run_again()) release_held(client, work);
         }
     }
-    // A server that restarts after a crash tells its clients that they lose their connection. At a
+    // Before a crash restart, a server warns its clients that they lose their connection. At a
     // shutdown it also warns of a local commit, which resolve_commits may find to be lost.
     const bool is_crash =
         notice.sqlstate == "57P02" || (notice.sqlstate == "57P01" && work.commit.is_enabled());
     return !is_internal && !is_crash;
 }
 
-/// Replies whose body tells the session something. Rows and COPY data pass by.
+/// Returns true if the session reads the body of this reply. Rows and COPY data are only forwarded.
 constexpr bool is_inspected(char type)
 {
     switch (type) {
@@ -91,7 +91,7 @@ constexpr bool is_inspected(char type)
     }
 }
 
-/// The first column of a row of our own query.
+/// Saves the first column of a row of an internal query.
 void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
 {
     if (work.own.rows) work.own.rows->emplace_back(protocol::as_text(body));
@@ -101,7 +101,7 @@ void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
     work.own.value.assign(reinterpret_cast<const char*>(body.data()) + 6, length);
 }
 
-/// A server has told what a statement gives.
+/// Records the result type from a RowDescription or NoData.
 void note_described(unit_at_work& work, server_link& link, char type,
                     std::span<const std::byte> body, const protocol::step& what)
 {
@@ -127,8 +127,8 @@ void note_described(unit_at_work& work, server_link& link, char type,
     });
 }
 
-/// Whether the report of application_name that has come is that of a RESET. PostgreSQL 13 reports
-/// while the statement runs, later versions at the end of the unit.
+/// Returns true if a RESET has caused this ParameterStatus for application_name. PostgreSQL 13
+/// sends it while the statement runs, later versions at the end of the request.
 bool reports_reset(unit_at_work& work, const protocol::step& reply)
 {
     using routing::setting_change;
@@ -146,8 +146,9 @@ bool reports_reset(unit_at_work& work, const protocol::step& reply)
            running->change != setting_change::set_local;
 }
 
-/// It is no part of session_settings: where links are shared, RESET leads a server to the name of
-/// whoever has opened the link, and its reports tell at any time what it has.
+/// Handles a ParameterStatus for application_name, which is not kept in session_settings. On a
+/// shared connection RESET restores the name of the client that opened it, and the server reports
+/// every change anyway. Returns true to forward the message.
 bool on_application_name(client& client, const lease& lease, unit_at_work& work, server_link& link,
                          std::string_view value, const protocol::step& reply)
 {
@@ -166,7 +167,8 @@ bool on_application_name(client& client, const lease& lease, unit_at_work& work,
     return !is_reset;
 }
 
-/// A session that has sent a notification itself knows it by the process id that it was told.
+/// Gives a session's own notifications the process ID that its client received at login. Returns
+/// true to forward the message unchanged.
 bool on_notification(const client& client, unit_at_work& work, const server_link& link,
                      std::span<const std::byte> body)
 {
@@ -174,7 +176,7 @@ bool on_notification(const client& client, unit_at_work& work, const server_link
     const auto sender = protocol::read_uint32(body.data());
     note_notified_write(client, sender);
     if (sender != link.backend_pid && sender != client.pid) return true;
-    // Somebody else who has the client's number by chance gets another.
+    // Another sender that happens to have the client's process ID is given a different one.
     const auto shown = sender == link.backend_pid ? client.pid : link.backend_pid;
     const std::array number{std::byte(shown >> 24), std::byte(shown >> 16), std::byte(shown >> 8),
                             std::byte(shown)};
@@ -186,8 +188,8 @@ bool on_notification(const client& client, unit_at_work& work, const server_link
     return false;
 }
 
-/// ParameterStatus: told to the client, but for what only says that this server is a standby, or
-/// what our own work does.
+/// Handles a ParameterStatus. Returns true to forward it, unless an internal query has caused it or
+/// it only shows that the server is a standby.
 bool on_parameter(reply_parts session, server_link& link, std::span<const std::byte> body,
                   const protocol::step& reply)
 {
@@ -197,7 +199,8 @@ bool on_parameter(reply_parts session, server_link& link, std::span<const std::b
         return on_application_name(session.client(), session.lease(), session.work(), link,
                                    told->value, reply);
     session.lease().note_role(link.node(), told->name, told->value);
-    // Before a Sync, also one of ours, servers report what the client's statements have changed.
+    // At any Sync, even an internal one, the server reports changes made by the client's
+    // statements.
     const bool is_ours = reply.swallowed && reply.kind != protocol::expected_kind::sync;
     if (session.work().own.is_at_work || is_ours) return false;
     session.client().note_parameter(told->name, told->value);
@@ -211,7 +214,7 @@ bool on_parameter(reply_parts session, server_link& link, std::span<const std::b
     return is_main || !tells_role;
 }
 
-/// A statement has been completed by its server: its effects on the session hold.
+/// Applies the effects of a completed statement to the session.
 void on_completed(reply_parts session, server_link& link, const protocol::step& what,
                   std::span<const std::byte> body)
 {
@@ -225,7 +228,7 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
         note_completion(session.client(), work, rows_in(protocol::as_text(body)));
     const auto apply = [&](const routing::statement_facts& facts, std::string_view text,
                            std::span<const routing::assignment> assignments) {
-        const auto tag = protocol::read_command_complete(body);  // none: an empty statement
+        const auto tag = protocol::read_command_complete(body);  // an empty statement has no tag
         if (assignments.empty())
             apply_effects(session, link, facts, text, tag ? *tag : std::string_view{});
         else if (tag && *tag == "SELECT 1")  // not a portal that had already returned its row
@@ -236,7 +239,7 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
         if (!work.now.has_effects || !work.facts || index >= work.facts->statements.size()) return;
         const auto& facts = work.facts->statements[index];
         std::string_view text = work.effects_text;
-        // No length: up to the end of the text.
+        // Length zero means up to the end of the text.
         text.remove_prefix(std::min<std::size_t>(facts.text_offset, text.size()));
         if (facts.text_length > 0) text = text.substr(0, facts.text_length);
         apply(facts, text, facts.assignments);
@@ -250,19 +253,18 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
     }
 }
 
-/// The end of the unit (or of a statement's implicit transaction). Whether the client is told now:
-/// not when a reader has failed inside a transaction, whose part on the primary has to be failed
-/// first, nor when the server has to be asked about the catalog.
+/// Handles ReadyForQuery. Returns false if the client must not receive it yet: a failure on a
+/// standby must first abort the transaction on the primary, or the catalog must be checked.
 bool on_ready(reply_parts session, server_link& link, char status)
 {
     auto& work = session.work();
     auto& record = session.record();
     const auto& transaction = session.transaction();
-    // What was sent but never confirmed is not there.
+    // A Parse without a ParseComplete has prepared nothing.
     work.parses.for_each([&link](const prepared_ptr& each) {
         if (!each) return;
-        // Nor is it known what stands under that name now: the next to use the name closes it
-        // first. A later message of the unit may have taken it for another one of its content.
+        // The name's content on the server is now unknown, so its next user closes it first. A
+        // later message of the request may have adopted the entry for an identical statement.
         const auto there = link.statements.find(each->link_name());
         if (there != link.statements.end() && there->second.has_content_of(*each))
             there->second = {.id = unknown_statement};
@@ -288,7 +290,7 @@ bool on_ready(reply_parts session, server_link& link, char status)
     return apply_transaction_status(session, link, status, is_main);
 }
 
-/// Takes note of a reply. Whether it is for the client.
+/// Applies a reply to the session. Returns true to forward it to the client.
 bool on_reply(reply_parts session, server_link& link, char type, std::span<const std::byte> body,
               const protocol::step& reply)
 {
@@ -310,7 +312,8 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         if (!status) return false;
         link.status = *status;
         link.note_unit_end(work.now.has_failed());
-        // The names of a request that follows an internal query have been noted, but not yet set.
+        // The custom settings of a request that follows an internal query are recorded, but not yet
+        // defined.
         if (is_ours && !link.ledger.is_idle() && !work.now.has_failed()) return false;
         if (work.now.has_failed())
             link.custom_names.doubt(link.names_before, session.record().custom_names);
@@ -370,16 +373,16 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         }
         return on_notification(session.client(), work, link, body);
     case 'G':
-        // COPY ... FROM STDIN: the client's data belongs to this unit; an extended one still needs
-        // a Sync behind it.
+        // COPY FROM STDIN: the client's data belongs to this request. An extended request needs
+        // another Sync after it.
         if (!is_ours && !link.ledger.has_copy_end()) work.now.begin_copy_in();
         return !is_ours;
     default: return !is_ours;
     }
 }
 
-/// For log_backend_messages and held notices. Notices come before the client's ReadyForQuery:
-/// behind that, it reads no more until its next request.
+/// Forwards replies when log_backend_messages is on or notices are held. Notices must precede
+/// ReadyForQuery, after which the client reads nothing until its next request.
 void pass_and_log(client& client, cache_state& caching, unit_at_work& work, server_link& link,
                   std::span<const std::byte> passed, std::span<const std::byte> logged)
 {
@@ -403,16 +406,16 @@ bool is_between_requests(const unit_at_work& work, const server_link& link)
     return has_queued(work) && link.node() == work.pipeline->node() && link.ledger.is_idle();
 }
 
-/// Walks over a run of the link's replies, forwards what is the client's, and tells how far it
-/// came; the rest (less than a message that must be seen whole) is to be presented again. Nullopt:
-/// a misfit.
+/// Processes a buffer of replies, and forwards those for the client. Returns the number of bytes
+/// consumed; the caller must pass the incomplete rest again. Returns nullopt for an unexpected
+/// message.
 std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
                                         std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     auto& client = session.client();
     std::size_t at = 0;
-    std::size_t run = 0;  // [run, at) is the client's
+    std::size_t run = 0;  // the bytes from here up to `at` are to be forwarded
     if (link.skip_bytes > 0) {
         at = std::min(link.skip_bytes, bytes.size());
         link.skip_bytes -= at;
@@ -484,7 +487,7 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
         }
         if (header->type == 'Z' && is_between_requests(work, link)) break;
     }
-    // Not in the loop: it is the way of every row.
+    // Logging stays outside the loop, which runs for every row.
     if (client.settings->log_backend_messages == config::message_detail::none &&
         !client.has_held_notices())
         pass(client, session.caching(), work, bytes.subspan(run, at - run));

@@ -16,7 +16,7 @@ bool pump_link(query_parts session, server_link& link, Feed feed)
 {
     auto& client = session.client();
     auto& work = session.work();
-    // A hung server sends nothing, so the control plane's finding applies.
+    // A hung server sends nothing, so rely on the cluster view.
     if (link.residue.has(residue::lost) || session.lease().is_dead(link)) return false;
     for (int round = 0;; ++round) {
         if (!link.flush()) return false;
@@ -39,11 +39,12 @@ bool pump_replies(query_parts session, server_link& link);
 /// Works like pump_replies() for replies to internal queries.
 bool pump_internal(query_parts session, server_link& link);
 
-/// Handles whole messages as if `link` had sent them. Returns false if they do not fit its ledger.
+/// Handles whole messages as if `link` had sent them. Returns false if they are not the expected
+/// replies.
 bool apply_replies(reply_parts session, server_link& link, std::span<const std::byte> replies);
 
-/// Handles the replies to the current request that were read while it was queued. If they do not
-/// fit the ledger, the next pump finds the connection lost.
+/// Handles the replies to the current request that were read while it was queued. If they are not
+/// the expected ones, the connection is marked as lost.
 void apply_kept_replies(reply_parts session, server_link& link);
 
 /// Applies a transaction control statement as if `primary` had completed it and reported `status`.

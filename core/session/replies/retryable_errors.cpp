@@ -33,9 +33,9 @@ void remember_refused(const client& client, const session_record& record, const 
     }
 }
 
-/// The primary doesn't know a cursor, and the client has one open on a standby, where only FETCH,
-/// MOVE and CLOSE are sent to it: WHERE CURRENT OF can't be, nor a function that is given its name.
-/// Its query goes to the primary from now on, and the client is told that it may try again.
+/// Handles a cursor that the primary cannot find because it is open on a standby. Only FETCH, MOVE
+/// and CLOSE are routed there, not WHERE CURRENT OF or functions that take a cursor name. The
+/// cursor's query goes to the primary from now on, and the client gets a retryable error.
 void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
                               const server_link& link, const protocol::error_fields& said)
 {

@@ -18,8 +18,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// An error message that calls a statement by its name on links, in the client's words; empty: it
-/// doesn't.
+/// Returns the ErrorResponse with the statement's shared name replaced by the client's name, or an
+/// empty string if the name does not occur.
 std::string with_own_name(std::span<const std::byte> error, const prepared_statement& statement)
 {
     std::string told{reinterpret_cast<const char*>(error.data()), error.size()};
@@ -39,16 +39,16 @@ const prepared_ptr* subject_of(unit_at_work& work, const protocol::step& reply)
     return reply.kind == protocol::expected_kind::bind ? work.bound.find(reply.tag) : nullptr;
 }
 
-/// A server ends the connection. Whether the client hears it in the server's words.
+/// Handles a FATAL error of a server. Returns true to forward it to the client.
 bool on_end(reply_parts session, server_link& link, const protocol::error_fields& said)
 {
-    link.residue.add(residue::closing);  // no Terminate: nobody is there to read it
+    link.residue.add(residue::closing);  // the server would not read a Terminate
     const bool is_main = &link == session.lease().main_link();
-    // The server may end, or only this connection: see lose_link.
+    // These codes may mean a shutdown, or the end of only this connection: see lose_link().
     const bool is_unclear = said.sqlstate == "57P01" || said.sqlstate == "57P02";
     if (is_unclear) session.cluster().report_shutdown(link.node());
-    // The session's transaction_timeout ends it on any server. A standby's idle timeouts do not:
-    // the session may have been at work on another server.
+    // transaction_timeout on any server ends the session. A standby's idle timeouts do not, because
+    // the session may have been busy on another server.
     const bool ends_session =
         is_main ? !is_unclear : said.sqlstate == "25P04" && !session.work().repair.is_due();
     if (ends_session && !session.work().own.is_at_work && session.transaction().is_in_unit()) {
@@ -57,13 +57,13 @@ bool on_end(reply_parts session, server_link& link, const protocol::error_fields
         session.client().note_error(said.sqlstate.value_or(""));
         return true;
     }
-    // The session can do without this link, or says so itself.
+    // The session either survives the loss, or reports it later.
     session.work().lost_error = std::make_unique<protocol::pg_error>(said.to_error());
     return false;
 }
 
-/// The calls of set_config() before the one that has failed have defined their names for good.
-/// PostgreSQL's message names the setting that it has refused.
+/// Records the custom settings that the set_config() calls before the failed one have defined
+/// permanently. PostgreSQL's message names the setting that it has rejected.
 void note_names_before_failure(reply_parts session, const protocol::step& reply,
                                std::string_view message)
 {
@@ -81,7 +81,7 @@ void note_names_before_failure(reply_parts session, const protocol::step& reply,
     const auto is_named = [&text](const routing::assignment& each) {
         return text.find(each.name) != std::string::npos;
     };
-    // The value tells several calls for one setting apart.
+    // The value distinguishes several calls for one setting.
     const auto value = fmt::format("'{}'", last_quoted(message).value_or(""));
     auto failed = std::ranges::find_if(all, [&](const routing::assignment& each) {
         return is_named(each) && each.sql.find(value) != std::string::npos;
@@ -92,7 +92,8 @@ void note_names_before_failure(reply_parts session, const protocol::step& reply,
                                           session.client().identity());
 }
 
-/// The privilege for the mark was revoked, or its statement was dropped, unnoticed.
+/// Handles a mark query that has failed because its privilege was revoked or its prepared statement
+/// was dropped.
 void report_refused_mark(client& client, unit_at_work& work, server_link& link,
                          const protocol::error_fields& said)
 {
@@ -114,7 +115,7 @@ void report_refused_signal(client& client, unit_at_work& work, const protocol::e
 void on_refusal_of_primary(client& client, const session_record& record, unit_at_work& work,
                            const server_link& link, const protocol::error_fields& said)
 {
-    // It is in recovery, and so not what the view says; or the statement writes in a way that the
+    // The supposed primary may be in recovery, so probe it. The cause may also be a write that the
     // text does not show.
     if (said.sqlstate == "25006") client.cluster().report_trouble(link.node());
     if (said.sqlstate == "53100") client.cluster().report_disk_full(link.node());
@@ -207,11 +208,11 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     session.record().tracker.failed();
     note_names_before_failure(session, reply, fields.message.value_or(""));
     if (link.ledger.is_skipping()) {
-        // The server drops everything up to a Sync that the client has not sent yet, a Query inside
-        // the unit too.
+        // The server skips all messages, even a Query, up to a Sync that the client has not sent
+        // yet.
         work.now.await_sync();
     } else if (work.now.is_query() && session.stream().passing_bytes() == 0) {
-        work.now.end_query();  // a COPY that failed takes no more
+        work.now.end_query();  // a failed COPY accepts no more data
     }
     if (&link == session.lease().main_link())
         on_refusal_of_primary(session.client(), session.record(), work, link, fields);
@@ -222,7 +223,8 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
                                  : subject_of(work, reply));
     if (reply.tag == mark_tag && (code == "42501" || code == "26000"))
         report_refused_mark(session.client(), work, link, fields);
-    // The schema has changed behind our back: what is prepared from now on is another statement.
+    // The schema has changed unnoticed, so statements prepared from now on must not be shared with
+    // older ones.
     const bool is_outdated = code == "0A000" && fields.routine == "RevalidateCachedQuery";
     if (is_outdated) {
         session.client().catalog().reread();
@@ -238,7 +240,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         if (refused && *refused) {
             const auto& statement = **refused;
             work.told_instead = with_own_name(body, statement);
-            // Any other connection would prepare it again.
+            // Prepare the statement again next time, as any other connection would.
             if (is_outdated && session.lease().shares_links() && !statement.is_sql &&
                 !statement.is_cut)
                 link.statements[statement.link_name()] = {};

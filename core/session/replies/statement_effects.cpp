@@ -16,13 +16,13 @@ using routing::statement_kind;
 
 namespace {
 
-/// FETCH, MOVE or CLOSE has been completed. No name: of all cursors.
+/// Handles a completed FETCH, MOVE or CLOSE. An empty name means all cursors.
 void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std::string_view name,
                  std::string_view tag)
 {
     if (!tag.starts_with("CLOSE")) return;
     if (!name.empty()) return work.portals.close(significant_part(name));
-    // What is on a standby must not keep its name from another one.
+    // Close the portals on standbys too, so that their names can be reused.
     for (const auto& link : lease.links) {
         if (link->residue.has(residue::read_transaction) && link->ledger.is_idle())
             send_internal_query(home, *link, "CLOSE ALL");
@@ -30,7 +30,7 @@ void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std
     work.portals.close_all();
 }
 
-/// SET or RESET. What RESET leads application_name to, each server tells by itself.
+/// Records a SET or RESET. Each server reports the resulting application_name itself.
 void note_setting(reply_parts session, routing::setting_change change, std::string_view name)
 {
     using routing::setting_change;
@@ -74,12 +74,12 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
 {
     auto& work = session.work();
     auto& record = session.record();
-    bool makes_state = false;  // that only this server has
+    bool makes_state = false;  // state that exists only on this server
     switch (facts.kind) {
     case statement_kind::commit:
     case statement_kind::prepare_transaction:
         if (tag == "ROLLBACK") {
-            // No driver looks at the tag of its COMMIT.
+            // Drivers ignore the tag of COMMIT, so a lost transaction needs an error.
             if (const auto lost = session.transaction().take_end())
                 report_rollback(session.client(), work, *lost);
             record.settings.rolled_back();
@@ -96,8 +96,8 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
         work.now.has_ended_transaction = true;
         work.portals.forget_elsewhere(link.node());
         break;
-    // Portals may be gone here: what isn't known is the primary's, and may be anything. Those of a
-    // standby are older than all savepoints, behind which no standby reads.
+    // The rollback may have closed portals on this server, so treat them as unknown. Portals on a
+    // standby survive, because no read goes to a standby after a savepoint.
     case statement_kind::rollback_to_savepoint: work.portals.forget(link.node()); break;
     case statement_kind::cursor:
         note_cursor(session.home(), session.lease(), work, facts.name, tag);
@@ -130,7 +130,7 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
         forget_statements(record, session.lease(), work, link, {});
         session.lease().forget_numbers();
         session.pinning().forget_state();
-        // What was sent behind it in the same unit may have pinned anew.
+        // A later statement of the same request may have pinned the session again.
         if (!work.now.pins) session.pinning().unpin();
         if (record.tracker.unit_is_single()) {
             link.residue.remove(residue::unknown_state);

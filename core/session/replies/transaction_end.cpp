@@ -79,8 +79,8 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
     const bool was_in_block = record.tracker.status() != 'I';
     record.tracker.ready(status);
     if (!was_in_block) session.transaction().begin_on(link.node());
-    // PostgreSQL 18 answers a Query inside a pipeline so, and a Sync after that leaves its process
-    // in a state in which the next statement fails.
+    // PostgreSQL 18 reports status T for a Query inside a pipeline. A Sync after that leaves its
+    // process in a state in which the next statement fails.
     if (work.now.has_query_within && !was_in_block && status == 'T')
         link.residue.add(residue::permanent_state);
 
@@ -90,7 +90,7 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
     if (session.caching().writes && outcome.has_ended && !needs_check)
         end_writes(client, session.effects(), session.caching());
 
-    // The server already had the name that RESET leads to there, so it has reported nothing.
+    // RESET has not changed application_name on the server, so no ParameterStatus has arrived.
     if (std::exchange(work.now.name_is_reset, false) && client.pool->shares_names)
         client.set_application_name(client.start_name());
     if (!record.tracker.published().is_empty()) note_published(client, record);

@@ -57,12 +57,14 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
     auto statements = record.settings.transaction_statements(link.transaction_settings);
     if (begins)
         statements.insert(statements.begin(), record.tracker.modes().begin_statement(is_standby));
-    // The server parses a whole Query first, so a change of syntax or encoding needs one each.
+    // The server parses a whole Query first, so after a change of syntax or encoding each statement
+    // needs its own Query.
     const bool is_one_query = !record.settings.transaction_changes_parsing();
     bool goes_on = true;
     std::string sql;
     for (const auto& each : statements) {
-        sql.append(sql.empty() ? "" : "\n;").append(each);  // the last may end with a comment
+        // The previous statement may end with a comment.
+        sql.append(sql.empty() ? "" : "\n;").append(each);
         if (is_one_query && &each != &statements.back()) continue;
         goes_on = goes_on && co_await run_internal(session, link, sql);
         sql.clear();

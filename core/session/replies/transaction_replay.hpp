@@ -9,12 +9,13 @@ namespace pgtorii::core {
 /// A switchover waits for a deferred transaction, but none may begin on a former primary.
 bool may_begin_on(const cluster_context& cluster, const server_link& link);
 
-/// Begins the session's transaction on `link` unless it is open there, and replays the settings
-/// of the transaction that the link lacks. Returns false if the server refuses any of that.
+/// Begins the session's transaction on `link` unless it is open there, and replays the
+/// transaction's settings that the connection lacks. Returns false if the server rejects any of
+/// that.
 runtime::task<bool> replay_transaction(replay_parts session, server_link& link);
 
-/// Replays a displaced transaction on the primary. Also returns false if it is not READ COMMITTED,
-/// or if DDL may have hidden a write of it.
+/// Replays a displaced transaction on the primary. Returns false if that fails, if the transaction
+/// is not READ COMMITTED, or if it may have written unnoticed because of DDL.
 runtime::task<bool> begin_again(replay_parts session, server_link& link);
 
 }  // namespace pgtorii::core

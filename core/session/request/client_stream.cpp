@@ -81,8 +81,8 @@ constexpr bool is_of_extended(char type)
     }
 }
 
-/// Up to the Sync when all of that is there, or a segment of it up to a Flush. A client that sends
-/// more than is kept gets its unit served as it comes, by the primary.
+/// Returns the messages up to a Sync or a Flush. A request that exceeds the buffer limit is
+/// streamed to the primary.
 unit client_stream::next_extended(std::span<const std::byte> present,
                                   const config::settings& limits, bool is_in_unit)
 {
@@ -97,9 +97,9 @@ unit client_stream::next_extended(std::span<const std::byte> present,
     std::size_t long_bytes = 0;
     std::size_t long_at = 0;
     while (const auto header = protocol::peek_header(present.subspan(at))) {
-        is_broken = is_refused(*header);  // found again, and told, when its turn comes
+        is_broken = is_refused(*header);  // reported when it becomes the first message
         if (is_broken) break;
-        // A Query inside a unit is looked at as a whole.
+        // A Query inside an extended request is analyzed only when it is complete.
         const bool is_coming = header->type == 'Q' && at == 0 && present.size() < header->total() &&
                                header->total() <= whole_max;
         if (is_coming) break;

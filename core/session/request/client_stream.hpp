@@ -12,83 +12,84 @@
 
 namespace pgtorii::core {
 
-/// A piece of a client's stream that is served as one.
+/// A client's request: a Query, a FunctionCall, or extended-protocol messages up to a Sync.
 struct unit {
     enum class kind : std::uint8_t { none, query, extended, function_call, terminate, broken };
     kind type = kind::none;
-    /// In the input buffer. Of a unit that is not whole: what is there of it.
+    /// The length of the part that is in the input buffer.
     std::size_t bytes = 0;
-    /// Else the rest streams on while it is served; the primary serves it.
+    /// If false, the request goes to the primary, and the rest is streamed as it arrives.
     bool is_whole = true;
-    /// Of an extended one: its Sync is here. Else it is a segment: up to a Flush, or to where
-    /// another server has to serve.
+    /// An extended request includes its Sync. If false, this is a segment that ends at a Flush, or
+    /// before a message for another server.
     bool has_end = true;
 };
 
-/// Messages up to this size are kept until their unit is complete. Never below a worker's buffer,
-/// so that the small kinds are always seen whole.
+/// Returns the size up to which messages are buffered until their request is complete. It is never
+/// below a worker's buffer size, so that short message types are always seen whole.
 std::size_t whole_bytes_max(const config::settings& limits);
 /// The length up to which a Query or Parse is buffered whole.
 std::size_t statement_bytes_max(const config::settings& limits);
 
-/// How much of a message that is too long to be kept is looked at: its names, and the beginning of
-/// its text for the log.
+/// How many bytes are inspected of a message that is too long to buffer: its names, and the
+/// beginning of its text for the log.
 inline constexpr std::size_t head_bytes_max = 4096;
 
-/// Where the units of a client's stream begin and end. Pure: it is shown the bytes that are there,
-/// and tells what to do with them.
+/// Finds the boundaries of requests in a client's input. No I/O: the caller passes the buffered
+/// bytes, and gets the next action.
 ///
 /// Invariants:
-/// - In whatever pieces the bytes come, the units are the same, but for those of a client that
-///   pauses.
-/// - The rest of a message is either passed on to a server or dropped, never both, and what follows
-///   it is not looked at before.
+/// - The requests do not depend on how the input is fragmented, unless the client pauses.
+/// - The rest of a message is either forwarded or dropped, never both. Later messages are not
+///   inspected until then.
 class client_stream {
 public:
     struct step {
         enum class kind : std::uint8_t {
-            serve,   ///< `found` is next, or the client says goodbye.
-            wait,    ///< For `bytes` in all, or at least for one more.
-            drop,    ///< The first `bytes` are nobody's.
-            answer,  ///< So are these, but they are the Sync behind what was dropped.
-            refuse,  ///< The first message may not come.
+            serve,   ///< `found` is the next request, or a Terminate.
+            wait,    ///< Read up to `bytes` in total, or at least one more byte.
+            drop,    ///< Discard the first `bytes`.
+            answer,  ///< Discard a Sync of length `bytes`, and send ReadyForQuery.
+            refuse,  ///< The first message violates the protocol.
         };
         kind what = kind::wait;
         std::size_t bytes = 0;
         unit found{};
     };
 
-    /// `present`: all that is there. `is_in_unit`: an extended one is being served.
+    /// `present` is all buffered input. `is_in_unit` means that an extended request is in progress.
     step next(std::span<const std::byte> present, const config::settings& limits, bool is_in_unit);
-    /// The same for what can only be the extended protocol's; `none`: wait for more.
+    /// Works like next() for extended-protocol messages. The type `none` means that more input is
+    /// needed.
     unit next_extended(std::span<const std::byte> present, const config::settings& limits,
                        bool is_in_unit);
-    /// So much is worth waiting for then.
+    /// Returns how many bytes to read in total after next_extended() has returned `none`.
     static std::size_t wanted_bytes(std::size_t present, const config::settings& limits);
-    /// Whole messages of a unit are there, `present` bytes, and no end of it.
+    /// Returns true if the input consists of complete messages of an unfinished request.
     bool has_begun_unit(std::size_t present) const { return scanned_ > 0 && scanned_ == present; }
-    /// Its client may wait for an error of what it has sent: that is a segment.
+    /// A client that pauses may be waiting for an error, so the messages received so far become a
+    /// segment.
     void note_pause(bool is_pausing) { is_pausing_ = is_pausing; }
 
-    /// The next so many bytes are nobody's.
+    /// Discards the next `bytes` of input.
     void drop(std::size_t bytes)
     {
         always_assert(passing_ == 0);
         dropping_ += static_cast<std::uint32_t>(bytes);
         scanned_ = 0;
     }
-    /// How many of them are there, and go now.
+    /// Returns how many of the buffered bytes the caller must discard now.
     std::size_t take_dropped(std::size_t present)
     {
         const auto count = std::min<std::size_t>(dropping_, present);
         dropping_ -= static_cast<std::uint32_t>(count);
         return count;
     }
-    /// The rest of a unit is not served.
+    /// Discards the rest of the current request.
     void drop_until_sync() { drops_until_sync_ = true; }
     bool drops_until_sync() const { return drops_until_sync_; }
 
-    /// A message is passed on as it comes: so many bytes of it are still to come.
+    /// Starts streaming a message of which `bytes` have yet to arrive.
     void begin_passing(std::size_t bytes)
     {
         always_assert(dropping_ == 0);
@@ -100,12 +101,12 @@ public:
         always_assert(count <= passing_);
         passing_ -= static_cast<std::uint32_t>(count);
     }
-    /// Its server is lost.
+    /// Discards the rest of a streamed message whose server connection is lost.
     void drop_rest() { drop(std::exchange(passing_, 0)); }
 
 private:
-    // No message is longer than 1 GB.
-    std::uint32_t scanned_ = 0;  // of an extended unit whose end has not come yet
+    // 32 bits suffice, because no message is longer than 1 GB.
+    std::uint32_t scanned_ = 0;  // bytes already scanned of an unfinished extended request
     std::uint32_t dropping_ = 0;
     std::uint32_t passing_ = 0;
     bool drops_until_sync_ = false;

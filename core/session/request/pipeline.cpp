@@ -17,7 +17,7 @@ void pipeline::note_sent(request_effect effect, bool replaces_unnamed, bool keep
 void pipeline::push(queued_request request)
 {
     always_assert(has_room());
-    // Its outcome is never in doubt, so the whole block may run again.
+    // The COMMIT of a read-only block changes nothing, so the whole block can be retried.
     if (request.effect == request_effect::commit && has_only_read_)
         request.effect = request_effect::rollback;
     bytes_ += request.messages.size();

@@ -23,7 +23,7 @@ enum class request_effect : std::uint8_t {
     rollback,  ///< In the queue, also the COMMIT of a block that has only read.
 };
 
-/// A request that has been sent behind the current one, with the analysis of that moment.
+/// A request that was sent before the current one was answered, and its analysis at that time.
 struct queued_request {
     std::string messages;          ///< As the client has sent them.
     std::vector<unit_item> items;  ///< Empty for a Query.
@@ -47,7 +47,7 @@ inline bool replaces_unnamed(const std::vector<unit_item>& items)
     return items.empty() || items.front().type == 'P';
 }
 
-/// The requests that one server connection has been sent behind the current request. No I/O.
+/// The requests that have been sent on one server connection after the current request. No I/O.
 ///
 /// The rest of the session, including the connection's ledger, learns of a queued request only when
 /// it becomes the current one. Nothing else may be sent on the connection while any is queued.
@@ -93,14 +93,14 @@ public:
     void note_cancel() { was_canceled_ = is_closed_ = true; }
     bool was_canceled() const { return was_canceled_; }
 
-    // The state behind the last request sent.
+    // The state after the last request sent.
     bool is_in_block() const { return is_in_block_; }
     bool would_commit(request_effect next) const
     {
         return next == request_effect::commit || (next == request_effect::write && !is_in_block_);
     }
     bool has_replaced_unnamed() const { return has_replaced_unnamed_; }
-    /// Returns true if reads follow on the primary, whatever their own route.
+    /// Returns true if later reads must go to the primary, whatever their own route.
     bool keeps_reads() const { return keeps_reads_; }
 
     // Answering.
@@ -111,16 +111,16 @@ public:
     {
         return current_ ? &current_->verdict : nullptr;
     }
-    /// Keeps the bytes that were read behind the current request's ReadyForQuery.
+    /// Keeps the bytes that were read after the current request's ReadyForQuery.
     void keep_replies(std::span<const std::byte> bytes);
     std::span<const std::byte> replies() const { return std::span{replies_}.subspan(replies_at_); }
     void consume_replies(std::size_t count) { replies_at_ += count; }
 
     // Losing the connection.
-    /// Removes the requests at the end that may run again, and returns their messages. A read in
-    /// front of a write may not, because it could see that write.
+    /// Removes the trailing requests that can be retried, and returns their messages. A read that
+    /// precedes a write cannot be retried, because it could see that write.
     std::string take_repeatable();
-    /// Returns true if a queued COMMIT ends the block that is open behind the current request.
+    /// Returns true if a queued COMMIT ends the block that is open after the current request.
     bool commits_block() const;
     /// Returns true if a queued request writes or commits.
     bool has_writes() const;
@@ -138,7 +138,7 @@ private:
     int main_;
     clock::time_point began_;
     bool is_in_block_;
-    bool has_only_read_ = false;  // of the open block, if it began in this pipeline
+    bool has_only_read_ = false;  // the open block began in this pipeline and has not written
     bool is_closed_ = false;
     bool was_canceled_ = false;
     bool has_replaced_unnamed_ = false;

@@ -106,7 +106,7 @@ private:
                 " CAST(CASE WHEN {0} THEN {1} WHEN {2}{3} THEN false ELSE {2}{4} END AS boolean)",
                 permission, value, function, id, arguments);
         };
-        // In a Query, nothing of the client's may remain that could raise the same warning.
+        // Drop the client's arguments from a Query, because they could raise the same warning.
         const bool is_announced = options_.has_successor && uses_.has_only_calls &&
                                   uses_.signals.size() == 1 && uses_.own_ids.empty();
         const bool drops_arguments = is_announced && arguments_.parameters.empty();

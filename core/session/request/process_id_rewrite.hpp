@@ -12,9 +12,9 @@
 #include <string_view>
 #include <vector>
 
-// Rewrites a statement that names sessions, which no server knows. A call of pg_cancel_backend()
-// or pg_terminate_backend() becomes a check of PostgreSQL's privileges. pgtorii signals the session
-// when that check has passed.
+// Rewrites a statement that uses pgtorii's session IDs as process IDs, since no server knows them.
+// A call of pg_cancel_backend() or pg_terminate_backend() becomes a check of PostgreSQL's
+// privileges. pgtorii signals the session when that check has passed.
 
 namespace pgtorii::core {
 
@@ -22,7 +22,7 @@ namespace pgtorii::core {
 struct session_process {
     session_key key;
     std::uint32_t id = 0;                       ///< The session ID.
-    std::string role;                           ///< As which it logs in to the servers.
+    std::string role;                           ///< The role that the session uses on the servers.
     std::map<int, std::uint32_t> backend_pids;  ///< By node.
     bool is_canceling = false;                  ///< A cancel request has yet to reach its server.
     int active_node = -1;                       ///< The node that runs its statement, if any.
@@ -35,7 +35,7 @@ struct session_process {
     }
 };
 
-/// What the numbers in a statement stand for.
+/// A statement's integer parameters, and the sessions that its process IDs refer to.
 struct process_arguments {
     std::vector<std::optional<std::uint32_t>> parameters;
     std::map<std::uint32_t, session_process> sessions;  ///< By the ID in the statement.
@@ -61,8 +61,9 @@ struct rewrite_options {
 };
 
 struct rewritten_statement {
-    std::string sql;                      ///< It has the same parameters and result columns.
-    std::vector<planned_signal> signals;  ///< They are due if the statement returns a row.
+    /// Has the same parameters and result columns as the original.
+    std::string sql;
+    std::vector<planned_signal> signals;  ///< To be sent if the statement returns a row.
 };
 
 rewritten_statement rewrite_process_ids(std::string_view sql, const routing::process_id_uses& uses,

@@ -10,14 +10,14 @@
 
 namespace pgtorii::core {
 
-/// A question to the worker of another session. Only the worker that has asked uses it.
+/// A request to the worker of another session. Only the requesting worker uses this object.
 struct session_inquiry {
     bool is_answered = false;
-    std::optional<session_process> session;  ///< Nullopt if it has ended.
+    std::optional<session_process> session;  ///< Nullopt if the session has ended.
 };
 using inquiry_ptr = std::shared_ptr<const session_inquiry>;
 
-/// What a session keeps for statements that use process IDs, from their analysis to their end.
+/// The state of statements that use process IDs, from their analysis to their completion.
 struct process_id_state {
     struct bound_portal {
         process_arguments arguments;
@@ -29,7 +29,7 @@ struct process_id_state {
     };
 
     std::map<std::uint32_t, inquiry_ptr> lookups;  ///< By session ID, until the statement is sent.
-    /// By the copy of its statement that each portal holds.
+    /// The key is the portal's private copy of its statement.
     std::map<std::weak_ptr<const prepared_statement>, bound_portal, std::owner_less<>> portals;
     std::map<std::size_t, std::vector<planned_signal>> query_signals;  ///< By statement index.
     std::vector<sent_signal> sent;

@@ -30,7 +30,8 @@ void read_history::completed(const routing::statement_facts& facts)
         has_results_ = false;
         is_in_block_ = facts.chain;
     } else if (facts.kind == set_transaction || facts.kind == begin) {
-        // The modes for a new BEGIN lack what was set before it, and what a savepoint may undo.
+        // A replayed BEGIN cannot reproduce modes that were set before the block, or that a
+        // savepoint may undo.
         is_in_block_ |= facts.kind == begin;
         if (!is_in_block_ || !savepoints_.empty()) note_effect();
     }

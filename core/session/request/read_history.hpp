@@ -13,7 +13,7 @@ namespace pgtorii::core {
 /// enough to continue it on another connection. No I/O.
 class read_history {
 public:
-    /// A request arrives outside a transaction.
+    /// Called when a request arrives outside a transaction.
     void begin_transaction()
     {
         has_only_read_ = true;
@@ -23,19 +23,19 @@ public:
         savepoints_.clear();
     }
 
-    /// Something is sent that is not proven to only read.
+    /// Records a statement that is not proven to be read-only.
     void note_effect() { has_only_read_ = false; }
     /// A server has completed a statement with session effects.
     void completed(const routing::statement_facts& facts);
-    /// The same for a SET or set_config().
+    /// Records a completed SET or set_config().
     void note_setting(std::string_view name);
 
-    /// A request is about to be served. `loss_count` is that of the cluster view.
+    /// Called before a request is served. `loss_count` comes from the cluster view.
     void before_read(std::uint64_t loss_count)
     {
         if (!has_results_) loss_count_ = loss_count;
     }
-    /// The client receives the result of a query.
+    /// Records that the client receives the result of a query.
     void note_result() { has_results_ = true; }
     /// Returns false if the client may have seen commits that a failover has lost since.
     bool may_continue_in(std::uint64_t loss_count) const
@@ -47,7 +47,7 @@ public:
     /// Returns the statements that define the open savepoints, to be run after the settings.
     std::string savepoint_statements() const;
 
-    /// The node that the transaction has last lost without failing, or -1.
+    /// The last node whose loss the transaction has survived, or -1.
     int lost_node = -1;
 
 private:

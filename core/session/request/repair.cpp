@@ -7,7 +7,7 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Copies that are larger are not kept for the next unit.
+/// Larger buffers are freed instead of being reused for the next request.
 constexpr std::size_t kept_copy_bytes_max = 1024;
 
 }  // namespace

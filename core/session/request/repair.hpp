@@ -10,28 +10,28 @@
 
 namespace pgtorii::core {
 
-/// A unit that may be run again on another server: a read on a standby, when that refuses it or is
-/// lost, and on the primary what changes nothing there, when that is lost. Pure.
+/// Keeps a request that can be retried on another server: a read that a standby rejects or loses,
+/// or a request without effects whose connection to the primary is lost. No I/O.
 ///
-/// Invariant: a unit that may be run again has told its client nothing. What a server answers is
-/// held until it is certain that it serves the unit.
+/// Invariant: the client has received no reply to a request that can be retried. Replies are held
+/// until the server is certain to serve the request.
 class repair {
 public:
-    /// The unit is over, and the next one can't be run again.
+    /// Resets the state at the end of a request.
     void forget();
-    /// It can: these are its messages.
+    /// Saves the messages of a request, which makes it retryable.
     void offer(std::span<const std::byte> messages, bool is_on_primary);
     bool may_run_again() const { return stage_ == stage::possible || stage_ == stage::repeatable; }
-    /// It has turned out to do more than read: on the primary it may have been done.
+    /// Forbids the retry of a request on the primary that may have had effects.
     void forbid_repetition()
     {
         if (stage_ == stage::repeatable) stage_ = stage::none;
     }
 
-    /// A reply for the client. False: nothing is held, and it goes out at once.
+    /// Holds back a reply for the client. Returns false if the caller must send it at once.
     bool takes(std::span<const std::byte> reply);
     std::size_t held_bytes() const { return held_.size(); }
-    /// Its server serves the unit: what is held goes out by `send`, and there is no way back.
+    /// Passes the held replies to `send`. The request cannot be retried afterwards.
     template <class Send>
     void release(Send send)
     {
@@ -42,25 +42,26 @@ public:
         clear(held_);
     }
 
-    /// Whether the error only says that this server is a standby: then the unit is to be run again.
+    /// Schedules a retry and returns true if the error occurred only because the server is a
+    /// standby.
     bool is_due_by(std::string_view sqlstate, std::string_view routine = {});
-    /// Its server is lost.
+    /// Schedules a retry because the server connection is lost.
     void be_due() { stage_ = stage::due; }
     bool is_due() const { return stage_ == stage::due; }
-    /// It is sent once more. Returns its messages.
+    /// Starts the retry, and returns the messages to send.
     std::span<const std::byte> begin_again();
     bool runs_again() const { return stage_ == stage::again; }
-    /// A standby has refused it since it cannot run during recovery.
+    /// Returns true if a standby rejected the request because it cannot run during recovery.
     bool has_shown_write() const { return stage_ == stage::again && tells_write_; }
     std::string_view messages() const { return messages_; }
-    /// Returns the text of a Query that was offered, or an empty string.
+    /// Returns the text of the saved Query, or an empty string.
     std::string_view query_text() const;
 
 private:
     enum class stage : std::uint8_t {
         none,
-        possible,    // on a standby
-        repeatable,  // on the primary
+        possible,    // the request runs on a standby
+        repeatable,  // the request runs on the primary
         due,
         again,
     };

@@ -10,38 +10,38 @@
 #include <string_view>
 #include <vector>
 
-// What the stages `analyze` and `route` find out about a request.
+// Defines the results of the stages `analyze` and `route`.
 
 namespace pgtorii::core {
 
-/// One message of an extended unit.
+/// One message of an extended-protocol request.
 struct unit_item {
     char type = 0;
     std::uint32_t offset = 0;
     std::uint32_t total = 0;
     std::uint32_t max_rows = 0;
-    std::uint32_t function = 0;     ///< The number of what a FunctionCall calls.
+    std::uint32_t function = 0;     ///< The function OID of a FunctionCall.
     std::uint32_t name_bytes = 0;   ///< Length of the name of the statement (P, D, C) or portal
                                     ///< (B, E): zero is unnamed.
-    std::uint32_t portal_hash = 0;  ///< Of the portal's name; zero for the unnamed one.
+    std::uint32_t portal_hash = 0;  ///< The hash of the portal's name; zero for the unnamed portal.
     /// Why this message goes to the primary, where that may differ from the reason of its route.
     std::optional<routing::reason> reason;
     bool is_after_executes = false;  ///< Its segment has no later Execute.
     bool names_portal = false;
-    bool is_lost_portal = false;  ///< The unnamed portal, which is not open.
-    bool is_broken = false;       ///< The server refuses it before it looks at any name.
-    /// Valid while it is read: the client's bytes move as more of them come.
-    std::string_view name;   ///< Of the portal, or of what is closed.
-    prepared_ptr statement;  ///< Null: not known here; the server will say so.
+    bool is_lost_portal = false;  ///< The message uses the unnamed portal, which is not open.
+    bool is_broken = false;       ///< The message is malformed, and the server will reject it.
+    /// Valid only during analysis, because the input buffer moves when more bytes arrive.
+    std::string_view name;   ///< The name of the portal, or of the object to close.
+    prepared_ptr statement;  ///< Null if unknown; the server then reports the error.
 
-    /// What few messages have.
+    /// Fields that few messages need.
     struct special {
-        std::string unknown_name;  ///< That a Bind or Describe names, when there is no statement.
-        prepared_ptr bound;        ///< Of a Bind: see bind_settings().
-        prepared_ptr conflict;     ///< Of a Parse: the statement that has its name already.
-        /// Prepared statements that its text means by name at this place of the unit. Of a Bind of
-        /// what lists them: all that the session has, in the order in which the client has made
-        /// them.
+        std::string unknown_name;  ///< The name in a Bind or Describe of an unknown statement.
+        prepared_ptr bound;        ///< For a Bind: see bind_settings().
+        prepared_ptr conflict;     ///< For a Parse: the existing statement with the same name.
+        /// The prepared statements that the SQL text refers to at this point of the request. For
+        /// the Bind of a query on pg_prepared_statements, all statements of the session in order of
+        /// creation.
         std::vector<prepared_ptr> named;
         std::shared_ptr<const std::string> cached_arguments;  ///< See portal.
     };
@@ -73,32 +73,34 @@ inline bool only_describes(const std::vector<unit_item>& items)
            !items[1].names_portal && items[2].type == 'H';
 }
 
-/// What this kind of message means is found in the session's record: of settings, of statements.
+/// Returns true if the meaning of this message type depends on the session's settings or prepared
+/// statements.
 constexpr bool depends_on_record(char type)
 {
     return type == 'P' || type == 'B' || type == 'D' || type == 'Q';
 }
 
-/// The way of the unit at hand, or of its segment, as far as it is decided.
+/// The routing state of the current request or segment.
 struct unit_way {
     routing::reason reason = routing::reason::read_balanced;
-    /// When the request or its segment began; see database_catalog.
+    /// The catalog revision when the request or segment began; see database_catalog.
     std::uint64_t catalog_revision = 0;
     /// The causal ticket that a standby must have replayed for all reads of the segment.
     std::uint64_t needed_ticket = 0;
-    int reader_node = -1;               ///< To which a read would go.
-    bool has_end = true;                ///< What is routed is all of the unit.
-    bool has_drawn = false;             ///< A load balance node, for this unit.
-    bool has_waited = false;            ///< For what the way depends on: it takes what there is.
-    bool may_wait_for_replay = false;   ///< If the reason is not_replayed.
-    bool is_pipeline = false;           ///< An extended unit that may run more than one statement.
-    bool has_audited = false;           ///< Servers in doubt have been asked for it.
-    bool has_looked_at_shared = false;  ///< And so has heard of DDL through other pgtorii.
+    int reader_node = -1;              ///< The node that a load-balanced read would go to.
+    bool has_end = true;               ///< The routed messages include the end of the request.
+    bool has_drawn = false;            ///< A load balance node has been chosen for this request.
+    bool has_waited = false;           ///< Routing has waited already, and must now decide.
+    bool may_wait_for_replay = false;  ///< Applies if `reason` is not_replayed.
+    /// An extended request that may run more than one statement.
+    bool is_pipeline = false;
+    bool has_audited = false;           ///< A session state check has run for this request.
+    bool has_looked_at_shared = false;  ///< memcached was checked for DDL by other instances.
     bool carries_begin = false;        ///< A deferred BEGIN may go to the primary with the request.
     bool is_single_statement = false;  ///< The items are those of single_statement.hpp.
     bool is_command = false;           ///< The segment is for local/extended_commands.hpp.
-    /// The last text that was judged and is a plain read, as long as nobody has waited since: it
-    /// asks nothing of the parts of the session. Only to be compared.
+    /// The last statement found to be a plain read, which needs no bookkeeping in the session.
+    /// Reset after a wait. The pointer is only compared, never dereferenced.
     const routing::query_facts* plain_read = nullptr;
 };
 

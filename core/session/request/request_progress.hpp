@@ -24,7 +24,7 @@ public:
     bool is_open_ended() const { return phase_ != phase::complete; }
     bool is_streaming() const { return phase_ == phase::streaming; }
     bool is_segmented() const { return phase_ == phase::segmented; }
-    /// The last thing sent ends with ReadyForQuery by itself, without a Sync.
+    /// Returns true if the last message sent gets a ReadyForQuery without a Sync.
     bool is_query() const { return is_query_; }
 
     /// A Query, or the beginning of a long FunctionCall, has been sent.
@@ -71,7 +71,7 @@ public:
         node_ = node;
         has_sent_flush_ = false;
     }
-    /// Returns false if nothing has been sent since the last Flush of ours.
+    /// Returns false if nothing has been sent since pgtorii's last Flush.
     bool take_flush() { return !std::exchange(has_sent_flush_, true); }
     /// An unanswered message changes settings or statement names that later messages depend on.
     bool is_record_behind() const { return is_record_behind_; }
@@ -84,7 +84,8 @@ public:
 
     bool has_failed() const { return has_failed_; }
     void fail() { has_failed_ = true; }
-    /// The primary has been sent an error of ours, because another node's part has failed.
+    /// Returns true if pgtorii has provoked an error on the primary, because the request has failed
+    /// on another node.
     bool has_failed_on_main() const { return has_failed_on_main_; }
     void fail_on_main()
     {
@@ -93,7 +94,8 @@ public:
     }
     bool take_failure_on_main() { return std::exchange(has_failed_on_main_, false); }
 
-    /// A standby's part has failed. ReadyForQuery waits until the primary's part has failed too.
+    /// The transaction has failed on a standby. ReadyForQuery waits until it is aborted on the
+    /// primary too.
     bool awaits_abort() const { return awaits_abort_; }
     void hold_ready_for_abort() { awaits_abort_ = true; }
     void begin_abort()
@@ -123,18 +125,18 @@ public:
 
     core::commit_wait commit_wait;
 
-    // What the statements of the request have done. These do not depend on each other.
+    // These independent fields record what the statements of the request have done.
     std::size_t statement_index = 0;  ///< The number of completed statements of a Query.
     bool has_effects = false;         ///< Statements of the Query change the session.
     bool pins = false;                ///< A statement has pinned the session.
-    bool has_only_doubt = false;   ///< Its unknown effects are the only cause of a pin or a doubt.
-    bool may_end_refusal = false;  ///< A statement may end a failed transaction.
+    bool has_only_doubt = false;      ///< Only this request makes the session's state uncertain.
+    bool may_end_refusal = false;     ///< A statement may end a failed transaction.
     bool has_ended_transaction = false;
     bool has_executed = false;      ///< An Execute has been sent.
     bool has_query_within = false;  ///< A Query has come before the Sync of extended messages.
     bool awaits_bind = false;  ///< The query cache gets the next segment: see only_describes().
-    bool is_marked = false;    ///< It carries a mark of resolve_commits, and is not answered.
-    bool has_carried_begin = false;  ///< A deferred BEGIN has been sent in front of it.
+    bool is_marked = false;    ///< An unanswered mark for resolve_commits was sent.
+    bool has_carried_begin = false;  ///< A deferred BEGIN was sent before the request.
     bool has_client_flush = false;
     bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.
     bool settings_changed = false;

@@ -7,28 +7,29 @@
 
 namespace pgtorii::core {
 
-/// What the session keeps of the messages that a server has yet to answer, by the number that
-/// stands for each in the link's ledger. Answers come in order, so a client that sends without end
-/// and never ends its unit costs no more memory than what is under way.
+/// Stores a value for each message that a server has yet to answer, under the message's tag in the
+/// connection's ledger. Replies arrive in order, so even an endless request needs memory only for
+/// its unanswered messages.
 template <class Note>
 class sent_notes {
 public:
-    /// Returns the number of the new note: never zero.
+    /// Returns the tag of the new entry, which is never zero.
     std::uint32_t add(Note note)
     {
         notes_.push_back(std::move(note));
         return number_of(notes_.size() - 1);
     }
 
-    /// Returns null for a number that is answered, or was never given. Valid until the next add().
+    /// Returns null if the tag is unknown or already answered. The pointer is valid until the next
+    /// add().
     Note* find(std::uint32_t number)
     {
         const auto index = index_of(number);
         return index < notes_.size() ? &notes_[index] : nullptr;
     }
 
-    /// The message of this number, and with it all before, has its answer. `visit` gets its note,
-    /// unless that was answered before, or there never was one.
+    /// Removes the entry with this tag and all earlier ones. Calls `visit` with that entry first,
+    /// if it exists.
     template <class Visit>
     void answered(std::uint32_t number, Visit visit)
     {
@@ -50,7 +51,7 @@ public:
         answered(number, [](const Note&) {});
     }
 
-    /// Calls `visit` with each note that has no answer, the oldest first.
+    /// Calls `visit` with each unanswered entry, the oldest first.
     template <class Visit>
     void for_each(Visit visit) const
     {
@@ -60,7 +61,7 @@ public:
     std::size_t size() const { return notes_.size() - begin_; }
     std::size_t capacity() const { return notes_.capacity(); }
 
-    /// No answer will come any more.
+    /// Drops all entries when no more replies will arrive.
     void clear()
     {
         if (notes_.capacity() == 0) return;
@@ -70,8 +71,8 @@ public:
     }
 
 private:
-    /// Numbers start again behind this one. Far more than a ledger holds, and below the tags of the
-    /// session's own messages.
+    /// Tags wrap around after this value. It is far above a ledger's capacity, and below the tags
+    /// of internal messages.
     static constexpr std::uint32_t number_max = 0x7fff'ffff;
     static constexpr std::size_t move_count_min = 1024;
 
@@ -79,7 +80,7 @@ private:
     {
         return static_cast<std::uint32_t>((first_ + index) % number_max) + 1;
     }
-    /// Returns a number beyond all notes for one that stands for none.
+    /// Returns an index past the end if no entry has this tag.
     std::size_t index_of(std::uint32_t number) const
     {
         if (number == 0 || number > number_max) return notes_.size();
@@ -95,8 +96,8 @@ private:
     }
 
     std::vector<Note> notes_;
-    std::size_t begin_ = 0;    // before it all are answered
-    std::uint32_t first_ = 0;  // of notes_, counted since the last clear()
+    std::size_t begin_ = 0;    // the index of the first unanswered entry
+    std::uint32_t first_ = 0;  // entries erased from the front since the last clear()
 };
 
 }  // namespace pgtorii::core

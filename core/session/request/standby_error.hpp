@@ -9,7 +9,7 @@ namespace pgtorii::core {
 enum class standby_error : std::uint8_t {
     none,
     refusal,   ///< The statement cannot run during recovery.
-    conflict,  ///< The statement or its connection was in the way of WAL replay.
+    conflict,  ///< The statement or its connection conflicted with recovery.
 };
 
 /// Classifies an error of a standby by fields that lc_messages does not affect. `routine` is the

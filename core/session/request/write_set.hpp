@@ -14,13 +14,14 @@ namespace pgtorii::core {
 class write_set {
 public:
     /// Records a statement that is about to be sent. `database` is the hash of its database's name.
-    /// If the statement may run DDL, the writes of all sessions count for all tables until clear().
+    /// If the statement may run DDL, every session's writes are treated as writes to all tables
+    /// until clear().
     void add(ha::causal_board& board, std::size_t database, const routing::verdict& found);
     void add_all() { has_all_ = true; }
     bool is_empty() const { return !has_all_ && buckets_.empty(); }
     /// Returns the ticket of a commit that has happened, or may have.
     std::uint64_t publish(ha::causal_board& board) const;
-    /// Requires that the catalog cache has been told of the transaction's DDL.
+    /// Requires that the transaction's DDL has been reported to the catalog cache.
     void clear()
     {
         buckets_.clear();

@@ -97,7 +97,7 @@ int choose_least_busy(route_parts session)
                : first;
 }
 
-/// Gives the session another node than its own until a review brings it back.
+/// Moves the session to a substitute node until review_balanced_node() moves it back.
 void displace(route_parts session, int node)
 {
     session.lease().balanced_node = node;
@@ -167,8 +167,8 @@ bool awaits_own_standby(route_parts session)
     return std::max(made.lag, made.previous_lag) < limit;
 }
 
-/// Returns the standby that replaces a reader which lacks a commit, or -1. Plain reads do not
-/// need it, so it stays out of their path.
+/// Returns a substitute for a standby that has not replayed a needed commit, or -1. It is not
+/// inlined, because most reads do not need it.
 [[gnu::noinline]] int choose_substitute(route_parts session, const routing::node_set& excluded)
 {
     if (awaits_own_standby(session)) return -1;
@@ -207,7 +207,7 @@ bool waits_for_sample(route_parts session)
     if (waits)
         board.hurry(ticket);
     else
-        board.issue(ticket);  // to learn when waiting pays again
+        board.issue(ticket);  // to detect when waiting becomes useful again
     return waits;
 }
 

@@ -28,13 +28,14 @@ inline bool must_review_node(route_parts session)
     const auto& facts = session.work().facts;
     return !session.transaction().is_open() && facts && !routing::writes_rows(facts->first());
 }
-/// Sets unit_way::reader_node to the session's load balance node. If that lacks the needed ticket,
-/// another standby may serve this transaction. Returns false if the chosen node lacks it.
+/// Sets unit_way::reader_node to the session's load balance node. If that node has not replayed the
+/// commits that the read must see, another standby may serve this transaction. Returns false if the
+/// chosen node has not replayed them.
 bool choose_reader(route_parts session);
 /// Returns true if a read for which no standby is current waits instead of going to the primary.
-/// Requests the sample that the read needs.
+/// Requests the sample of WAL positions that the read needs.
 bool waits_for_replay(route_parts session);
-/// Returns true if the read that has been routed may run on this standby, because its own is full.
+/// Returns true if the routed read may run on this standby when its own standby has no free slot.
 bool may_overflow_to(route_parts session, int node);
 /// Returns the least busy node for its weight that may serve the read, if `standby` is running half
 /// as many requests as a pool has slots. Otherwise returns `standby`.

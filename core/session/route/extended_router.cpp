@@ -15,7 +15,7 @@ using routing::target;
 
 namespace {
 
-/// A part of this unit has gone to the primary outside of an explicit transaction, or inside one.
+/// Returns true if a part of the current request has already been sent to the primary.
 bool has_begun_on_main(const transaction& transaction, const lease& lease)
 {
     if (!transaction.is_in_unit()) return false;
@@ -37,7 +37,7 @@ place place_of(route_parts session, const prepared_ptr& statement)
                 .why = {target::primary, reason::portal_place}};
     }
     work.facts = statement->facts;
-    // A Bind of what PREPARE has made runs the statement in it.
+    // Binding a statement created by PREPARE runs the query inside the PREPARE.
     const auto facts = statement->is_sql ? routing::content_of(statement->facts) : statement->facts;
     auto why = facts ? judge(session, facts, statement->text, true)
                      : routing::decision{target::primary, reason::prepared_unknown};
@@ -68,7 +68,7 @@ bool is_allowed_after_failure(const unit_item& item)
            kind == prepare_transaction;
 }
 
-/// Where one message of a unit has to be served.
+/// Returns where one message of a request must be served.
 place place_of(route_parts session, const unit_item& item, bool has_end)
 {
     const place main{.what = place::kind::main, .why = {target::primary, reason::statement_kind}};
@@ -76,12 +76,12 @@ place place_of(route_parts session, const unit_item& item, bool has_end)
     switch (item.type) {
     case 'H': return {};
     case 'S':
-        // The unit's Sync is answered where its writes are, or where its failure is known.
+        // The Sync goes to the node that has the request's writes or its failed transaction.
         if (session.transaction().status() == 'E') return main;
         return has_begun_on_main(session.transaction(), session.lease()) ? main : place{};
     case 'P':
-        // A server that has the statement of that name refuses another one: the primary, since what
-        // it has may be a write.
+        // A server that has the existing statement must reject the duplicate name. Use the primary,
+        // since that statement may be a write.
         return item.more().conflict ? main : place_of(session, item.statement);
     case 'F': return main;
     default: break;
@@ -91,7 +91,7 @@ place place_of(route_parts session, const unit_item& item, bool has_end)
         return place_of(session, item.statement);
     }
     const auto* const opened = session.work().portals.find(item.name);
-    // A name that is taken: the server that has the portal refuses another one.
+    // The server that has the portal must reject a duplicate name.
     const bool is_taken = opened && !item.name.empty() && opened->node != portal::unplaced;
     if (item.type == 'B' && !is_taken) return place_of_bind(session, item, has_end);
     if (!opened) return main;
@@ -120,19 +120,19 @@ int execute_count(const client& client, const unit& what)
     return count;
 }
 
-/// Returns false if the item cannot be served in the same place as those before it.
+/// Returns false if the message cannot go to the same node as the earlier ones.
 bool add_to_segment(route_parts session, place& where, unit_item& item, bool has_end)
 {
     auto wish = place_of(session, item, has_end);
-    // Where the primary's node is meant by its number, it is the primary all the same.
+    // A node ID that happens to be the primary's is treated as the primary.
     if (wish.what == place::kind::at_node && wish.node == session.lease().main_node())
         wish.what = place::kind::main;
     if (item.type == 'B') item.reason = wish.why.reason;
     return where.narrow(wish);
 }
 
-/// Reads messages up to the first that another server has to serve, or that depends on what a
-/// server makes of an earlier one. `has_work`: something is asked of a server.
+/// Decodes messages up to the first one that needs another server, or depends on the result of an
+/// earlier message. Sets `has_work` if any message needs a server.
 place read_segment(route_parts session, unit& what, bool& has_work)
 {
     place where;
@@ -199,12 +199,12 @@ unit_route route_extended(route_parts session, unit& what)
     bool has_work = !what.is_whole || what.type == unit::kind::function_call;
     auto where = read_segment(session, what, has_work);
     if (work.way.is_command) [[unlikely]] {
-        // Its messages are read again as they are answered.
+        // The messages are decoded again as they are answered.
         work.portals.go_back();
         work.names.go_back();
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
-    // Outside a transaction a Sync or a Close of a statement asks nothing of a server.
+    // Outside a transaction, a Sync or the Close of a statement needs no server.
     if (is_first && !has_work && what.has_end &&
         (session.transaction().status() == 'I' || !session.lease().main_link())) {
         return {.node = -1, .choice = {target::local, reason::local_command}};
@@ -213,7 +213,7 @@ unit_route route_extended(route_parts session, unit& what)
         return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
     });
     if (is_first && runs_code) need_statements_of_sql(session.record(), work);
-    // What is too long, or no message of the extended protocol, is the next segment's business.
+    // An oversized message, or one outside the extended protocol, is left to the next segment.
     if (what.bytes > 0) what.is_whole = true;
     work.way.has_end = is_first && what.has_end;
     unit_route route;
@@ -231,7 +231,7 @@ unit_route route_extended(route_parts session, unit& what)
         route = resolve(session, where.why);
     }
     if (must_wait(session, route)) {
-        // It will be read again, when more is known: what it has changed is as before.
+        // The segment is decoded again after the wait, so undo its changes.
         work.portals.go_back();
         work.names.go_back();
     }

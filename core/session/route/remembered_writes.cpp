@@ -8,8 +8,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// What a statement is known by: its text but for literals and comments, and what its names mean
-/// for this session.
+/// Hashes a statement's text without literals and comments, together with the database, the user
+/// and the settings that affect name resolution.
 std::uint64_t fingerprint(const client& client, const session_record& record, std::string_view sql)
 {
     // Only the beginning of a longer Query is still known when a standby refuses it.

@@ -9,7 +9,7 @@ namespace pgtorii::core {
 bool is_remembered_write(const client& client, const session_record& record, std::string_view sql);
 /// Makes the statement go straight to the primary next time.
 void remember_write(const client& client, const session_record& record, std::string_view sql);
-/// Does the same for each statement that is not null.
+/// Calls remember_write() for each statement that is not null.
 void remember_writes(const client& client, const session_record& record,
                      const std::vector<prepared_ptr>& statements);
 

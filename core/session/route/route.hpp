@@ -19,7 +19,7 @@ inline void begin_routing(route_parts session, std::size_t ahead_bytes = 0)
 }
 
 /// Shortens `what` to its first segment if no single node can serve all of it. The route is final
-/// unless must_wait() is true of it.
+/// unless must_wait() returns true for it.
 inline unit_route route_request(route_parts session, unit& what, const analyzed_request& analyzed)
 {
     using enum analyzed_request::kind;

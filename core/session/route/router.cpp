@@ -33,7 +33,8 @@ std::uint64_t ticket_needed_by(route_parts session, const routing::query_facts& 
     return session.causal().ticket_for(has_all_tables ? catalog : nullptr);
 }
 
-/// A query whose content is judged: the only kind that the catalog is asked for.
+/// Returns true for the statement kinds that are routed by their content, and so need catalog
+/// facts.
 bool is_balancing_query(const lease& lease, const routing::query_facts& facts)
 {
     if (lease.is_exclusive || facts.is_multi()) return false;
@@ -105,7 +106,8 @@ routing::decision judge(route_parts session, const routing::query_facts_ptr& fac
 {
     const auto prepared =
         facts->names_statements ? prepared_facts(session.record(), *facts) : nullptr;
-    // What a name stands for the session alone knows for certain: each server has what it needed.
+    // DEALLOCATE is answered locally: only the session knows all of its prepared statements, while
+    // each server has just those that it needed.
     const bool is_forgetting = prepared && !is_extended && !facts->is_multi() &&
                                facts->first().kind == routing::statement_kind::deallocate;
     if (is_forgetting) return {target::local, routing::reason::local_command};
@@ -146,7 +148,7 @@ bool wants_primary_checked(analysis_parts session, const unit_route& route)
         session.record().tracker.is_pinned_for_certain()) {
         return false;
     }
-    // A rollback could bring back what the check finds to be gone.
+    // A rollback could restore state that the check has found to be gone.
     if (session.transaction().status() != 'I' && session.record().tracker.has_known_state())
         return false;
     if (route.choice.target == target::balanced) return route.node != session.lease().main_node();
@@ -161,7 +163,7 @@ bool wants_primary_checked(analysis_parts session, const unit_route& route)
 
 bool has_standby_to_check(const transaction& transaction, const lease& lease)
 {
-    // After a failover the link to the old primary is in no doubt of this kind.
+    // After a failover, the connection to the old primary does not count as a standby's here.
     return !transaction.is_open() && !lease.is_exclusive &&
            std::ranges::any_of(lease.links, [](const auto& link) {
                return link->residue.has_unknown_standby_state();
@@ -277,7 +279,8 @@ unit_route route_query(route_parts session, std::string_view sql)
     if (facts->is_plain_read) return resolve(session, judge(session, facts, sql, false));
     const auto& first = facts->first();
     if (first.kind == routing::statement_kind::explain_route && first.inner) {
-        // The answer is ours, but may have to wait for the catalog as the statement itself would.
+        // pgtorii answers EXPLAIN (ROUTE) itself, but waits for the catalog as the inner statement
+        // would.
         const auto inner = resolve(session, judge(session, first.inner, first.value, false));
         if (must_wait(session, inner)) return inner;
     }

@@ -24,7 +24,8 @@ unit_route resolve(route_parts session, routing::decision why);
 /// Returns true if a read could use a standby or the cache, unless user code has changed a setting
 /// on the primary.
 bool wants_primary_checked(analysis_parts session, const unit_route& route);
-/// Returns true if user code may have changed a setting on a standby. Any statement must see it.
+/// Returns true if user code may have changed a setting on a standby. Every later statement must
+/// see such a change.
 bool has_standby_to_check(const transaction& transaction, const lease& lease);
 /// Returns true if the primary or a standby needs a state check before this request.
 bool must_check_state(analysis_parts session, const unit_route& route);
@@ -32,11 +33,12 @@ bool must_check_state(analysis_parts session, const unit_route& route);
 bool must_wait(route_parts session, const unit_route& route);
 /// Returns true for an EXPLAIN (ROUTE) that must be answered although facts are still missing.
 bool must_answer_locally(const unit_at_work& work, const unit_route& route);
-/// Returns true if the transaction has failed, and nothing before the message being routed may end
-/// that. Only the primary is sure to know: a standby would go on with its portals.
+/// Returns true if the transaction has failed, and no earlier message of the request can end it.
+/// Only the primary is sure to know of the failure: a standby would keep running its portals.
 bool is_still_failed(const transaction& transaction, const unit_at_work& work);
-/// Returns the standby that has the portals named by FETCH, MOVE or CLOSE, or by DECLARE, which
-/// fails there. Returns -1, meaning the primary, if one is not a protocol portal or not yet sent.
+/// Returns the standby that has the portals named by FETCH, MOVE, CLOSE or DECLARE (which fails
+/// there as a duplicate). Returns -1, meaning the primary, if any of them was not opened by a Bind
+/// that has been sent.
 int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts);
 /// Routes the Query that has been analyzed.
 unit_route route_query(route_parts session, std::string_view sql);

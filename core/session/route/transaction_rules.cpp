@@ -25,7 +25,8 @@ void add_transaction_traits(analysis_parts session, std::string_view sql, bool i
     const auto& work = session.work();
     const auto& settings = *session.client().settings;
     auto& tracker = session.record().tracker;
-    // A setting that did not count as a write does so once a reload has removed the reason.
+    // A setting that did not count as a write starts to count if a reload has disabled both
+    // parameters.
     if (tracker.has_chosen_tenant() && !known.transaction_written &&
         settings.causal_reads == config::causality::off && !settings.load_balance_after_set_config)
         known.transaction_written = known.transaction_has_only_set = true;

@@ -29,13 +29,13 @@ using routing::statement_kind;
 
 namespace {
 
-/// SHOW and nothing at all take none.
+/// SHOW and the empty statement take no snapshot.
 bool takes_snapshot(const routing::statement_facts& facts)
 {
     return facts.kind != statement_kind::show && facts.kind != statement_kind::empty;
 }
 
-/// Behind it a transaction that has failed refuses no more.
+/// Returns true if the statement may end the failed state of a transaction.
 bool may_end_refusal(const routing::statement_facts& facts)
 {
     return facts.kind == statement_kind::rollback_to_savepoint ||
@@ -43,8 +43,8 @@ bool may_end_refusal(const routing::statement_facts& facts)
            facts.kind == statement_kind::prepare_transaction || facts.effects_unknown;
 }
 
-/// Builtin functions by which drivers read and write large objects. What they open ends with its
-/// transaction. Source: PostgreSQL, pg_proc.dat.
+/// Returns true for the built-in functions that drivers call for large objects. Their descriptors
+/// are closed at the end of the transaction. Source: PostgreSQL, pg_proc.dat.
 bool is_of_large_objects(std::uint32_t function)
 {
     constexpr auto numbers = std::to_array<std::uint32_t>(
@@ -68,8 +68,9 @@ void count_statements(cluster_context& cluster, const server_link& link,
     for (const auto& each : facts.statements) cluster.counters.count(link.node(), each.stats_class);
 }
 
-/// The primary comes into a unit whose reads are on other servers, and something in it sets up the
-/// transaction, or must not be in one with others. After a query PostgreSQL refuses that (25001).
+/// Returns true if the primary joins a request whose reads ran elsewhere, for a statement that sets
+/// transaction modes or must run alone. PostgreSQL must reject such a statement after a query
+/// (25001).
 bool must_show_earlier_reads(const transaction& transaction, const lease& lease,
                              const unit_at_work& work, const server_link& link)
 {
@@ -96,8 +97,9 @@ bool must_show_earlier_reads(const transaction& transaction, const lease& lease,
     });
 }
 
-/// An internal statement stands for what standbys have done in this request, and must not do more.
-/// In PostgreSQL the Parse of a query takes the snapshot, but only an Execute begins a pipeline.
+/// Sends the primary an internal statement with the same effect on the transaction as the reads on
+/// standbys, and no more. In PostgreSQL the Parse of a query takes the snapshot, but only an
+/// Execute begins a pipeline.
 void show_earlier_reads(session_home& home, const transaction& transaction,
                         const unit_at_work& work, server_link& link)
 {
@@ -134,13 +136,13 @@ void act_on(send_parts session, server_link& link, const routing::verdict& found
 
 namespace {
 
-/// A FunctionCall is about to be sent.
+/// Records the effects and the expected reply of a FunctionCall.
 void expect_call(send_parts session, server_link& link, std::uint32_t function)
 {
     if (session.lease().links.size() > 1 && !link.ledger.is_skipping())
         end_request_elsewhere(session, &link);
     session.record().tracker.sent_unknown();
-    // Of most functions the number tells nothing.
+    // The effects of any other function OID are unknown.
     if (is_of_large_objects(function)) {
         act_on(
             session, link,
@@ -153,8 +155,8 @@ void expect_call(send_parts session, server_link& link, std::uint32_t function)
     session.work().now.sent_end(link.ledger.is_skipping());
 }
 
-/// The planner runs functions, and resolves names as they are now. An Execute that follows at once
-/// accounts for both.
+/// Records the effects of a Bind, at which the planner runs functions and resolves names. An
+/// Execute that follows at once records them instead.
 void note_bind(send_parts session, server_link& link, const unit_item& item)
 {
     if (!item.statement || !item.statement->facts) return;
@@ -174,8 +176,8 @@ void note_bind(send_parts session, server_link& link, const unit_item& item)
         note_written(session, verdict_now(session, content));  // FETCH may run the portal
 }
 
-/// Of an Execute whose portal no known Bind has opened: a cursor that SQL has opened, a statement
-/// that code has prepared, or nothing.
+/// Returns the possible effects of an Execute whose portal no known Bind has opened. The portal may
+/// be an SQL cursor, belong to a statement that code has prepared, or not exist.
 routing::verdict verdict_of_unknown_portal(inspect_parts session, const server_link& link)
 {
     routing::verdict found{.doubt = routing::doubt::unresolved_name};
@@ -189,7 +191,7 @@ routing::verdict verdict_of_unknown_portal(inspect_parts session, const server_l
     return found;
 }
 
-/// A portal is about to be run.
+/// Counts and logs an Execute, and records its effects.
 void note_execute(send_parts session, server_link& link, const unit_item& item)
 {
     auto& work = session.work();
@@ -250,7 +252,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
             session.transaction().note_read_elsewhere();
         return;
     }
-    // Where nothing depends on verdicts, the read just counts as unknown.
+    // If no feature needs the exact effects, treat the read as a possible write.
     if (facts->is_plain_read && is_main && session.cluster().view->nodes.size() == 1 &&
         !needs_verdicts(session.client(), session.lease()) && !session.cluster().cache &&
         !work.commit.is_enabled()) {
@@ -275,7 +277,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
                                              .prepared = prepared.get(),
                                              .is_on_standby = !is_main};
     session.record().tracker.sent(*facts, *session.client().rules(), context);
-    // What may have been done already must not be done again.
+    // A request that may have had effects must not be retried.
     const bool is_simple = !takes_snapshot(facts->first()) ||
                            facts->first().kind == statement_kind::begin ||
                            (context.catalog && !context.catalog->reading_runs_code);
@@ -284,7 +286,8 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     if (!may_repeat) work.repair.forbid_repetition();
 
     for (const auto& each : facts->statements) {
-        // Our own idle links must not keep it from being done (of DROP Pgpool-II: the same).
+        // Idle pooled connections must not block the statement. Pgpool-II does the same for DROP
+        // DATABASE.
         if (each.wants_database_alone) session.cluster().leave_database(each.name);
         if (may_end_refusal(each)) work.now.may_end_refusal = true;
         if (is_main && each.kind != statement_kind::commit &&
@@ -332,7 +335,7 @@ void read_long_text(send_parts session, std::span<const std::byte> part)
     constexpr auto why = "a text longer than long_statement_size_max";
     if (is_plain)
         return pin(session, why,
-                   end_of_unknown(session.client()));  // a function in it, or a trigger
+                   end_of_unknown(session.client()));  // it may call functions or fire triggers
     session.record().tracker.pin();
     pin(session, why);
 }
@@ -361,7 +364,7 @@ void note_query(send_parts session, server_link& link, std::span<const std::byte
         }
         log_node_statement(client, work, link, {}, sql);
     } else {
-        // Too long to be looked at: a write.
+        // A query that is too long to analyze counts as a write.
         work.facts = session.home().unreadable_facts;
         count_statements(session.cluster(), link, *work.facts);
         note_sent(session, link, work.facts);
@@ -405,7 +408,7 @@ void write_renamed(session_home& home, server_link& link, const unit_item& item,
                    std::span<const std::byte> bytes)
 {
     const auto& name = item.statement->shared_name;
-    // Before the name stand the header, and the portal's name or what kind of name it is.
+    // The name follows the header and either the portal name (Bind) or the object type (Describe).
     const std::size_t before =
         protocol::frame_header::size + (item.type == 'B'   ? item.name_bytes + 1
                                         : item.type == 'D' ? 1
@@ -440,7 +443,7 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         time_item(session.client(), session.record(), work, item, link.node(), lease.main_node());
     switch (item.type) {
     case 'P':
-        // It can't be brought elsewhere.
+        // A statement whose text is truncated cannot be replayed on another connection.
         if (item.statement && item.statement->is_cut)
             pin(session, "a long statement", pin_end::audit,
                 pinning::long_statement | pinning::anything);
@@ -462,7 +465,7 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         break;
     case 'D':
         log_node_statement(session.client(), work, link, {}, "D message");
-        // Whoever may read a result by what he was told of it before: see must_check_result_type().
+        // The client may rely on this description later: see must_check_result_type().
         if (item.statement &&
             (!item.statement->name.empty() || (item.statement->infers_types && !item.names_portal)))
             number = work.described.add(item.statement);
@@ -472,7 +475,7 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         break;
     case 'E':
         note_execute(session, link, item);
-        // What a plain read completes has no effects.
+        // The completion of a plain read has no effects on the session.
         if (!item.statement || !item.statement->facts || !item.statement->facts->is_plain_read)
             number = work.executes.add(item.statement);
         link.ledger.expect(expected_kind::execute, number);
@@ -489,7 +492,7 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         break;
     case 'S':
         if (lease.links.size() > 1) end_request_elsewhere(session, &link);
-        // While a server takes COPY data it ignores a Sync: the unit goes on.
+        // The server ignores a Sync during COPY FROM STDIN, so the request continues.
         work.now.sent_end(link.ledger.is_copying_in() && !link.ledger.has_copy_end());
         link.ledger.expect(expected_kind::sync);
         break;
@@ -505,7 +508,7 @@ void send_extended(send_parts session, server_link& link, std::span<const std::b
     std::size_t run = 0;
     const bool is_away = link.node() != session.lease().main_node();
     const bool may_rename = session.lease().shares_links();
-    // One call for all of it, though it isn't in one piece.
+    // Send all pieces with one system call.
     link.is_corked = may_rename && std::ranges::any_of(work.items, is_renamed);
     if (must_show_earlier_reads(session.transaction(), session.lease(), work, link))
         show_earlier_reads(session.home(), session.transaction(), work, link);
@@ -531,8 +534,8 @@ void send_extended(send_parts session, server_link& link, std::span<const std::b
     }
     link.send(bytes.subspan(run));
     link.is_corked = false;
-    // What is wrong with one is found again by pump. A Sync may have gone to other links, too, and
-    // nothing else would send it off.
+    // Flush every connection, because a Sync may be queued on the others too. pump() detects write
+    // errors.
     for (const auto& each : session.lease().links) (void)each->flush();
 }
 

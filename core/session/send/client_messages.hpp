@@ -10,13 +10,14 @@ namespace pgtorii::core {
 /// has named the statement made by this PREPARE.
 void note_sent(send_parts session, server_link& link, const routing::query_facts_ptr& facts,
                bool runs_content = false);
-/// Records what a verdict means for the session's connections, its later reads and the query cache.
+/// Records a statement's possible effects for the session's connections, its later reads and the
+/// query cache.
 void act_on(send_parts session, server_link& link, const routing::verdict& found);
 
-/// Clears the notes of the previous request.
+/// Clears the state of the previous request.
 void begin_unit(unit_at_work& work);
-/// Scans the next part of a Query that is too long to buffer. Unless the whole turns out to be a
-/// single INSERT or similar, its effects are unknown.
+/// Scans the next part of a Query that is too long to buffer. Its effects are unknown unless it
+/// consists only of INSERT or similar statements.
 void read_long_text(send_parts session, std::span<const std::byte> part);
 /// Counts, logs and times a Query, and records its effects.
 void note_query(send_parts session, server_link& link, std::span<const std::byte> bytes,

@@ -129,7 +129,7 @@ bool send_marked_query(send_parts session, server_link& link, std::span<const st
     send_built(home, link);
     link.ledger.expect(protocol::expected_kind::sync);
     link.is_corked = false;
-    (void)link.flush();  // a failure is found again by the next read
+    (void)link.flush();  // the next read detects a failure
     return true;
 }
 

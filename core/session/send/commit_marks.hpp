@@ -5,15 +5,16 @@
 #include <span>
 #include <string_view>
 
-// Adds the marks of resolve_commits to a client's messages; see core/commit/commit_tracker.hpp.
-// Only for transactions in which the tracker is enabled.
+// Adds the mark of resolve_commits, a query for the transaction ID, to a client's messages; see
+// core/commit/commit_tracker.hpp. Only for transactions in which the tracker is enabled.
 namespace pgtorii::core {
 
-/// Tells the tracker of a text that is about to be run.
+/// Passes the statements that are about to run to the commit tracker.
 void track_statements(send_parts session, const routing::query_facts& text);
 
-/// Sends a mark if one must precede this extended message. Then returns true, and has first sent
-/// `before`, the unsent messages in front of the item. The caller must uncork and flush the link.
+/// Sends a mark if one must precede this extended message. In that case it first sends `before`,
+/// the preceding unsent messages, and returns true. The caller must uncork and flush the
+/// connection.
 bool mark_before_item(send_parts session, server_link& link, const unit_item& item,
                       std::span<const std::byte> before);
 

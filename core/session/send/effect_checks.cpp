@@ -14,7 +14,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Of the effect check, and of the first query of the session state check.
+/// Returns the statement names of the effect check and of the first query of the session state
+/// check.
 const std::array<std::string, 2>& check_names()
 {
     static const std::array names{fmt::format("{}effects", catalog_statement_prefix),
@@ -83,7 +84,8 @@ void send_checks(session_home& home, server_link& link, std::span<const std::str
                                                       : state_queries.empty() ? 1
                                                                               : 2);
     add_effect_check(home, link, names, options.limits_lock_waits, internal_tag);
-    // The state check must not see the limit, and must be skipped if that was reached.
+    // End the transaction, so that the state check does not see the local lock_timeout. No Sync is
+    // used, because the check must be skipped after a timeout.
     if (options.limits_lock_waits && !state_queries.empty()) {
         for (const auto* const sql : {"BEGIN", "COMMIT"}) run_within(home, link, sql, internal_tag);
     }

@@ -48,7 +48,7 @@ const queued_request& resume_queued(send_parts session, server_link& link)
     work.facts = request.facts;
     work.way = request.way;
     work.question = nullptr;
-    // DDL has overtaken an earlier request, whose new code may have changed what names mean.
+    // After concurrent DDL, an earlier request may have run new code that changed name resolution.
     if (session.effects().facts_may_be_stale() && request.effect == request_effect::write)
         request.verdict.writes = routing::extent::database;
     session.client().log_received(request.bytes());
@@ -58,7 +58,8 @@ const queued_request& resume_queued(send_parts session, server_link& link)
     work.now.send_to(link.node());
     if (session.client().catalog().has_changed_since(work.way.catalog_revision))
         link.residue.add(residue::hidden_settings);
-    // Only facts that were lost meanwhile can ask for a discard, which is then left to the next.
+    // A discard can be due here only if catalog facts have expired since the request was sent.
+    // Leave it to the next request.
     if (work.facts.get() != work.way.plain_read &&
         must_discard_sequences(session, link, work.facts))
         link.residue.add(residue::foreign_sequences);

@@ -18,7 +18,7 @@ namespace pgtorii::core {
 
 namespace {
 
-/// It changes nothing on its server: another one may run it again.
+/// Returns true if the request changes nothing, so that another server may run it again.
 bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_work& work)
 {
     if (is_bound(lease, pinning)) return false;
@@ -140,8 +140,8 @@ void send_request(send_parts session, server_link& link, const unit& what)
     if (what.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
     if (is_new) transaction.begin_unit(main);
     work.now.send_to(link.node());
-    // The request has waited, and is judged by older facts than the connection's last reset
-    // assumes.
+    // The request has waited, and was analyzed with older catalog facts than the connection's last
+    // reset assumes.
     if (session.client().catalog().has_changed_since(work.way.catalog_revision)) [[unlikely]]
         link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();
@@ -154,7 +154,8 @@ void send_request(send_parts session, server_link& link, const unit& what)
                !send_single_statement(session, link, bytes)) {
         work.portals.place(link.node());
         send_extended(session, link, bytes);
-        // On the primary the rest can flow as it comes, but for what belongs to portals elsewhere.
+        // On the primary the rest of the request can be streamed, unless it may use portals on
+        // other nodes.
         if (work.now.is_open_ended()) {
             work.now.awaits_bind = is_new && session.cluster().cache && only_describes(work.items);
             work.now.continue_in_segments(
@@ -164,9 +165,9 @@ void send_request(send_parts session, server_link& link, const unit& what)
         }
     }
     if (begins) {
-        (void)link.flush();  // a failure is found again by the next read
-        // Nothing of it can be committed, so the next primary may run it if this one is lost.
-        // Unknown code may have effects outside its transaction.
+        (void)link.flush();  // the next read detects a failure
+        // This request cannot commit, so the next primary may run it if this one is lost. Unknown
+        // code may have effects outside its transaction.
         const bool has_code =
             link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
         if (!has_code && !is_bound(lease, session.pinning())) work.repair.offer(bytes, true);

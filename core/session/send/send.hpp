@@ -16,7 +16,7 @@ void queue_begin(send_parts session, server_link& link);
 /// Records the portal of a single statement, if it may outlive the request.
 void keep_portal(const transaction& transaction, unit_at_work& work, int node);
 
-/// Starts the progress of a new request. Outside a transaction, keeps a read for a retry.
+/// Initializes the state of a new request. Outside a transaction, saves a read for a retry.
 void begin_sending(send_parts session, const server_link& link, const unit& what,
                    std::span<const std::byte> bytes);
 

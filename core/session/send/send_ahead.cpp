@@ -60,7 +60,8 @@ bool is_pipelined_text(const client& client, const routing::query_facts& text)
            !first.has_into && first.told_settings.empty();
 }
 
-/// Returns the verdict of the analyzed request, or nullopt if later requests may depend on it.
+/// Returns the possible effects of the analyzed request, or nullopt if later requests may depend on
+/// them.
 std::optional<routing::verdict> pipelined_verdict(analysis_parts session, bool is_main)
 {
     using routing::verdict;
@@ -70,14 +71,14 @@ std::optional<routing::verdict> pipelined_verdict(analysis_parts session, bool i
     auto found = verdict_now(session, text, is_main);
     unsigned allowed = verdict::sequence_values | verdict::reads_sequences;
     if (found.doubt != routing::doubt::none) {
-        // Where nothing depends on verdicts, the catalog is not read and no check follows.
+        // If no feature needs the exact effects, the catalog is not read and no check follows.
         if (!routing::is_unlikely(found.doubt) || needs_verdicts(session.client(), session.lease()))
             return std::nullopt;
         allowed |= verdict::anything;
     } else if (found.catalog != routing::catalog_effect::none) {
         return std::nullopt;
     }
-    // The verdict relies on READ ONLY, which a queued request may have ended.
+    // The analysis relies on READ ONLY, which a queued request may have ended.
     const bool hides_writes = session.record().tracker.is_read_only() &&
                               (found.runs_code || text->first().has_modifying_with);
     if (found.leaves(~allowed) || hides_writes) return std::nullopt;
@@ -109,11 +110,12 @@ void note_pipelined(local_parts session, const routing::statement_facts& stateme
 {
     using enum request_effect;
     auto& pipeline = *session.work().pipeline;
-    // A barrier or a resolution needs the connection directly after the commit.
+    // Confirming or resolving a commit needs the connection directly after that commit.
     if (pipeline.would_commit(effect) &&
         (session.cluster().view->is_synchronous || resolves_commits(session)))
         pipeline.close();
-    // Local settings and temporary tables may end here, which changes what later texts mean.
+    // Local settings and temporary tables may end here, which changes the meaning of later
+    // statements.
     if ((effect == commit || effect == rollback) &&
         (session.record().settings.has_uncommitted() || session.effects().may_have_temporary()))
         pipeline.close();

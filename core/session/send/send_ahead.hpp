@@ -4,7 +4,7 @@
 
 namespace pgtorii::core {
 
-/// Sends the requests in the client's input behind `current`, which runs on `link`, as far as none
+/// Sends the requests in the client's input that follow `current`, which runs on `link`, until one
 /// depends on an outstanding reply. They are then queued in unit_at_work::pipeline.
 void send_ahead(local_parts session, server_link& link, const unit& current);
 

@@ -44,12 +44,12 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
         link.statements[statement.name] = {statement.id, statement.content};
         ledger.expect(expected_kind::parse, work.parses.add(first.statement));
     }
-    // An error names the statement as its server knows it, and has to be told by the client's name.
+    // Keep the statement, so that its shared name in an error can be replaced by the client's name.
     const bool is_named_anew = is_renamed(first);
     ledger.expect(expected_kind::bind, is_named_anew ? work.bound.add(first.statement) : 0);
     const bool is_described = work.items[work.items.size() - 3].type == 'D';
     if (is_described) {
-        // A connection that the session keeps reports a change of the result type by itself.
+        // On a connection that the session keeps, the server itself reports a changed result type.
         const bool tells_shape =
             !statement.name.empty() &&
             (session.lease().shares_links() || statement.described_on != link.connected_at);
@@ -70,13 +70,13 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
             time_execute(session.client(), session.record(), work, run, by);
     }
     if (is_named_anew) {
-        link.is_corked = true;  // one call for all of it
+        link.is_corked = true;  // one system call for all pieces
         write_renamed(session.home(), link, first, bytes.first(first.total));
         bytes = bytes.subspan(first.total);
     }
     link.send(bytes);
     link.is_corked = false;
-    (void)link.flush();  // what is wrong with it is found again by pump
+    (void)link.flush();  // pump() detects a failure
     return true;
 }
 

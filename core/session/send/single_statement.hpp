@@ -11,9 +11,9 @@ namespace pgtorii::core {
 // [Describe] Execute Sync with the unnamed portal. It goes to one server, so it is handled as a
 // whole and not message by message.
 
-/// Returns false, and sends nothing, if it needs more work: for example, `link` lacks the
-/// statement, or statements are logged. Sequence values of other sessions must have been dealt
-/// with.
+/// Returns false, and sends nothing, if the request needs the general path: for example, `link`
+/// lacks the statement, or statements are logged. The caller must have discarded other sessions'
+/// sequence values.
 [[nodiscard]] bool send_single_statement(send_parts session, server_link& link,
                                          std::span<const std::byte> bytes);
 

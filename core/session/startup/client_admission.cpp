@@ -27,7 +27,7 @@ bool offers_scram(std::span<const std::byte> challenge)
     return offered && offered->contains(protocol::scram_sha_256);
 }
 
-/// A login waits so long for a primary before it takes whom there is.
+/// How long a login waits for a primary before it tries any available server.
 constexpr std::chrono::seconds login_patience{5};
 
 }  // namespace
@@ -46,14 +46,14 @@ protocol::pg_error client_login::no_server_error() const
     return error;
 }
 
-/// Who lets a client in while the primary lets in nobody: a standby, since his reads can go on
-/// there. -1: none, or a server that hasn't been seen yet may be the primary; `takes_any`: it has
-/// had its time.
+/// Returns a standby that can authenticate the client while the primary rejects connections, so
+/// that reads continue. Returns -1 if there is none. Unless `takes_any` is set, also returns -1
+/// while a server of unknown role may be the primary.
 int client_login::stand_in(bool takes_any) const
 {
     const auto& view = *client_.cluster().view;
     const bool is_raw = client_.settings->backend_clustering_mode == config::clustering_mode::raw;
-    // Who replicates from a standby by mistake would go on there.
+    // A replication client would stay connected to the standby by mistake.
     if (is_raw || client_.is_replication) return -1;
     int found = -1;
     for (const auto& node : view.nodes) {
@@ -68,7 +68,8 @@ int client_login::stand_in(bool takes_any) const
     return found;
 }
 
-/// The server that a login goes to. -1: there is none yet. `needs_primary`: see open_with_turn.
+/// Returns the node to log in to, or -1 if there is none yet. For `needs_primary`, see
+/// open_with_turn().
 task<int> client_login::find_login_node(bool needs_primary, clock::time_point give_up)
 {
     const int primary = client_.cluster().view->primary;
@@ -83,13 +84,13 @@ task<int> client_login::find_login_node(bool needs_primary, clock::time_point gi
     for (const auto& node : client_.cluster().view->nodes) {
         if (lease_.is_for_logins_only(node.id) && !lease_.avoids(node.id)) co_return node.id;
     }
-    // Whatever it says, it is better than to say that there is none.
+    // The primary's own error is more useful than a report that no server is available.
     co_return client_.cluster().view->is_valid(client_.cluster().view->primary)
         ? client_.cluster().view->primary
         : -1;
 }
 
-/// What a server that was tried means for the login. True: another one is to be tried.
+/// Handles a failed login to one server. Returns true if another server should be tried.
 bool client_login::may_try_another(const server_link& link, opening& outcome)
 {
     if (client_.is_over() || client_.is_timed_out()) outcome.what = opening::outcome::abandoned;
@@ -113,14 +114,15 @@ bool client_login::may_try_another(const server_link& link, opening& outcome)
     return false;
 }
 
-/// Passes a challenge of the server on, and the client's answer back. False: the login is over.
+/// Relays a server's authentication request to the client, and the response back. Returns false if
+/// the login has ended.
 task<bool> client_login::relay_challenge(server_link& link, std::span<const std::byte> challenge,
                                          bool wants_answer)
 {
     client_.pool->family->logins.set_shared(false);
     release_waiters();
     if (offers_scram(challenge)) {
-        // Without channel binding: the client's would be to our certificate, or to none.
+        // Omit channel binding, because the client sees pgtorii's certificate or none at all.
         home_.replies.authentication_sasl(protocol::offered_scram_mechanisms(false));
         client_.send_replies();
     } else {
@@ -131,8 +133,8 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
     if (total == 0) co_return false;
     const auto answer = protocol::read_sasl_initial_response(
         client_.input.bytes().first(total).subspan(protocol::frame_header::size));
-    // To a server that offers channel binding, a client that says it doesn't looks like one that
-    // was lied to.
+    // The flag "y" claims that the server lacks channel binding. A server that offers it treats
+    // this as a downgrade attack.
     if (link.transport.tls() && answer && answer->data && answer->data->starts_with("y,")) {
         const protocol::pg_error told{.sqlstate = "28000",
                                       .message = "failed to authenticate with backend using SCRAM",
@@ -140,7 +142,7 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
                                           "The SCRAM response of a client that supports channel "
                                           "binding cannot be relayed between two TLS connections.",
                                       .hint = unknown_password_hint};
-        // With sslmode=prefer, libpq tries again without TLS and tells its user nothing.
+        // Log the error, because with sslmode=prefer libpq silently retries without TLS.
         client_.log(config::message_level::log,
                     {.message = told.message, .detail = told.detail, .hint = told.hint});
         client_.send_fatal(told);
@@ -151,8 +153,9 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
     co_return true;
 }
 
-/// Returns true for the CONNECTION LIMIT of a role or database of which pgtorii has no connection
-/// that it could wait for. Only the routine tells these errors apart in every language.
+/// Returns true if the error is the CONNECTION LIMIT of a role or database for which pgtorii has no
+/// connection, so waiting cannot help. Only the routine name identifies these errors in every
+/// language.
 bool client_login::is_lasting_limit(const protocol::pg_error& error) const
 {
     const auto routine = error.other_field('R');
@@ -165,8 +168,9 @@ bool client_login::is_lasting_limit(const protocol::pg_error& error) const
         });
 }
 
-/// `relays`: see link_login. A link on which the client proves himself to a server is all that he
-/// gets: for that one the primary is waited for. `waited`: the time spent in the login queue.
+/// Logs in to a server while holding a pool slot. A client whose authentication is relayed (see
+/// link_login) can use only that connection, so it waits for the primary. `waited` is the time
+/// already spent in the login queue.
 task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
 {
     const auto give_up = home_.loop.now() + client_.settings->failover_hold_timeout - waited;
@@ -175,7 +179,7 @@ task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
     opening last;
     std::optional<protocol::pg_error> primary_full;
     for (;;) {
-        client_.wants_cancel = false;  // nothing is running that it could mean
+        client_.wants_cancel = false;  // there is no statement to cancel
         const int node = co_await find_login_node(needs_primary, give_up);
         if (client_.is_over() || client_.is_timed_out()) {
             last.what = opening::outcome::abandoned;
@@ -207,7 +211,8 @@ task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
             if (is_settled && last.error.sqlstate == "53300") primary_full = last.error;
             if (!is_settled && primary_full && last.what == opening::outcome::refused)
                 last.error = *primary_full;
-            // A password in clear text we ask for ourselves.
+            // pgtorii asks for a clear-text password itself, so only MD5 and SCRAM need the
+            // primary.
             needs_primary = is_stranger && !asks && last.what == opening::outcome::challenged &&
                             (last.asked == challenge::md5 || last.asked == challenge::scram);
             if (!goes_on && !needs_primary) break;
@@ -225,7 +230,7 @@ task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
         if (last.error.message.empty()) last.error = no_server_error();
         if (last.error.hint.empty()) last.error.hint = client_.cluster().view->outage.hint;
     }
-    lease_.return_turn();  // the client may take its time now
+    lease_.return_turn();  // do not hold a slot while waiting for the client
     co_return last;
 }
 
@@ -239,9 +244,9 @@ task<> client_login::wait_while_paused()
     timeout_.start(client_.settings->authentication_timeout);
 }
 
-/// A link to the primary, by the session's start-up message and its pool's credential; right after
-/// the start the primary is waited for. While it lets nobody in, a standby does. `relays`: see
-/// link_login.
+/// Connects to the primary with the session's startup message and its pool's credential. Right
+/// after pgtorii has started, waits for the primary to be found. Uses a standby while the primary
+/// rejects connections. For `relays`, see link_login.
 task<opening> client_login::open_login_link(bool relays)
 {
     auto outcome = co_await open_unless_cached(login_question::own_connection, relays, {});
@@ -259,7 +264,8 @@ task<std::optional<opening>> client_login::open_unless_cached(login_question que
         !(is_stranger ? pool.has_free_turn(*client_.pool) : lease_.take_turn_now()))
         lease_.take_extra_turn();
     if (lease_.has_extra_turn()) {
-        // Nobody is asked anything meanwhile: who would have to be waits like the others.
+        // The extra slot is never held while waiting for a client. A login that must be relayed
+        // queues for a normal slot.
         auto outcome = co_await open_with_turn(false, waited);
         const bool waits = (relays && outcome.what == opening::outcome::challenged) ||
                            outcome.what == opening::outcome::no_room;
@@ -281,8 +287,8 @@ task<std::optional<opening>> client_login::open_unless_cached(login_question que
     co_return outcome;
 }
 
-/// Why no server has let the client in. What a server says of a password that only it can judge is
-/// the answer to a guess.
+/// Reports why no server has accepted the login. A server's rejection of a password is handled like
+/// any other failed authentication.
 task<> client_login::tell_login_failure(opening outcome)
 {
     if (client_.is_over()) co_return;

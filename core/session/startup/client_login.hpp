@@ -24,7 +24,7 @@
 
 namespace pgtorii::core {
 
-/// Tells an administrator what to do about users whose password pgtorii does not know.
+/// The hint for errors about users whose password pgtorii does not know.
 inline constexpr const char* unknown_password_hint =
     "Set auth_query, put the user into pool_passwd, or set allow_clear_text_frontend_auth to on.";
 
@@ -44,11 +44,11 @@ public:
     static runtime::task<bool> log_in(client& who, lease& links);
 
 private:
-    /// What a login needs from a server.
+    /// The information that a login needs from a server.
     enum class login_question : std::uint8_t {
         auth_method,
         acceptance,
-        own_connection,  ///< No other login can answer this.
+        own_connection,  ///< The result of another login cannot be reused.
     };
 
     client_login(client& who, lease& links) : client_(who), home_(who.home), lease_(links) {}

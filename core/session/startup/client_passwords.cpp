@@ -15,8 +15,8 @@ using runtime::task;
 
 namespace {
 
-/// A client that a server waits for may take so long to answer it while others wait for a turn.
-/// Programs answer at once; psql leaves, asks its user, and comes again.
+/// How long a client may take to answer a server's challenge while other clients wait for a pool
+/// slot. Programs answer at once; psql disconnects, prompts its user, and reconnects.
 constexpr std::chrono::seconds relay_patience{1};
 
 }  // namespace
@@ -30,7 +30,7 @@ task<> client_login::pause_login(clock::duration length)
         client_.note(co_await client_.wait());
 }
 
-/// The last words to a client who may not log in; `why` is for the log alone. A guess costs time.
+/// Rejects a login. `why` appears only in the log. A wrong password is reported after auth_delay.
 task<> client_login::refuse_login(protocol::pg_error told, std::string why)
 {
     const auto detail = fmt::format("{}{}login from host={} port={}", why, why.empty() ? "" : "; ",
@@ -42,7 +42,7 @@ task<> client_login::refuse_login(protocol::pg_error told, std::string why)
     client_.send_fatal(told);
 }
 
-/// The same where no secret was guessed: the client has broken the protocol, or said nothing.
+/// Rejects a login without delay, after a protocol violation or a timeout.
 void client_login::refuse_answer(const protocol::pg_error& told)
 {
     const auto detail =
@@ -52,7 +52,8 @@ void client_login::refuse_answer(const protocol::pg_error& told)
     client_.send_fatal(told);
 }
 
-/// Waits for something that another thread finds out. False: the login is over.
+/// Waits for the next event, such as a result from another thread. Returns false if the login has
+/// ended.
 task<bool> client_login::wait_for_login_step()
 {
     client_.flush();
@@ -62,7 +63,8 @@ task<bool> client_login::wait_for_login_step()
     co_return !client_.is_over() && !client_.is_timed_out();
 }
 
-/// The client's whole answer at the head of the input. Zero: the login is over.
+/// Waits until the client's response is buffered. Returns its length, or zero if the login has
+/// ended.
 task<std::size_t> client_login::await_answer(bool wants_sasl)
 {
     runtime::deadline patience{client_.events, event_pause};
@@ -89,7 +91,7 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
         wait_.continue_step();
         if (!co_await wait_for_login_step()) co_return 0;
         if (lease_.has_dead_link()) {
-            // It was the one that has asked.
+            // The server that sent the challenge is down.
             client_.send_fatal(
                 {.sqlstate = "57P03",
                  .message = fmt::format("server {} went down while it waited for the "
@@ -98,7 +100,8 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
             co_return 0;
         }
         if (!patience.has_passed()) continue;
-        // He keeps a turn and a server connection from others, and not all of them mean to log in.
+        // A slow or malicious client must not keep a pool slot and a server connection from other
+        // clients.
         if (lease_.is_awaited() || client_.cluster().links.has_strangers()) {
             refuse_answer(protocol::authentication_late());
             co_return 0;
@@ -107,7 +110,8 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
     }
 }
 
-/// Its body, which nothing is left of in the buffer. Nothing: the login is over.
+/// Returns the body of the client's response and wipes it from the buffer. Returns nullopt if the
+/// login has ended.
 task<std::optional<config::secret>> client_login::read_answer(bool wants_sasl)
 {
     was_asked_ = true;
@@ -120,7 +124,7 @@ task<std::optional<config::secret>> client_login::read_answer(bool wants_sasl)
     co_return body;
 }
 
-/// Asks for the password in clear text. Null: the login is over.
+/// Asks for the password in clear text. Returns null if the login has ended.
 task<credential_ptr> client_login::ask_for_password()
 {
     home_.replies.authentication_cleartext_password();

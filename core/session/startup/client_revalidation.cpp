@@ -1,4 +1,4 @@
-// Keeps a login from outlasting its password or its role.
+// Detects that the password or role of a cached login is no longer valid.
 
 #include "core/session/startup/client_login.hpp"
 
@@ -19,9 +19,9 @@ constexpr std::chrono::milliseconds verification_poll{10};
 
 }  // namespace
 
-/// Has the primary verify the pool's password again if that is due: one client logs in there, and
-/// the others wait for it. The pool loses its welcome if the password is rejected, and keeps it if
-/// the primary is unavailable.
+/// Verifies the pool's password on the primary again if that is due: one client logs in there, and
+/// the others wait for it. The pool loses its cached startup parameters if the password is
+/// rejected, and keeps them if the primary is unavailable.
 task<> client_login::verify_password_again(clock::time_point accepted_at)
 {
     const auto of = client_.pool;
@@ -41,7 +41,7 @@ task<> client_login::verify_password_again(clock::time_point accepted_at)
         of->login.abandon_verification();
         throw;
     }
-    // A client that leaves early must not renew the acceptance for others.
+    // A client that disconnects early has not verified the password for the other clients.
     if (client_.is_over()) co_return of->login.abandon_verification();
     of->login.finish_verification(home_.loop.now());
 }
@@ -69,27 +69,28 @@ task<> client_login::log_in_for_verification()
     // With changed defaults, the login has led to another pool.
     if (client_.pool != of || (outcome.what == opening::outcome::ready && !outcome.is_proven))
         links.retire(*client_.pool);
-    // Keeping it would add a connection to the pool each time.
+    // Keeping the connection would grow the pool with each verification.
     lease_.drop(link);
     lease_.return_turn();
 }
 
-/// Has the role checks cover the pool. The role's name is the one that the server has reported,
-/// since a proxy may have changed it.
+/// Registers the pool for the periodic role checks. The role's name is the one that the server has
+/// reported, since a proxy may have changed it.
 void client_login::watch_role(const welcome& told)
 {
     auto& of = *client_.pool;
     if (of.login.is_watched() || client_.is_replication) return;
     for (const auto& [name, value] : told.parameters) {
         if (name != "session_authorization" || !of.login.begin_watch()) continue;
-        // Other characters are reported in the client's encoding.
+        // A non-ASCII name is reported in the client's encoding.
         const bool is_ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
         client_.cluster().watch_role(client_.pool, {is_ascii ? value : of.user, of.database},
                                      of.role_oid);
     }
 }
 
-/// The same for a client that auth_query has authenticated, and that no server sees under its name.
+/// Registers the role of a client that auth_query has authenticated, and that never logs in to a
+/// server under its own name.
 void client_login::watch_own_role()
 {
     if (!is_looked_up_ || client_.is_replication) return;

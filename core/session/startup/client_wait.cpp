@@ -12,7 +12,7 @@ void client_wait::continue_step()
         pressure.begin_wait();
     } else {
         was_slow_ = true;
-        // With unread input, it is the worker that is late.
+        // If input is unread, the delay is the worker's fault, not the client's.
         if (!runtime::has_input(client_.socket.fd()) &&
             pressure.evict(home.limits().login_count, *since_, home.loop.now())) {
             since_.reset();

@@ -7,8 +7,9 @@
 
 namespace pgtorii::core {
 
-/// Times the steps in which a login waits for its client, and closes the login if login_pressure
-/// says so. A step is a whole message or the TLS handshake, so single bytes gain no time.
+/// Times the steps in which a login waits for its client, and closes the connection if
+/// login_pressure evicts it. A step is a whole message or the TLS handshake, so a client gains no
+/// time by sending single bytes.
 class client_wait {
 public:
     explicit client_wait(client& whose) : client_(whose), check_(whose.events, event_pause) {}

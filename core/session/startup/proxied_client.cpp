@@ -11,7 +11,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns false if no more input will come. That is not logged, because health checks do it.
+/// Returns false if no more input will come. That is not logged, because health checks connect
+/// without sending anything.
 runtime::task<bool> await_header_bytes(client& client, client_wait& wait)
 {
     if (client.is_timed_out() || client.is_over()) co_return false;

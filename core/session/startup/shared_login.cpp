@@ -1,4 +1,4 @@
-// Lets the simultaneous logins of a pool share one answer of a server.
+// Lets concurrent logins to a pool share the result of one server login.
 
 #include "core/session/startup/client_login.hpp"
 

@@ -30,7 +30,7 @@ class catalog_service;
 class notification_hub;
 class unfinished_writes;
 
-/// What exists once for a cluster and is used by sessions of all workers. The objects outlive the
+/// The services of a cluster that the sessions of all workers share. The objects outlive the
 /// sessions. The functions may be called on any thread.
 struct cluster_services {
     query_cache* cache = nullptr;  ///< Null if memory_cache_enabled is off.
@@ -66,7 +66,7 @@ struct cluster_services {
 };
 
 /// One worker's part of a cluster. Used on that worker only; the control thread posts to it. The
-/// services are a copy, which saves sessions a load.
+/// services are copied to save sessions an indirection.
 class cluster_context : public link_home, public cluster_services {
 public:
     /// Adds itself to `home`. Must be destroyed after the sessions of `home`.
@@ -83,14 +83,15 @@ public:
 
     clock::time_point next_run_warning_at{};  ///< Limits the rate of learn_run()'s warning.
 
-    /// Changes when the nodes that take reads, their weights or the redirect lists may have.
+    /// Changes whenever the nodes that take reads, their weights or the redirect lists may have
+    /// changed.
     std::uint16_t balance_epoch() const { return balance_epoch_; }
     clock::time_point balance_changed_at() const { return balance_changed_at_; }
 
     catalog_service& catalog() { return *catalog_; }
     unfinished_writes& unfinished() { return *unfinished_; }
-    /// After a change of a catalog, results are cached only from standbys that have replayed it.
-    /// This and the next two functions make earlier writes count for all tables in causal reads.
+    /// After a catalog change, results are cached only from standbys that have replayed it. This
+    /// and the next two functions make causal reads treat earlier writes as writes to all tables.
     void require_replay();
     /// Reports that code may have run DDL.
     void suspect_catalog(database_catalog& catalog,
@@ -107,8 +108,8 @@ public:
     void publish(paused_databases now_paused);
     /// Returns true if a node is known to show all commits that precede a causal ticket.
     bool has_replayed(int node, std::uint64_t ticket) const;
-    /// Has event_causal sent to a session once, at the next progress of a standby or change of the
-    /// view. The session must test its condition again before it waits.
+    /// Sends event_causal to the session once, when a standby advances or the view changes. The
+    /// session must test its condition again before it waits.
     void add_causal_waiter(std::uint64_t session);
     void on_causal_sample();
     void end_sessions_of(const pool_set& pools, clock::time_point begun_before);

@@ -44,20 +44,20 @@ enum session_event : std::uint32_t {
     event_deferred = 4194304,  // unit_at_work::deferral_limit has passed
 };
 
-/// Tells what an administrator's command waits for on a node.
+/// The condition on a node that an administrator's command waits for.
 enum class node_wait : std::uint8_t {
     transactions,  ///< A switchover: the end of transactions and of session state.
     connections,   ///< A graceful detach: the end of all server connections.
 };
 
-/// Tells what an administrator does to a session, as with PostgreSQL's functions of these names.
+/// A signal to a session, as with pg_cancel_backend() and pg_terminate_backend().
 enum class session_signal : std::uint8_t {
     cancel,
     terminate,
     terminate_backend,  ///< By SQL: the client gets 57P01 even during a write.
 };
 
-/// Is the interface of a session to its worker. Only that worker may use it.
+/// The interface of a session to its worker. Only that worker may use it.
 class hosted_session {
 public:
     virtual ~hosted_session() = default;

@@ -28,8 +28,8 @@ void unfinished_writes::look()
         catalog_.ask_process(which->of, which->node, which->backend_pid,
                              [this, which](std::optional<bool> runs) {
                                  which->is_asked_about = false;
-                                 // Its role or database may be gone. Only cached results would stay
-                                 // wrong for good.
+                                 // The check keeps failing if the role or database is gone. Give
+                                 // up, unless cached results could stay wrong forever.
                                  constexpr int failure_count_max = 10;
                                  const bool gives_up = !runs && !which->writes &&
                                                        ++which->failure_count == failure_count_max;

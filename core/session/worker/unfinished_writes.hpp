@@ -19,8 +19,8 @@ class catalog_service;
 /// notices the loss only when it sends. Only the owning worker may use it, except for count().
 ///
 /// Invariant: results that depend on their tables are not cached until the server process has
-/// exited, or another server is the primary. That moment counts as a write for causal reads, and
-/// until then every write counts for all tables.
+/// exited, or another server is the primary. Causal reads treat that moment as a write, and until
+/// then treat every write as a write to all tables.
 class unfinished_writes {
 public:
     unfinished_writes(const link_home& home, ha::causal_board& causal, catalog_service& catalog)

@@ -17,13 +17,13 @@ using pgtorii::protocol::message_buffer;
 
 namespace {
 
-/// What a client sends at once, and what becomes of it.
+/// One write of a client, and the messages that result from it.
 struct exchange {
     message_buffer sent;
     std::string received;  ///< By the server: types of messages.
     message_buffer answer;
     std::string heard;  ///< By the client, likewise.
-    /// What the client is told when the server is lost instead of answering: SQLSTATE.
+    /// The SQLSTATE that the client receives if the server is lost before it answers.
     std::string when_lost;
 };
 using conversation = std::vector<exchange>;
@@ -83,7 +83,7 @@ conversation a_prepared_write()
 conversation reads()
 {
     conversation all;
-    // Where the view has another server, that would serve it.
+    // With a second server in the view, the request would be retried there.
     all.push_back({query("SELECT 1"), "Q", one_row("1"), "TDCZ", "08006"});
     all.push_back({query("SELECT 1"), "Q", one_row("1"), "TDCZ", "08006"});
     return all;
@@ -108,7 +108,7 @@ void play(session_stage& stage, const exchange& each)
     REQUIRE(stage.client.types_of_answer() == each.heard);
 }
 
-/// The client has gone: answers what its session asks for itself, until that is over.
+/// Answers the session's internal queries after the client has left, until the session ends.
 void reset_link(session_stage& stage)
 {
     while (!stage.is_over()) {
@@ -194,7 +194,7 @@ TEST_CASE("What we tell a client waits for the end of a server's message")
         message_buffer sent;
         sent.raw(part);
         stage.server.send(sent);
-        std::this_thread::sleep_for(std::chrono::milliseconds{20});  // it is read by itself
+        std::this_thread::sleep_for(std::chrono::milliseconds{20});  // forces a separate read
     }
     auto heard = stage.client.types_of_answer();
     CHECK(std::erase(heard, 'N') > 0);

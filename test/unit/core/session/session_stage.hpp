@@ -26,7 +26,7 @@
 
 namespace pgtorii::core {
 
-/// One end of a socket pair, by which a test speaks as a client or as a server.
+/// One end of a socket pair, through which a test acts as a client or as a server.
 class peer {
 public:
     /// Makes a pair, and gives the other end away.
@@ -42,7 +42,7 @@ public:
     {
         (void)::send(mine_.get(), messages.bytes().data(), messages.size(), MSG_NOSIGNAL);
     }
-    /// The next message; empty: the other side has ended the connection, or says nothing.
+    /// Returns the next message, or an empty string at end of file or after a timeout.
     std::string receive(std::chrono::milliseconds patience = std::chrono::seconds{10})
     {
         std::string message = take(protocol::frame_header::size, patience);
@@ -223,13 +223,13 @@ protected:
     std::optional<cluster_context> cluster_;  // outlives the sessions of home_
     session_home home_;
     std::shared_ptr<core::pool> pool_;
-    // Watches the server's link until the session takes it.
+    // Watches the server connection until the session takes it.
     runtime::readiness source_;
     runtime::ready_list ready_;
     runtime::event_set events_{ready_};
 };
 
-/// Whole sessions on a worker thread, with one server for which the test speaks.
+/// Whole sessions on a worker thread, with one server that the test simulates.
 class session_stage : session_surroundings {
 public:
     explicit session_stage(config::settings values = quick_settings())
@@ -247,7 +247,7 @@ public:
     }
 
     void offer_link() { session_surroundings::offer_link(server, 0); }
-    /// The client connects and is let in.
+    /// Connects the client and logs it in.
     void log_in()
     {
         auto socket = std::make_shared<runtime::descriptor>(client.connect());
@@ -260,9 +260,9 @@ public:
         REQUIRE(client.types_of_answer() == "RKZ");
     }
     session_home& home() { return home_; }
-    /// Everything that the session had is where it was.
+    /// Returns true if the session has released all its resources.
     bool is_over() const { return home_.session_count == 0; }
-    /// Waits for that.
+    /// Waits until the session has released them.
     bool has_ended() const
     {
         for (int i = 0; i < 1'000 && !is_over(); ++i)

@@ -51,7 +51,7 @@ inline messages one_row(const std::string& value, char status = 'I')
     return row(value).command_complete("SELECT 1").ready_for_query(status);
 }
 
-/// A session that has logged in, with a primary and a standby. The test speaks for all three peers,
+/// A session that has logged in, with a primary and a standby. The test simulates all three peers,
 /// and runs the worker on its own thread. The worker's clock stands still.
 class stage_fixture : session_surroundings {
 public:

@@ -94,7 +94,7 @@ TEST_CASE("With resolve_commits, COMMIT is withheld until its mark has arrived")
     it.session.lease.main_link()->run = std::make_unique<primary_run>();
     it.play(it.client, query("BEGIN"));
     it.play(it.primary, completed("BEGIN", 'T'));
-    it.session.work->commit.note_verdict({});  // that of a statement that may write
+    it.session.work->commit.note_verdict({});  // as for a statement that may write
     (void)it.primary.received();
     it.play(it.client, query("COMMIT"));
     REQUIRE(it.primary.received() == "C P B E C H");

@@ -16,7 +16,7 @@ static_assert(!std::is_constructible_v<session_view<client, const pinning>, wide
 static_assert(!std::is_constructible_v<session_view<client, reply_reader>, wide>);
 static_assert(!std::is_convertible_v<wide, const session_state&>);
 
-// What is const stays const.
+// A const part stays const.
 static_assert(!std::is_constructible_v<session_view<lease>, wide>);
 static_assert(std::is_convertible_v<const session_state&, session_view<const client>>);
 static_assert(!std::is_constructible_v<wide, const session_state&>);

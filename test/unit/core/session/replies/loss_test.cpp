@@ -49,8 +49,8 @@ TEST_CASE("A client is told what is certain of a loss, and no more")
     auto committing = open;
     committing.may_be_committed = true;
     CHECK(error_of_loss(committing, 1).sqlstate == "08007");
-    CHECK(error_of_loss(committing, 1).hint.empty());  // to run it again may do it twice
+    CHECK(error_of_loss(committing, 1).hint.empty());  // a retry could commit twice
     CHECK(error_of_loss({.is_main = true}, 1).sqlstate == "08006");
-    // What a reader was doing has changed nothing.
+    // A read on a standby has changed nothing.
     CHECK(error_of_loss({.may_be_committed = true}, 1).sqlstate == "08006");
 }

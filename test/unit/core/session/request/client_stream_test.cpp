@@ -24,7 +24,7 @@ namespace {
 
 using found_unit = std::tuple<unit::kind, std::size_t, bool, bool>;
 
-/// The units of a stream that comes in pieces of up to `piece_max` bytes.
+/// Returns the requests of a stream that arrives in pieces of up to `piece_max` bytes.
 std::vector<found_unit> units_of(std::span<const std::byte> all, const settings& limits,
                                  std::mt19937& random, std::size_t piece_max)
 {
@@ -62,7 +62,7 @@ void add_some_unit(message_buffer& out, std::mt19937& random)
     case 1: out.parse("", text).bind("", "").execute("").sync(); break;
     case 2: out.parse("s", text).flush().bind("", "s").execute("").sync(); break;
     case 3: out.sync(); break;
-    case 4: out.copy_fail("late"); break;  // of a COPY that has failed
+    case 4: out.copy_fail("late"); break;  // left over from a failed COPY
     default: out.close_statement("s").sync(); break;
     }
 }
@@ -157,7 +157,7 @@ TEST_CASE("What no client may send is refused where it stands")
     client_stream stream;
     const std::vector<std::byte> unknown{std::byte{'!'}, {}, {}, {}, std::byte{4}};
     CHECK(stream.next(unknown, limits, false).what == step::refuse);
-    // Behind good messages it waits for its turn.
+    // The valid messages before an invalid one are served first.
     message_buffer sent;
     sent.parse("", "SELECT 1").raw(unknown);
     const auto next = stream.next(sent.bytes(), limits, false);

@@ -10,7 +10,7 @@ namespace {
 
 using enum place::kind;
 
-/// Whether a server can serve what has this wish. Node 0 is the primary.
+/// Returns true if a node satisfies this routing constraint. Node 0 is the primary.
 bool may_serve(int node, const place& wish)
 {
     switch (wish.what) {

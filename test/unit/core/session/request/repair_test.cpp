@@ -15,7 +15,7 @@ std::span<const std::byte> bytes(std::string_view text)
     return std::as_bytes(std::span{text});
 }
 
-/// What a client has got: by itself, or out of what was held.
+/// Collects the replies that a client receives, directly or after they were held.
 struct listener {
     std::string heard;
     void pass(repair& of, std::string_view reply)

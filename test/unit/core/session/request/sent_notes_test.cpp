@@ -47,7 +47,7 @@ TEST_CASE("Numbers that no note has, and tags of the session's own, find nothing
 
 TEST_CASE("Notes agree with a list of all that was ever sent")
 {
-    std::mt19937 random{7};  // NOLINT: a failure must come again
+    std::mt19937 random{7};  // NOLINT: a failure must be reproducible
     for (int round = 0; round < pgtorii::test::rounds(200); ++round) {
         sent_notes<int> notes;
         std::deque<std::pair<std::uint32_t, int>> wanted;
