@@ -350,9 +350,6 @@ def test_configuration(cluster):
 
 def test_pages_of_settings(cluster):
     machine = Machine(cluster)
-    for name in ("synchronous.md",):
-        for block in blocks_of(ROOT / "docs" / name):
-            machine.play(block)
     machine.run("openssl req -x509 -newkey rsa:2048 -nodes -keyout server.key -out server.crt -subj /CN=db1 2>&1 "
                 "&& cp server.crt clients.crt && chmod 600 server.key && touch index && "
                 "openssl ca -gencrl -keyfile server.key -cert server.crt -out clients.crl -crldays 2 -config <("
@@ -383,7 +380,7 @@ def test_watchdog(cluster):
 
 def test_recovery(cluster):
     machine = Machine(cluster)
-    recover, extension, settings = blocks_of(ROOT / "docs/recovery.md")
+    *_, extension, settings, recover = blocks_of(ROOT / "docs/rejoin.md")
     machine.play(f"{settings}\nbackend_data_directory1 = '/var/lib/postgresql/15/main'")
     machine.environment |= {"PGHOST": "db1", "PGPORT": "5432"}
     machine.play(extension)
@@ -451,15 +448,28 @@ def test_route(cluster):
     assert "catalog_unknown" in machine.run("pgtorii route --config pgpool.conf shop.sql")
 
 
-def test_servers_and_failover(cluster):
+def test_failover_and_maintenance(cluster):
     """The last one: it changes the primary."""
-    machine = Machine(cluster, "auto_promote = on")
-    detach, = blocks_of(ROOT / "docs/servers.md")
-    forced, promote = blocks_of(ROOT / "docs/failover.md")
-    assert promote.startswith(forced.strip())  # test_lost_writes.py runs it during a blocked failover
+    automatic, rehearse, synchronous, resolve, history, promote, script = blocks_of(ROOT / "docs/failover.md")
+    switchover, restart, detach, pause, _, added, drop_slot, upgrade = blocks_of(ROOT / "docs/maintenance.md")
+    machine = Machine(cluster, automatic)
+    for settings in (synchronous, resolve, script, restart, added):
+        machine.play(settings)
+    cluster.run("SELECT pg_create_physical_replication_slot('db4')")
+    cluster.run(drop_slot)
+    for server in cluster.servers:  # the rehearsal compares their rules
+        server.write_hba()
+    dry_run, switch = switchover.splitlines()
+    assert dry_run.replace(" --dry-run", "") == switch
     with machine.served(warns=True):  # of the old primary
-        machine.run(detach)
-        # The attached server has to be looked at first.
+        report = machine.run(rehearse)
+        assert "failover to node 1 (db2:5432): ready" in report, report
+        for commands in (detach, pause, upgrade):
+            machine.play(commands)
+        # The attached server has to be probed first.
+        harness.wait_until(lambda: machine.does(dry_run), "node 1 is a candidate")
+        # test_lost_writes.py runs this command during a blocked failover.
         harness.wait_until(lambda: machine.does(promote), "node 1 has taken over")
         told = machine.run("pcp_node_info -h localhost -U admin 1")
         assert " primary " in told, told
+        assert "switchover" in machine.run(history)

@@ -13,9 +13,8 @@ from run import Skip
 HERE = Path(__file__).parent
 TEST_LIMIT = 600
 # No block on these pages, or another test has them.
-OTHERS = {"architecture.md", "containers.md", "differences.md", "commits.md", "maintenance.md",
-          "load-balancers.md", "kubernetes.md", "parameters.md", "rejoin.md", "scripts.md", "testing.md",
-          "three-hosts.md", "troubleshooting.md", "upgrading.md"}
+OTHERS = {"architecture.md", "containers.md", "differences.md", "load-balancers.md", "kubernetes.md", "parameters.md",
+          "testing.md", "three-hosts.md", "troubleshooting.md", "upgrading.md"}
 ENTER = """set -e
 mount -t tmpfs none "$1"
 mkdir "$1"/new "$1"/work "$1"/run
