@@ -14,7 +14,7 @@ struct wal_position {
     std::uint32_t timeline = 0;  ///< Zero if the position is unknown.
 
     // These are zero unless causal_reads = cluster. They show that a standby has all commits even
-    // if other WAL, which the primary is in no hurry to flush, has not reached it.
+    // if it lacks other WAL, which the primary flushes lazily.
 
     /// On the primary, no transaction from this ID on has ended (xmax). On a standby, all below it
     /// have (xmin).
@@ -24,14 +24,15 @@ struct wal_position {
     friend bool operator==(const wal_position&, const wal_position&) = default;
 };
 
-/// Holds samples of the primary's WAL position on one timeline, and translates the replay position
-/// of a standby into a ticket of the causal_board. A dropped sample can only lower that ticket.
+/// Holds samples of the primary's LSN on one timeline, and translates a standby's replay LSN into a
+/// ticket: the causal_board's sequence number for a point in time. Dropping a sample can only lower
+/// that ticket.
 class ticket_history {
 public:
     static constexpr std::size_t sample_count_max = 512;
 
     struct sample {
-        std::uint64_t ticket;  ///< Was taken before the primary was queried.
+        std::uint64_t ticket;  ///< Taken before the primary was queried.
         wal_position position;
         clock::time_point time;
     };

@@ -10,7 +10,7 @@ namespace {
 
 constexpr std::string_view conninfo_blanks = " \t\r\n\f\v";
 
-/// Removes "name = 'value'" from the head of a string, and gives it as it stands there.
+/// Consumes one "name = 'value'" from the start of `rest`, and returns it verbatim.
 std::string_view take_setting(std::string_view& rest)
 {
     const auto begin = rest;
@@ -34,7 +34,7 @@ bool leads_somewhere(std::string_view setting)
     return name == "host" || name == "hostaddr" || name == "port";
 }
 
-/// For a URI: all but what can't be meant otherwise.
+/// Percent-encodes everything except letters, digits, '.', '-' and '_'.
 std::string percent_encoded(std::string_view value)
 {
     constexpr std::string_view digits = "0123456789ABCDEF";
@@ -51,7 +51,7 @@ std::string percent_encoded(std::string_view value)
     return text;
 }
 
-/// A parameter comes before what stands in front of the question mark.
+/// Query parameters override the host and port before the question mark.
 std::string uri_to(std::string_view uri, std::string_view host, int port)
 {
     const auto mark = std::min(uri.find('?'), uri.size());
@@ -71,7 +71,7 @@ bool is_uri(std::string_view conninfo)
     return conninfo.starts_with("postgresql://") || conninfo.starts_with("postgres://");
 }
 
-/// Removes all up to the first of `stops` from the head of a string, and gives it.
+/// Consumes and returns the text before the first character that is in `stops`.
 std::string_view take_until(std::string_view& rest, std::string_view stops)
 {
     const auto taken = rest.substr(0, rest.find_first_of(stops));
@@ -141,7 +141,7 @@ std::optional<conninfo_options> read_uri(std::string_view rest)
     return is_sound && rest.empty() ? std::optional{options} : std::nullopt;
 }
 
-/// A value as take_setting() has found it, without its quotes and backslashes.
+/// Removes the quotes and backslashes from a value that take_setting() has returned.
 std::optional<std::string> unquoted_value(std::string_view text)
 {
     const bool is_quoted = take_sign(text, '\'');

@@ -7,8 +7,8 @@
 
 namespace pgtorii::ha {
 
-/// A standby's primary_conninfo that leads to another server, with all else as it was. Understands
-/// both forms of libpq's connection strings.
+/// Returns `conninfo` with a new host and port, and all other options unchanged. Accepts both
+/// keyword/value strings and URIs.
 std::string conninfo_to(std::string_view conninfo, std::string_view host, int port);
 
 /// A sealed standby receives no WAL: its primary_conninfo begins with this option, which libpq
@@ -21,11 +21,11 @@ std::string_view without_seal(std::string_view conninfo);
 
 using conninfo_options = std::map<std::string, std::string, std::less<>>;
 
-/// The options of a connection string in either form. Several hosts of a URI become the lists of
-/// host and port. Nullopt: it is malformed.
+/// Parses a keyword/value string or a URI. Several hosts in a URI become lists in host and port.
+/// Returns nullopt if the string is malformed.
 std::optional<conninfo_options> read_conninfo(std::string_view conninfo);
 
-/// A value of a connection string, in quotes.
+/// Quotes a value for a connection string.
 std::string conninfo_value(std::string_view value);
 
 }  // namespace pgtorii::ha

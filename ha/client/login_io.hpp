@@ -33,7 +33,7 @@ runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& w
                                                   server_talk& talk, const login_target& target,
                                                   clock::time_point deadline);
 
-/// The same for a connection that is already open.
+/// Like connect_and_log_in(), for a connection that is already open.
 runtime::awaitable<error_code> complete_login(runtime::control_connection& with, server_talk& talk,
                                               const login_target& target,
                                               clock::time_point deadline);

@@ -20,7 +20,7 @@ struct derived {
 /// Each server may have a salt of its own for each of the few users of checks.
 constexpr std::size_t derived_count_max = 64;
 
-std::mutex mutex;          // for what follows
+std::mutex mutex;          // protects the cache below
 std::list<derived> known;  // the newest first
 
 std::list<derived>::iterator find(const std::string& password,

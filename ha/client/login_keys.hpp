@@ -9,17 +9,16 @@
 
 namespace pgtorii::ha {
 
-/// The keys by which a check shows its password to a server. Slow: as many rounds of hashing as the
-/// server says, which may be a second's work. The last ones are remembered, since checks log in
-/// again and again. Any thread.
+/// Derives the SCRAM keys for an internal login. The server chooses the iteration count, so this
+/// may take a second. Recent keys are cached, because checks log in repeatedly. Thread-safe.
 [[nodiscard]] result<protocol::scram_client_keys>
 derive_login_keys(const std::string& password, const protocol::scram_client::derivation& wanted);
 
-/// The same if they are remembered, at once.
+/// Returns the keys only if they are cached.
 std::optional<protocol::scram_client_keys>
 known_login_keys(const std::string& password, const protocol::scram_client::derivation& wanted);
 
-/// Makes the keys that a login can't go on without. Empty: it needs none.
+/// Derives the SCRAM keys that a login is waiting for. It is empty if the login needs none.
 using key_maker = std::function<result<protocol::scram_client_keys>()>;
 
 }  // namespace pgtorii::ha

@@ -73,7 +73,7 @@ password_ptr password_cache::first(const password_key& key, clock::time_point no
     return of.best(now);
 }
 
-/// Returns null if the cache is full, and logins wait for all entries.
+/// Returns null if the cache is full and every entry is in use.
 password_cache::entry* password_cache::find_or_add(const password_key& key)
 {
     if (entries_.size() >= entry_count_max && !entries_.contains(key)) {
@@ -104,7 +104,7 @@ void password_cache::request(const password_key& key, password_request asked, cl
     if (of.is_running && of.failure_count > 0 && now >= of.retry->end)
         asked.deadline = std::min(asked.deadline, of.run_began_at + password_fault_wait);
     if (of.pause_end <= std::max(now, of.retry->end)) return of.waiting.push_back(std::move(asked));
-    // No run is near. An expired password is better than none.
+    // The command will not run soon, and an expired password is better than none.
     answer(asked, {asked.rejected ? nullptr : of.latest, of.failure});
 }
 

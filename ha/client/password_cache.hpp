@@ -25,7 +25,7 @@ struct password_answer {
     std::string failure{};    ///< Why the command has failed; empty if it works.
 };
 
-/// A login that needs a password, or another one.
+/// A login's request for a first password, or for a replacement of a rejected one.
 struct password_request {
     password_ptr rejected;  ///< Null if the login had none.
     clock::time_point deadline;
@@ -43,7 +43,8 @@ struct password_fault {
 ///
 /// A rotation changes the server and the secret store at different moments. So a login falls back
 /// to the password that the server accepted last. Without one, it waits for up to `retry_window`,
-/// while the command runs at growing intervals. After each run one login tries for all that wait.
+/// while the command runs at growing intervals. After each run, one waiting login tests the
+/// password on behalf of all.
 class password_cache {
 public:
     static constexpr std::chrono::seconds retry_window{5};

@@ -43,7 +43,8 @@ private:
 
     runtime::task_group runs_;
     runtime::timer wake_;
-    mutable std::mutex mutex_;  // for what follows; only the home thread changes the settings
+    // Protects the members below; only the owning thread changes settings.
+    mutable std::mutex mutex_;
     std::string command_;
     config::string_list users_;
     std::chrono::seconds lifetime_{};
@@ -61,7 +62,7 @@ public:
     void on_accepted();
     /// Reports that current() is missing or rejected. `deliver` runs on the source's thread.
     void request_next(std::function<void(password_answer)> deliver);
-    /// Takes what was delivered. Returns false if the login must give up.
+    /// Adopts the delivered password. Returns false if the login must give up.
     bool take(const password_answer& answer);
 
 private:

@@ -15,7 +15,7 @@
 
 namespace pgtorii::ha {
 
-/// Questions in SQL, each answered by one row of texts at most.
+/// The protocol state machine for internal queries that return at most one row of text.
 class question_talk final : public server_talk {
 public:
     explicit question_talk(check_login login) : server_talk(std::move(login)) {}
@@ -25,7 +25,8 @@ public:
         row_.clear();
         begin_question().query(sql);
     }
-    /// Of the last answer's last row; empty: there was none. A null is empty.
+    /// Returns the last row of the last result, or no columns if it had none. NULL is an empty
+    /// string.
     const std::vector<std::string>& row() const { return row_; }
 
 private:
@@ -35,10 +36,10 @@ private:
     std::vector<std::string> row_;
 };
 
-/// A connection on which one server is asked, and told, what a failover needs. Control thread only.
+/// An internal connection that runs SQL on one server, mainly for failover. Control thread only.
 class sql_connection {
 public:
-    /// `limit`: for all of it.
+    /// `limit` is the total time for connecting and for all queries.
     sql_connection(runtime::executor home, node_config node, runtime::tls_context_ptr tls,
                    std::chrono::milliseconds limit);
     ~sql_connection();
@@ -47,10 +48,11 @@ public:
 
     /// Sets the bytes with which the connection begins. Call it before ask().
     void set_preamble(std::string_view bytes) { preamble_ = bytes; }
-    /// The first column of the answer; empty: none. See cause().
+    /// Runs a query and returns its first column; empty if there is no row or on an error: see
+    /// cause().
     runtime::awaitable<std::string> ask(std::string sql);
     const std::vector<std::string>& row() const { return talk_.row(); }
-    /// Why the last question has no answer; empty: it has.
+    /// Returns the error of the last query, or an empty string.
     const std::string& cause() const { return cause_; }
     /// The connection has failed: every further query fails in the same way.
     bool is_broken() const { return failure_.failed(); }

@@ -86,7 +86,7 @@ cluster_record record_of(const agreed_state& state)
         };
         record = {.epoch = state.memory.epoch, .primary = id(state.memory.primary)};
         record->nodes.resize(state.servers.size());
-        // One pgtorii alone wrote no plan, and has no term.
+        // Without a watchdog, older versions wrote neither a plan nor a term.
         if (id(state.memory.candidate) >= 0 && (is_promoting(state) || state.id.term == 0))
             record->plan = {.step = plan_step::promoting, .candidate = state.memory.candidate};
     }

@@ -16,7 +16,7 @@ namespace pgtorii::ha {
 
 agreed_state with_record(agreed_state state, const cluster_record& record);
 
-/// Without a record in `state`, returns one that has no history.
+/// Extracts the record. If `state` has none, returns a record without a history.
 cluster_record record_of(const agreed_state& state);
 
 /// Applies the detached nodes of agreed_state::servers, which every version keeps current.
@@ -24,7 +24,7 @@ void take_detached(cluster_record& record, const agreed_state& state);
 
 /// Removes the record from the plan's steps and returns its text; empty if there is none.
 std::string take_record_text(agreed_plan& plan);
-/// The reverse. `text` is at most record_bytes_max long.
+/// Stores the record's text in the plan's steps. `text` is at most record_bytes_max long.
 void put_record_text(agreed_plan& plan, std::string_view text);
 
 }  // namespace pgtorii::ha

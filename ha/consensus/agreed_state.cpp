@@ -33,7 +33,7 @@ int number_of(Enum value)
     return static_cast<int>(value);
 }
 
-/// Takes a number off a line. False if there is none.
+/// Consumes a number from `line`. Returns false if there is none.
 template <class Number>
 bool take(std::string_view& line, Number& out)
 {
@@ -42,7 +42,7 @@ bool take(std::string_view& line, Number& out)
     return number.has_value();
 }
 
-/// The same for an enumerator; `last` is the greatest that there is.
+/// Consumes an enumerator, which must not be greater than `last`.
 template <class Enum>
 bool take(std::string_view& line, Enum& out, Enum last)
 {

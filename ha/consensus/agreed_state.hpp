@@ -13,28 +13,28 @@
 
 namespace pgtorii::ha {
 
-/// Which of two states is newer: the one of the later term, then the one with the higher number.
+/// The version of a replicated state. Versions are ordered by term, then by number.
 struct state_id {
-    std::uint64_t term = 0;    ///< In which a leader wrote it. Zero: no leader did.
+    std::uint64_t term = 0;    ///< The term of the leader that wrote it; zero if no leader did.
     std::uint64_t number = 0;  ///< Grows with each decision.
     auto operator<=>(const state_id&) const = default;
 };
 
-/// Terms and numbers above this are refused: one can always be added to them.
+/// Larger terms and state numbers are rejected, so incrementing them cannot overflow.
 inline constexpr std::uint64_t term_max = std::uint64_t{1} << 62;
 
-/// What the members have decided about one server.
+/// The replicated status of one backend server.
 struct agreed_server {
     enum class standing : std::uint8_t { attached, detached, disallowed };
     enum class reason : std::uint8_t { none, administrator, failure, stale_timeline, follow };
 
     standing is = standing::attached;
     reason why = reason::none;
-    int said_by = -1;  ///< The member that asked for it.
+    int said_by = -1;  ///< The watchdog node that requested this status.
     friend bool operator==(const agreed_server&, const agreed_server&) = default;
 };
 
-/// The failover or switchover that is under way, as far as it must outlive its leader.
+/// The part of a running failover or switchover that must survive a change of leader.
 struct agreed_plan {
     enum class kind : std::uint8_t { none, failover, switchover };
     enum class progress : std::uint8_t { started, done, failed };
@@ -46,48 +46,48 @@ struct agreed_plan {
     };
 
     kind what = kind::none;
-    int target = -1;         ///< The old primary. The candidate stands in agreed_state::plan.
-    std::string evidence{};  ///< Why.
+    int target = -1;         ///< The old primary. The candidate is in agreed_state::memory.
+    std::string evidence{};  ///< The reason for the plan.
     std::vector<step> steps{};
     friend bool operator==(const agreed_plan&, const agreed_plan&) = default;
 };
 
-/// Some of the servers, by their node ids.
+/// A set of backend servers, indexed by node ID.
 using server_set = std::bitset<128>;
 
-/// All that the members of the watchdog agree on. A decision is a new state with the next number:
-/// there is no log.
+/// The state that the watchdog nodes replicate. There is no log: each decision is a complete new
+/// state with the next number.
 struct agreed_state {
     static constexpr std::size_t server_count_max = server_set{}.size();
     static constexpr std::size_t step_count_max = 32;
-    static constexpr std::size_t text_bytes_max = 200;         ///< Of each text in it.
-    static constexpr std::size_t total_bytes_max = 48 * 1024;  ///< Of text_of().
+    static constexpr std::size_t text_bytes_max = 200;         ///< The limit for each string.
+    static constexpr std::size_t total_bytes_max = 48 * 1024;  ///< The limit for text_of().
 
     state_id id;
-    std::uint64_t cluster = 0;  ///< The members that founded it, as fingerprint_of() them.
-    failover_memory memory;     ///< Epoch, primary and candidate, as one pgtorii alone keeps them.
+    std::uint64_t cluster = 0;  ///< fingerprint_of() the nodes that founded the cluster.
+    failover_memory memory;     ///< Epoch, primary and candidate, as stored without a watchdog.
     std::uint64_t system_identifier = 0;
     std::uint32_t timeline = 0;
     std::uint64_t switch_lsn = 0;  ///< Where the primary's timeline began.
-    /// No gate may write to the primary, whoever leads: a plan is between two primaries.
+    /// The primary is being replaced, so no node may write to it, under any leader.
     bool is_closed = false;
     std::vector<agreed_server> servers;  ///< Index is the node id.
     agreed_plan plan;
     friend bool operator==(const agreed_state&, const agreed_state&) = default;
 };
 
-/// A server was told to take the place of the primary, and it isn't known that it has.
+/// Returns true if a promotion was ordered and its outcome is not known yet.
 inline bool is_promoting(const agreed_state& state)
 {
     return state.is_closed && state.plan.what == agreed_plan::kind::failover;
 }
 
-/// Lines of a name and values, for the file and for messages. Texts are cut to text_bytes_max, and
-/// control characters in them become spaces.
+/// Serializes the state as lines of a name and values, for the state file and for messages. Strings
+/// are truncated to text_bytes_max, and their control characters become spaces.
 std::string text_of(const agreed_state& state);
 
-/// Takes the lines of a state off the head of `rest`. Returns nullopt if they are not whole, or
-/// if a bound is passed.
+/// Parses a state from the start of `rest` and consumes it. Returns nullopt if the state is
+/// incomplete or exceeds a limit.
 std::optional<agreed_state> take_agreed_state(std::string_view& rest);
 
 }  // namespace pgtorii::ha

@@ -10,7 +10,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr clock::duration write_pause = 3s;  ///< After a write that has failed.
+constexpr clock::duration write_pause = 3s;  ///< The delay before a failed write is retried.
 
 }  // namespace
 
@@ -28,13 +28,13 @@ consensus::consensus(consensus_config config, consensus_memory remembered, clock
         if (each.id == config_.self) continue;
         peers_.emplace_back().sight.id = each.id;
     }
-    always_assert(peers_.size() + 1 == config_.members.size());  // oneself is on the list, once
+    always_assert(peers_.size() + 1 == config_.members.size());  // this node is listed once
     always_assert(config_.members.size() <= member_count_max);
     on_disk_ = {memory_.term, memory_.vote, memory_.state.id};
     if (memory_.self >= 0 && memory_.self != config_.self) memory_ = {.memory = recall::lost};
     if (memory_.memory == recall::lost) on_disk_ = {};
     memory_.self = config_.self;
-    last_request_ = chance_();  // other numbers than before a restart
+    last_request_ = chance_();  // avoids reusing numbers after a restart
     compare_lists();
     looks_since_ = look_at_ = now;
     if (is_alone()) {
@@ -53,7 +53,7 @@ void consensus::begin(clock::time_point now)
     if (role_ == role::leader) check_leadership();
 }
 
-/// After each event: what had to wait for it.
+/// Runs after each event, and does the work that the event may have made possible.
 void consensus::finish()
 {
     pay_debts();
@@ -183,7 +183,7 @@ bool consensus::is_at_rest(const peer_sight& peer, clock::time_point now) const
            (has_rested && now < peer.rested_at + 2 * config_.times.election);
 }
 
-/// After a start nobody can be called silent yet.
+/// Counts the peers that have shut down or timed out. No peer times out just after startup.
 std::size_t consensus::silent_count() const
 {
     const bool has_just_started = now_ < started_ + 2 * config_.times.election;
@@ -218,7 +218,7 @@ void consensus::on_written(bool is_done, clock::time_point now)
     if (is_done) {
         on_disk_ = written_;
         if (!std::exchange(has_disk_, true)) votes_from_ = now_ + config_.times.election;
-        // What the leader waits for.
+        // The leader waits for the confirmation of this write.
         if (leader_ >= 0 && role_ != role::leader) answer_heartbeat();
     } else {
         has_disk_ = false;
@@ -231,7 +231,7 @@ void consensus::on_written(bool is_done, clock::time_point now)
     finish();
 }
 
-/// What was promised only when it is on disk.
+/// Sends the vote, or the requests for votes, that had to wait until the vote was on disk.
 void consensus::pay_debts()
 {
     if (vote_owed_ >= 0 && is_on_disk(memory_.term, vote_owed_)) {

@@ -17,78 +17,82 @@
 
 namespace pgtorii::ha {
 
-/// Something that the driver, the log or an administrator should know of.
+/// An event that the consensus reports to its driver, to be acted on or logged.
 struct consensus_event {
     enum class kind : std::uint8_t {
-        leads,         ///< This member leads. It decides when lease_until() says so.
-        stepped_down,  ///< It leads no more; `text` is why.
-        follows,       ///< `member` leads.
-        leader_lost,   ///< Nothing is heard of `member`, which led.
-        left,          ///< `member` stops.
+        leads,         ///< This node was elected. It may decide once it has a lease.
+        stepped_down,  ///< This node is no longer the leader; `text` is the reason.
+        follows,       ///< `member` is the new leader.
+        leader_lost,   ///< The heartbeats of the leader `member` have timed out.
+        left,          ///< `member` is shutting down.
         agreed,        ///< agreed() has changed: a majority has it on disk.
-        muted,         ///< This member doesn't vote; `text` is why.
-        speaks,        ///< It votes again.
-        list_differs,  ///< `member` has another list of members.
+        muted,         ///< This node cannot vote; `text` is the reason.
+        speaks,        ///< This node can vote again.
+        list_differs,  ///< `member` has a different list of watchdog nodes.
         asked,         ///< The leader should decide on `wanted`, and call answer().
-        answered,      ///< A proposal of this member is over; `text` is why it is refused.
+        answered,      ///< A proposal of this node has ended; `text` is its error, if any.
     };
     kind what;
     int member = -1;
     std::string text{};
-    std::uint64_t number = 0;  ///< asked, answered: of the proposal.
+    std::uint64_t number = 0;  ///< The number of the proposal, in events about proposals.
     proposal wanted{};
 };
 
-/// What this member knows of another one.
+/// This node's knowledge of another watchdog node.
 struct peer_sight {
     int id = 0;
-    clock::time_point heard_at{};  ///< The last message; the epoch of the clock: there was none.
+    clock::time_point heard_at{};  ///< When its last message arrived; zero if none has.
     int priority = 1;
     bool is_witness = false;
     recall memory = recall::whole;
     bool has_same_list = true;
-    bool has_left = false;          ///< It has said goodbye.
-    clock::time_point rested_at{};  ///< When it said last that it waits for the others to stop.
+    bool has_left = false;          ///< It has announced its shutdown.
+    clock::time_point rested_at{};  ///< When it last announced that it has no clients left.
     std::vector<server_report> reports{};
-    clock::time_point reported_at{};  ///< The reports are at least so new.
+    clock::time_point reported_at{};  ///< The reports were sent no earlier than this.
     /// Nullopt until the node has sent one; a node of the first release never does.
     std::optional<member_message::status> status{};
-    clock::time_point status_at{};  ///< When it arrived.
+    clock::time_point status_at{};  ///< When `status` arrived.
 
     availability state() const { return status ? status->state : availability::serving; }
 };
 
-/// One member's part in the agreement: who leads, and on which state all go on. Knows no socket,
-/// file, timer or clock: whoever drives it tells it what happens, and when, and then takes what is
-/// to be written and sent. The same events at the same moments always have the same effects.
+/// One watchdog node's state machine for leader election and state replication. It uses no socket,
+/// file, timer or clock: the driver passes in events with their times, and then takes the pending
+/// writes and messages. The machine is deterministic.
 ///
-/// It is Raft with one state in the place of the log, and with leases:
-/// - A candidate asks whether it would be elected before it raises the term. A vote is on disk
-///   before it is sent; it goes to none whose state is older than the voter's.
-/// - A member that has heard the leader votes for no other one for times.election. It forgets that
-///   promise when it is restarted: so it doesn't vote for as long after its start.
-/// - The leader's lease is counted from when it sent the newest heartbeat that a majority has
-///   answered. Any other leader needs the vote of one of them, and gets it only after the lease.
-/// - A new leader writes the newest state again, with its own term. When a majority has that on
-///   disk, all that was ever agreed is part of it.
-/// - A gate writes to the primary only with a grant, which ends before the lease does.
+/// The algorithm is Raft, with a single state instead of a log, and with leases:
+/// - A candidate runs a pre-vote before it raises the term. A vote is on disk before it is sent,
+///   and never goes to a candidate whose state is older than the voter's.
+/// - A node that receives a heartbeat promises not to vote for another leader for times.election. A
+///   restart erases that promise, so a node does not vote for as long after it starts.
+/// - The leader's lease runs from the send time of the newest heartbeat that a majority has
+///   acknowledged. Another leader needs the vote of one of those nodes, and gets it only after the
+///   lease has expired.
+/// - A new leader rewrites the newest state with its own term. Once a majority has stored that
+///   state, it includes every earlier decision.
+/// - A node's clients write to the primary only under a grant: a permission from the leader that
+///   expires before the lease does.
 /// - A leader that hands over releases all promises, also those that a restart has erased, but only
 ///   for its successor. The successor inherits the grants, or the leader revokes them first.
-/// - A member without a trustworthy file votes only after all others have told it what they know.
+/// - A node without a trustworthy state file votes only after all peers have sent their terms and
+///   states.
 ///
-/// Times are of a clock that never goes back, and that counts while the machine is suspended.
+/// All times come from a monotonic clock that keeps running while the machine is suspended.
 class consensus {
 public:
     consensus(consensus_config config, consensus_memory remembered, clock::time_point now,
               consensus_rules rules = {});
 
-    /// To be called at wake_at().
+    /// Runs the timers. Call it at wake_at().
     void tick(clock::time_point now);
-    /// `message` comes from the member that it names, and nobody has altered it.
+    /// Handles a message. The caller has verified its sender and its integrity.
     void on_message(const member_message& message, clock::time_point now);
-    /// The write that was taken last has ended.
+    /// Reports the outcome of the write that take_write() last returned.
     void on_written(bool is_done, clock::time_point now);
-    /// Why this member should not lead, now: its network, for example. Empty: it may.
+    /// Sets the reason why this node must not lead, such as a network failure. An empty reason
+    /// makes the node eligible again.
     void on_flaw(std::string flaw, clock::time_point now);
     /// A node that is less available than another is not the first choice as leader. It stays
     /// eligible, because no node can write without a leader.
@@ -97,22 +101,23 @@ public:
     /// Whether this leader can hand over to a node that accepts clients, and that is not draining
     /// unless this node accepts none.
     bool has_successor(clock::time_point now) const;
-    /// Whether all trusted_servers answer: takes_half_votes needs it.
+    /// Reports whether all trusted_servers respond, which takes_half_votes requires.
     void on_trusted(bool do_answer) { trusted_answer_ = do_answer; }
-    /// What this member sees of the servers: goes to the leader.
+    /// Sets this node's health check results, which are sent to the leader.
     void on_reports(std::vector<server_report> reports, clock::time_point now);
-    /// As the leader: most members can't reach these servers. The others hear of it.
+    /// Sets the servers that most nodes cannot reach. The leader sends them with its heartbeats.
     void on_missed(server_set which) { missed_ = which; }
-    /// What the leader has said last of that; none while there is no leader.
+    /// Returns the servers that the leader last declared unreachable; none if there is no leader.
     server_set missed() const { return leader_ < 0 ? server_set{} : missed_; }
 
-    /// The leader decides: `next` takes the place of newest(); its id and cluster are set here.
-    /// The event `agreed` follows, or `stepped_down`. False: this member can't decide now. Another
-    /// epoch needs grants_end() in the past.
+    /// Replaces newest() with `next`, after setting its id and cluster. The event `agreed` or
+    /// `stepped_down` follows. Returns false if this node is not a leader that can decide now. The
+    /// epoch may change only after grants_end().
     [[nodiscard]] bool decide(agreed_state next, clock::time_point now);
-    /// Asks whoever leads. The event `answered` follows, at the latest at `until`.
+    /// Sends a proposal to the leader and returns its number. The event `proposal_ended` follows by
+    /// `until` at the latest.
     std::uint64_t propose(proposal wanted, clock::time_point until, clock::time_point now);
-    /// The leader's answer to `asked`. Empty: it is agreed.
+    /// Answers the event `proposal_received` on the leader. An empty `refusal` means success.
     void answer(int member, std::uint64_t number, const std::string& refusal,
                 clock::time_point now);
     /// Begins to hand the leadership to another node; leaves() is true until that is over. The
@@ -127,79 +132,82 @@ public:
     /// Whether this leader can't set the virtual IP, and another node should try. A node that has
     /// failed in the same series doesn't count, so the last one to try remains the leader.
     bool should_leave_for_vip(clock::time_point now) const;
-    /// The process ends: nobody has to wait until it is silent.
+    /// Announces that this process is exiting, so that the peers need not wait for a timeout.
     void say_goodbye(clock::time_point now);
-    /// All members are to stop, and this one has no clients left: to be said again and again until
-    /// the others have none.
+    /// Announces during a cluster-wide shutdown that this node has no clients left. Call it
+    /// repeatedly until the peers have none either.
     void say_rest(clock::time_point now);
-    /// `content` in this member's name, for what is not the consensus's own.
+    /// Adds this node's header to `content`, for messages that are sent outside the consensus.
     member_message message_to(int to, member_message::body content) const;
 
-    /// To be sent now; each may get lost.
+    /// Returns the messages to send now. The network may lose any of them.
     std::vector<member_message> take_messages() { return std::exchange(messages_, {}); }
-    /// To be written now, in the place of the last file and safe from a crash, before on_written().
+    /// Returns the new contents of the state file, if a write is due. The caller replaces the file
+    /// durably, and then calls on_written().
     std::optional<std::string> take_write();
     std::vector<consensus_event> take_events() { return std::exchange(events_, {}); }
     clock::time_point wake_at() const;
 
     enum class role : std::uint8_t { follower, asking, candidate, leader };
     role present_role() const { return role_; }
-    int leader() const { return leader_; }  ///< -1: not known.
+    int leader() const { return leader_; }  ///< Returns -1 if no leader is known.
     std::uint64_t term() const { return memory_.term; }
-    /// This member is the only leader until then, on its own clock. In the past: it is none.
+    /// Returns the end of this node's leader lease, on its own clock; a past time if it has none.
     clock::time_point lease_until() const;
     bool can_decide(clock::time_point now) const { return now < lease_until(); }
-    /// Whether this gate may write to the primary of agreed().
+    /// Returns true if this node's clients may write to the primary of agreed().
     bool may_write(clock::time_point now) const;
-    /// Until when it may, if nothing comes in between.
+    /// Returns when that write permission expires, unless it is renewed or revoked.
     clock::time_point grant_until() const;
-    /// When the last grant ends that this leader has given or inherited, its own one not counted.
+    /// Returns when the last grant expires that this leader has given to a peer or inherited.
     clock::time_point grants_end() const;
-    /// The last state that a majority was known to have; number 0: none since the start.
+    /// Returns the last state that a majority is known to have stored. Its number is 0 if there has
+    /// been none since this process started.
     const agreed_state& agreed() const { return agreed_; }
-    /// The newest state that this member has; it may not be agreed on.
+    /// Returns this node's newest state, which a majority may not have stored yet.
     const agreed_state& newest() const { return memory_.state; }
     const consensus_memory& memory() const { return memory_; }
-    /// Why this member doesn't vote; empty: it does.
+    /// Returns why this node cannot vote, or an empty string if it can.
     std::string mute_reason(clock::time_point now) const;
-    /// How many have to agree now.
+    /// Returns the current size of a quorum.
     std::size_t votes_needed() const;
-    /// What is known of the others; not of oneself.
+    /// Returns the status of all other nodes.
     std::vector<peer_sight> peers() const;
-    /// It has been heard of within two elections, and has not said goodbye.
+    /// Returns true if the peer has sent a message within two election timeouts, and has not
+    /// announced its shutdown.
     bool is_there(const peer_sight& peer, clock::time_point now) const;
-    /// It has gone, or waits for the others to stop.
+    /// Returns true if the peer is gone, or has no clients left in a cluster-wide shutdown.
     bool is_at_rest(const peer_sight& peer, clock::time_point now) const;
-    /// What on_reports() was told, and when.
+    /// These return the arguments of the last on_reports().
     const std::vector<server_report>& reports() const { return reports_; }
     clock::time_point reported_at() const { return reported_at_; }
     int self() const { return config_.self; }
     const std::string& flaw() const { return flaw_; }
-    /// It knows what it has promised, and who the members are.
+    /// Returns true if this node can rely on its stored term and vote, and on its list of nodes.
     bool is_certain() const { return memory_.memory == recall::whole && memory_.is_settled; }
 
 private:
     struct peer {
         peer_sight sight;
-        bool has_told = false;         // what it knows, since this member began to ask
-        bool is_founder = false;       // it had never taken part in an election then
-        bool has_granted = false;      // in this round
-        bool is_lost = false;          // it led, and has said nothing since it was missed
-        clock::time_point answered{};  // when the newest heartbeat was sent that it answered
-        clock::time_point replied{};   // the same, even if the answer was no promise
+        bool has_told = false;         // it has answered a state query since this node began asking
+        bool is_founder = false;       // its term was still 0 in that answer
+        bool has_granted = false;      // it has voted for this node in this round
+        bool is_lost = false;          // it timed out as the leader, and has sent nothing since
+        clock::time_point answered{};  // send time of the last heartbeat it acknowledged as a voter
+        clock::time_point replied{};   // send time of the last heartbeat it answered at all
         state_id on_disk{};
-        state_id confirmed{};                // the same, when it votes
-        clock::time_point grant_asked_at{};  // on its clock
-        clock::time_point grant_sent_at{};   // the newest heartbeat that had one
+        state_id confirmed{};                // like on_disk, but reported as a voter
+        clock::time_point grant_asked_at{};  // on the peer's clock
+        clock::time_point grant_sent_at{};   // send time of the last heartbeat with a grant
         clock::time_point grant_until = clock::time_point::min();
     };
-    /// A proposal of this member.
+    /// A pending proposal of this node.
     struct request {
         std::uint64_t number;
         proposal wanted;
         clock::time_point until;
     };
-    /// A proposal that the leader has got.
+    /// A proposal that this node has received as the leader.
     struct ticket {
         int member;
         std::uint64_t number;
@@ -229,14 +237,14 @@ private:
     void send(int to, member_message::body content);
     void tell(consensus_event::kind what, int member = -1, std::string text = {});
 
-    // Memory and disk.
+    // Persistent state.
     void note_change() { is_changed_ = true; }
     bool is_on_disk(std::uint64_t term, int vote) const;
     void raise_term(std::uint64_t term);
     void adopt(const agreed_state& state);
     void pay_debts();
 
-    // Who may vote: consensus_memory.cpp.
+    // The right to vote: consensus_memory.cpp.
     void compare_lists();
     void look_around();
     void settle();
@@ -296,7 +304,7 @@ private:
     void on(const member_message& from, const member_message::proposal_answer& what);
     void on(const member_message& from, const member_message::farewell& what);
     void on(const member_message& from, const member_message::rest& what);
-    /// These are not for the consensus: see member_orders.
+    /// member_orders handles these messages.
     void on(const member_message&, const member_message::order&) {}
     void on(const member_message&, const member_message::order_answer&) {}
     void pass_on_requests();
@@ -306,36 +314,36 @@ private:
 
     consensus_config config_;
     consensus_rules rules_;
-    std::uint64_t list_;  // fingerprint of the members
+    std::uint64_t list_;  // fingerprint_of() the configured nodes
     std::vector<peer> peers_;
     std::mt19937_64 chance_;
     clock::time_point now_;
     clock::time_point started_;
 
-    consensus_memory memory_;  // as it is to be on disk
-    bool is_changed_ = false;  // since the last write was taken
+    consensus_memory memory_;  // the state file may lag behind this
+    bool is_changed_ = false;  // memory_ has changed since the last take_write()
     bool is_writing_ = false;
     struct {
         std::uint64_t term = 0;
         int vote = -1;
         state_id state{};
-    } written_, on_disk_;  // what is being written, and what is there for certain
+    } written_, on_disk_;  // the write in progress, and the last completed one
     bool has_disk_ = true;
-    clock::time_point write_at_{};  // not before, after a failure
+    clock::time_point write_at_{};  // when a failed write may be retried
 
     role role_ = role::follower;
     int leader_ = -1;
-    clock::time_point heard_at_{};        // the leader
+    clock::time_point heard_at_{};        // when the last heartbeat arrived
     clock::time_point promised_until_{};  // no vote before that ...
     std::uint64_t promised_term_ = 0;     // ... unless the leader of this term has released it
     clock::time_point votes_from_{};
     clock::time_point stand_at_{};
     bool stands_first_ = false;
-    clock::time_point asked_at_{};  // the last round of questions, for a look or a vote
+    clock::time_point asked_at_{};  // start of the current round of pre-votes or votes
     clock::time_point look_at_{};
-    clock::time_point looks_since_{};  // answers to older ones don't count
+    clock::time_point looks_since_{};  // answers to earlier state queries are ignored
     std::uint64_t released_ = 0;
-    int vote_owed_ = -1;  // to this candidate, when the vote is on disk
+    int vote_owed_ = -1;  // the candidate that gets our vote once it is on disk
     clock::time_point vote_asked_at_{};
     std::string flaw_;
     availability availability_ = availability::serving;
@@ -346,22 +354,23 @@ private:
     bool is_ready_ = false;  // a majority has the leader's state
     clock::time_point led_since_{};
     clock::time_point beat_at_{};
-    clock::time_point sent_at_{};       // the last heartbeat
-    clock::time_point confirmed_at_{};  // when the newest was sent that a majority has answered
+    clock::time_point sent_at_{};  // when the last heartbeat was sent
+    // Send time of the last heartbeat that a majority acknowledged.
+    clock::time_point confirmed_at_{};
     clock::time_point lease_until_ = clock::time_point::min();
     std::optional<departure> departure_;
     member_set inherited_holders_;         // these nodes may have a grant of the predecessor ...
     clock::time_point inherited_until_{};  // ... until then
-    std::optional<member_message::status> sent_status_;  // nullopt: it is due
+    std::optional<member_message::status> sent_status_;  // nullopt if it must be sent again
     std::optional<clock::time_point> vip_failed_at_;  // the last failure, unless a success followed
     std::optional<clock::time_point> vip_failing_since_;  // as the leader of this term
 
-    clock::time_point beat_heard_{};  // when the newest heartbeat was sent, on the leader's clock
+    clock::time_point beat_heard_{};  // send time of the last heartbeat, on the leader's clock
     clock::time_point grant_until_ = clock::time_point::min();
     std::uint64_t grant_epoch_ = 0;
     std::vector<server_report> reports_;
     server_set missed_{};
-    bool has_left_ = false;  // has said goodbye: a word behind it would take it back
+    bool has_left_ = false;  // shutdown was announced; any further message would revoke that
     clock::time_point reported_at_{};
 
     std::uint64_t last_request_ = 0;

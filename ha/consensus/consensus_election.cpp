@@ -1,4 +1,4 @@
-// How a member gets to lead, and whom it votes for.
+// Leader election: becoming a candidate, and voting.
 
 #include "ha/consensus/consensus.hpp"
 
@@ -6,7 +6,7 @@
 
 namespace pgtorii::ha {
 
-/// A leader's promise to itself counts too.
+/// Returns true if a promise to a leader forbids this node to vote. A leader is bound to itself.
 bool consensus::is_promised(std::uint64_t released) const
 {
     if (role_ == role::leader) return true;
@@ -33,13 +33,14 @@ void consensus::on(const member_message& from, const question& asked)
         vote_asked_at_ = asked.asked_at;
         return stand_later();
     }
-    // Two whose pre-votes cross would both stand, and split the vote. One of them ends its round.
+    // Two nodes with simultaneous pre-votes would both become candidates and split the vote, so the
+    // lower-ranked one abandons its round.
     const bool is_outranked =
         from.priority != config_.priority ? from.priority > config_.priority : from.from < self();
     if (is_granted && role_ == role::asking && is_outranked) role_ = role::follower;
     member_message::answer answer{
         .to = asked.what, .asked_at = asked.asked_at, .is_granted = is_granted};
-    // Whoever has an older state could not be elected, even if it was the only one to stand.
+    // Send the newer state along: without it, the peer could not win even as the only candidate.
     const bool may_have_state = from.members == list_ && !is_foreign(from);
     if (may_have_state && asked.newest < memory_.state.id) answer.state = memory_.state;
     send(from.from, std::move(answer));
@@ -70,8 +71,8 @@ bool consensus::may_stand(std::uint64_t released) const
     return !config_.is_witness && flaw_.empty() && votes(released);
 }
 
-/// No member that is there is more available, or as available with a higher priority. The leader
-/// isn't counted: another one is needed only when it is lost.
+/// Returns true if no live peer is more available, or as available with a higher priority. The
+/// current leader is ignored, because an election happens only when it has failed.
 bool consensus::is_first_choice() const
 {
     return std::none_of(peers_.begin(), peers_.end(), [this](const peer& each) {
@@ -92,8 +93,8 @@ clock::duration consensus::some(clock::duration most)
 void consensus::stand_later()
 {
     const auto half = config_.times.election / 2;
-    // Enough for the votes of one to arrive before the next one stands. A bit later than the
-    // others' promises to the last leader end.
+    // The random spread lets one candidate collect its votes before the next one starts. The
+    // election begins slightly after the peers' promises to the last leader have expired.
     const auto spread = std::min(half, 2 * config_.times.heartbeat);
     stands_first_ = is_first_choice();
     if (role_ == role::asking) role_ = role::follower;  // or late pre-votes would count
@@ -101,7 +102,8 @@ void consensus::stand_later()
         now_ + 2 * half + spread / 10 + some(spread) + (stands_first_ ? clock::duration{} : half);
 }
 
-/// A member with a higher priority has come since: it gets its chance.
+/// Postpones the election if a preferred peer has appeared since it was scheduled. Returns true in
+/// that case.
 bool consensus::gives_way()
 {
     if (!stands_first_ || is_first_choice()) return false;
@@ -111,8 +113,8 @@ bool consensus::gives_way()
     return true;
 }
 
-/// Pre-vote: in a member that is cut off no term grows, so that nobody must follow it when it is
-/// back.
+/// The pre-vote keeps a partitioned node from raising its term, which would depose the leader when
+/// the node reconnects.
 void consensus::ask_whether()
 {
     role_ = role::asking;
@@ -128,7 +130,7 @@ void consensus::ask_whether()
     count_votes();
 }
 
-/// `released`: the leader of that term has given up its lease for this member.
+/// If `released` is not 0, the leader of that term has given up its lease in favor of this node.
 void consensus::stand(std::uint64_t released)
 {
     raise_term(memory_.term + 1);
@@ -139,7 +141,7 @@ void consensus::stand(std::uint64_t released)
     asked_at_ = now_;
     const auto half = config_.times.election / 2;
     stand_at_ = now_ + half + some(half);
-    beat_at_ = clock::time_point::max();  // the vote for oneself must be on disk
+    beat_at_ = clock::time_point::max();  // this node's own vote must be on disk first
     for (auto& each : peers_) each.has_granted = false;
 }
 

@@ -30,7 +30,7 @@ bool take_members(std::string_view& rest, std::string_view name, member_list& me
     return true;
 }
 
-/// The lines between the version and the checksum.
+/// Parses the lines between the version and the checksum.
 std::optional<consensus_memory> take_memory(std::string_view& rest)
 {
     consensus_memory found;
@@ -61,7 +61,7 @@ std::optional<consensus_memory> take_memory(std::string_view& rest)
     return found;
 }
 
-/// One pgtorii alone has no terms: its epochs tell which of two such memories is newer.
+/// Converts version 1. It has no terms, so the epoch determines which of two states is newer.
 consensus_memory memory_from(const failover_memory& alone)
 {
     consensus_memory found;

@@ -11,29 +11,29 @@
 
 namespace pgtorii::ha {
 
-/// What a member must not forget: with another memory it might vote twice, or for a leader that
-/// doesn't know the last decisions.
+/// The state that a watchdog node keeps on disk. Without it, the node might vote twice in a term,
+/// or for a leader that lacks the latest decisions.
 struct consensus_memory {
     recall memory = recall::fresh;
-    int self = -1;           ///< Whose memory it is. -1: one pgtorii alone wrote it.
-    member_list members{};   ///< By which it votes. Empty: it had none yet.
-    bool is_settled = true;  ///< All of them were known to have that list.
-    /// Members of earlier lists that are on it no more, until it is settled; and how many of them
-    /// could still decide something among themselves.
+    int self = -1;           ///< The node that wrote it; -1 if it was written without a watchdog.
+    member_list members{};   ///< The voting nodes; empty before the first start.
+    bool is_settled = true;  ///< All of those nodes are known to have had this list.
+    /// The nodes that were removed from the list, and how many of them would be a quorum under an
+    /// old list. Both are cleared when the new list is settled.
     member_list former{};
     std::size_t former_majority = 0;
     std::uint64_t term = 0;
-    int vote = -1;  ///< Who got it in this term.
+    int vote = -1;  ///< The node that got this node's vote in `term`.
     agreed_state state{};
     friend bool operator==(const consensus_memory&, const consensus_memory&) = default;
 };
 
-/// Version 3 of the file "pgtorii_ha". Version 2 lacks the line "record", and version 1 is what
-/// failover_memory.hpp has.
+/// Returns the text of the file "pgtorii_ha" in version 3. Version 2 lacks the line "record"; for
+/// version 1, see failover_memory.hpp.
 std::string text_of(const consensus_memory& memory);
 
-/// Reads any version; an empty text is no file. What is damaged, or of a later version, gives a
-/// memory that is `lost`.
+/// Parses any known version; an empty text means that there is no file. A corrupt text or a later
+/// version yields recall::lost.
 consensus_memory read_consensus_memory(std::string_view text);
 
 }  // namespace pgtorii::ha

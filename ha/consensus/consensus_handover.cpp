@@ -8,9 +8,9 @@
 namespace pgtorii::ha {
 namespace {
 
-/// A leader tries to set the virtual IP for so long before it lets another node try.
+/// A leader tries to set the virtual IP for this long before it lets another node try.
 constexpr clock::duration vip_patience = std::chrono::seconds{3};
-/// Failures of two nodes that are less far apart belong to one series.
+/// Failures of different nodes within this interval belong to one series.
 constexpr clock::duration vip_series_length = std::chrono::minutes{10};
 
 /// When the node last failed to set the virtual IP, on this node's clock.
@@ -157,7 +157,7 @@ void consensus::hand_over()
         send(best->sight.id, member_message::handover{});
         lease_until_ = clock::time_point::min();
     } else if (!best->sight.status || !gives_grants()) {
-        // A successor that finds writes closed takes it that no grant is left.
+        // A successor that finds writes forbidden assumes that no grant is outstanding.
         return enter(step::revoking);
     } else if (plan.at == step::polling) {
         return enter(step::renewing);

@@ -1,4 +1,4 @@
-// What a leader does, and what it is to those that follow it.
+// The leader and its followers: heartbeats, leases, write grants and replication.
 
 #include "core/base/always_assert.hpp"
 #include "ha/consensus/consensus.hpp"
@@ -40,7 +40,7 @@ void consensus::step_down(const std::string& why)
     always_assert(role_ == role::leader);
     role_ = role::follower;
     leader_ = -1;
-    // Gates may still have grants, which end before that.
+    // Peers may hold write grants until the lease ends, so do not vote before then.
     if (!is_alone() && lease_until_ > promised_until_) {
         promised_until_ = lease_until_;
         promised_term_ = memory_.term;
@@ -53,14 +53,14 @@ void consensus::step_down(const std::string& why)
     stand_later();
 }
 
-/// Check-quorum: a leader that a majority doesn't hear is none.
+/// Raft's check-quorum: the leader steps down if a majority stops acknowledging its heartbeats.
 void consensus::check_leadership()
 {
     if (now_ - confirmed_at_ >= config_.times.election)
         step_down("it has lost contact with a quorum of watchdog nodes");
 }
 
-/// When the newest heartbeat was sent that a majority has answered.
+/// Returns the send time of the newest heartbeat that a majority has acknowledged.
 clock::time_point consensus::answered_by_majority() const
 {
     std::vector<clock::time_point> times{now_};
@@ -171,7 +171,7 @@ void consensus::on(const member_message& from, const member_message::heartbeat_a
         peer.answered = std::max(peer.answered, rules_.leases_from_sending ? what.sent_at : now_);
         peer.confirmed = std::max(peer.confirmed, what.on_disk);
     }
-    // An older heartbeat that comes later gives no grant any more.
+    // The peer has no grant, and ignores one that arrives late in an older heartbeat.
     if (!what.has_grant && what.sent_at >= peer.grant_sent_at) peer.grant_until = never;
     // The latest answer counts, not the latest time: the peer's clock restarts with its host.
     if (what.sent_at == peer.replied) peer.grant_asked_at = what.grant_asked_at;
@@ -205,11 +205,11 @@ void consensus::on(const member_message& from, const member_message::heartbeat& 
 {
     if (is_foreign(from)) forget();
     if (from.term < memory_.term) {
-        // So that it learns the term, and steps down.
+        // The reply carries the current term, which makes the stale leader step down.
         return send(from.from, member_message::heartbeat_answer{.sent_at = what.sent_at});
     }
     if (from.term > memory_.term) raise_term(from.term);
-    if (role_ == role::leader) return raise_term(memory_.term + 1);  // by half of the votes each
+    if (role_ == role::leader) return raise_term(memory_.term + 1);  // split brain by half votes
     if (leader_ != from.from)
         follow(from.from);
     else if (what.sent_at <= beat_heard_)

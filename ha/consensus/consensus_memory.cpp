@@ -1,4 +1,4 @@
-// Whether a member may vote: what it knows of its own promises, and of the list of members.
+// Decides whether a node may vote after its state file was lost or the list of nodes has changed.
 
 #include "ha/consensus/consensus.hpp"
 
@@ -8,8 +8,8 @@
 
 namespace pgtorii::ha {
 
-/// The members are those of the configuration. If the file names others, they may still elect
-/// somebody by the old list.
+/// Adopts the configured list of nodes. Removed nodes are remembered, because they could still
+/// elect a leader under the old list.
 void consensus::compare_lists()
 {
     const auto before = std::exchange(memory_.members, config_.members);
@@ -31,7 +31,7 @@ void consensus::compare_lists()
     note_change();
 }
 
-/// Asks all others what they know: for oneself, and to see who is there.
+/// Asks all peers for their term and state. This also shows which of them are alive.
 void consensus::look_around()
 {
     look_at_ = now_ + (is_certain() ? config_.times.election : 2 * config_.times.heartbeat);
@@ -44,7 +44,7 @@ void consensus::look_around()
     }
 }
 
-/// Why this member can't know what it may vote for; empty: it does.
+/// Returns why this node does not yet know enough to vote safely, or an empty string.
 std::string consensus::doubt() const
 {
     if (memory_.former.size() >= std::max<std::size_t>(memory_.former_majority, 1)) {
@@ -57,7 +57,7 @@ std::string consensus::doubt() const
     const auto all = config_.members.size();
     const auto told = count([](const peer& each) { return each.has_told; });
     const auto founders = count([](const peer& each) { return each.has_told && each.is_founder; });
-    // The first start of a cluster: some members may come later.
+    // At the first start of a cluster a majority is enough, and the other nodes may join later.
     const bool is_founding = memory_.memory == recall::fresh && founders == told &&
                              told + 1 > all / 2 && now_ >= started_ + 2 * config_.times.election;
     if (told < peers_.size() && !is_founding) {
@@ -67,7 +67,8 @@ std::string consensus::doubt() const
         }
         return "it is waiting for the state of these watchdog nodes:" + missing;
     }
-    // What a majority has agreed on is known to one of any so many members.
+    // Every majority includes at least one of any `all - all / 2` nodes, so these have each
+    // decision.
     const auto knowing = count([](const peer& each) { return each.sight.memory == recall::whole; });
     if (memory_.memory == recall::lost && !is_alone() && knowing < all - all / 2)
         return "too many watchdog nodes have lost their state file; delete pgtorii_ha on all nodes "
@@ -75,12 +76,12 @@ std::string consensus::doubt() const
     return {};
 }
 
-/// Ends the doubts when all that must be known is known. The others have told their terms and
-/// states, and what is newer was taken over.
+/// Restores the right to vote once enough peers have sent their terms and states. Any newer term or
+/// state has been adopted by then.
 void consensus::settle()
 {
     if (is_certain() || !doubt().empty()) return;
-    // It may have voted in the last term that it has heard of: that vote is spent.
+    // This node may already have voted in the current term, so mark its vote as used.
     if (memory_.memory != recall::whole) memory_.vote = config_.self;
     memory_.memory = recall::whole;
     memory_.is_settled = true;
@@ -89,7 +90,7 @@ void consensus::settle()
     note_change();
 }
 
-/// The others are of another cluster than this member's file.
+/// Discards the stored state, because it belongs to a different cluster than the leader's.
 void consensus::forget()
 {
     if (role_ == role::leader) step_down("it belongs to another cluster");
@@ -105,8 +106,8 @@ void consensus::forget()
     for (auto& each : peers_) each.has_told = false;
 }
 
-/// The wait after a start stands for forgotten promises. None of them is of a later term than a
-/// leader that was heard since, so that leader's release ends the wait.
+/// The wait after startup covers promises that the restart has erased. None of them has a later
+/// term than a leader that has sent a heartbeat since, so that leader's release ends the wait.
 bool consensus::votes(std::uint64_t released) const
 {
     const bool is_released = released != 0 && released == promised_term_;

@@ -1,4 +1,4 @@
-// What a member wants to be decided goes to the leader, again and again until it has answered.
+// Proposals: a node resends each one to the leader until it is answered.
 
 #include "ha/consensus/consensus.hpp"
 
@@ -37,7 +37,7 @@ void consensus::end_request(std::uint64_t number, const std::string& refusal)
                        .number = number});
 }
 
-/// The leader knows which of them it has already got.
+/// Sends all pending proposals to the leader, which ignores duplicates.
 void consensus::pass_on_requests()
 {
     if (leader_ < 0) return;
@@ -62,7 +62,7 @@ void consensus::take_proposal(int member, const member_message::proposal_request
         if (known->is_answered) send_answer(*known);
         return;
     }
-    if (!is_ready_) return;  // it is asked again
+    if (!is_ready_) return;  // the sender will retry
     if (tickets_.size() == ticket_count_max) {
         const auto oldest = std::find_if(tickets_.begin(), tickets_.end(),
                                          [](const ticket& each) { return each.is_answered; });

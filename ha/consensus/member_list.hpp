@@ -7,20 +7,20 @@
 
 namespace pgtorii::ha {
 
-/// One pgtorii, or one witness, that has a vote.
+/// A voting watchdog node: a pgtorii process or a witness.
 struct member {
     int id = 0;         ///< The N of hostnameN.
-    std::string place;  ///< Where it is reached: host and ports, without a blank.
+    std::string place;  ///< Its host and ports, without spaces.
     friend bool operator==(const member&, const member&) = default;
 };
 
-/// All members, by ascending id.
+/// All watchdog nodes, by ascending ID.
 using member_list = std::vector<member>;
 
 inline constexpr std::size_t member_count_max = 128;
 inline constexpr std::size_t place_bytes_max = 300;
 
-/// Tells lists apart: never zero, and the same on every machine.
+/// Returns a hash of the list that is never zero, and is the same on every machine.
 inline std::uint64_t fingerprint_of(const member_list& members)
 {
     std::uint64_t sum = 0xcbf29ce484222325;  // FNV-1a

@@ -14,10 +14,10 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr std::uint32_t magic = 0x70677431;  // "pgt1": the version of this form is its last letter
+constexpr std::uint32_t magic = 0x70677431;  // "pgt1"; the last character is the format version
 constexpr std::size_t report_count_max = agreed_state::server_count_max;
 
-/// Appends numbers, the low byte first.
+/// Serializes values in little-endian byte order.
 class writer {
 public:
     template <class Number>
@@ -60,7 +60,7 @@ private:
     }();
 };
 
-/// Takes the same off. After the first thing that doesn't fit all is zero, and cause() names it.
+/// Parses the output of `writer`. After the first error, reads return defaults and cause() is set.
 class reader {
 public:
     explicit reader(std::span<const std::byte> input) : rest_(input) {}
@@ -108,7 +108,7 @@ public:
     clock::duration length(std::string_view name)
     {
         const auto value = number<std::int64_t>(name);
-        if (value < 0) fail(name);  // also keeps differences of two from overflowing
+        if (value < 0) fail(name);  // also keeps subtractions from overflowing
         return clock::duration{cause_.empty() ? value : 0};
     }
     state_id id(std::string_view name)
@@ -161,7 +161,7 @@ server_set take_set(reader& in, std::string_view name)
     return low | server_set{in.number<std::uint64_t>(name)} << 64;
 }
 
-// One pair for each kind of message: they must name the same fields in the same order.
+// Each message type has a put() and a take(), which must handle the same fields in the same order.
 
 void put(writer& out, const message::question& asked)
 {
@@ -339,7 +339,7 @@ void take(reader& in, message::succession& what)
     what.grant_length = in.length(bad_succession);
 }
 
-/// Reads the body that has this place in the variant.
+/// Reads the alternative of the body that has this index in the variant.
 template <std::size_t... Index>
 message::body take_body(reader& in, std::size_t index, std::index_sequence<Index...>)
 {

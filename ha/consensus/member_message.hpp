@@ -20,14 +20,14 @@
 
 namespace pgtorii::ha {
 
-/// Some of the watchdog nodes, by their ids.
+/// A set of watchdog nodes, indexed by ID.
 using member_set = std::bitset<member_count_max>;
 
-/// What a member still knows of what it has promised.
+/// The condition of a node's state file, which holds its term and vote.
 enum class recall : std::uint8_t {
-    whole,  ///< All of it: its file was read, and is written.
-    fresh,  ///< It has no file: the first start, or the file was deleted.
-    lost,   ///< Its file was damaged, or another member's.
+    whole,  ///< The file was read, or has been rebuilt from the peers.
+    fresh,  ///< There is no file: this is the first start, or it was deleted.
+    lost,   ///< The file was corrupt, or belonged to another node.
 };
 
 /// Whether a node takes clients. The leader should be a node with the lowest value.
@@ -39,18 +39,18 @@ inline bool accepts_clients(availability state)
     return state <= availability::draining;
 }
 
-/// What one member has seen of one server, at its last looks.
+/// One watchdog node's latest health check result for one server.
 struct server_report {
     enum class finding : std::uint8_t { answers, refuses, unreachable };
 
     int node = 0;
     finding found = finding::answers;
-    std::uint32_t failure_count = 0;  ///< Rounds of checks in a row that have found nobody.
-    std::chrono::milliseconds age{};  ///< Since the last look ended.
+    std::uint32_t failure_count = 0;  ///< Consecutive health checks that got no response.
+    std::chrono::milliseconds age{};  ///< The time since the last probe.
     friend bool operator==(const server_report&, const server_report&) = default;
 };
 
-/// What an administrator, or a member by itself, wants to be decided.
+/// A change that an administrator or a node asks the leader to make.
 struct proposal {
     enum class kind : std::uint8_t {
         detach,
@@ -68,7 +68,7 @@ struct proposal {
     friend bool operator==(const proposal&, const proposal&) = default;
 };
 
-/// What an administrator wants all members to do, each for itself.
+/// An administrator's cluster-wide command, which each node executes locally.
 enum class member_order : std::uint8_t {
     reload,
     rotate_log,
@@ -81,21 +81,21 @@ inline bool is_stop(member_order what)
     return what >= member_order::stop_smart;
 }
 
-/// What members say to each other. Times of a clock go there and back, and mean something to their
-/// sender only.
+/// The bodies of messages between watchdog nodes. A timestamp is echoed in the reply, and is
+/// meaningful only to the node that created it.
 namespace member_talk {
 
-/// Asks for a vote, or only what the receiver knows.
+/// Requests a vote, a pre-vote, or only the receiver's term and state.
 struct question {
     enum class kind : std::uint8_t {
-        look,      ///< Who are you, and what do you know?
-        pre_vote,  ///< Would you vote for me in the next term?
-        vote,      ///< Vote for me in this term.
+        look,      ///< Requests the receiver's term and state.
+        pre_vote,  ///< Asks whether the receiver would vote for the sender in the next term.
+        vote,      ///< Requests a vote in this term.
     };
     kind what = kind::look;
     clock::time_point asked_at{};
-    state_id newest{};           ///< That the sender has.
-    std::uint64_t released = 0;  ///< The leader of this term has given up all that it held.
+    state_id newest{};           ///< The version of the sender's state.
+    std::uint64_t released = 0;  ///< The term whose leader has given up its lease, or 0.
     friend bool operator==(const question&, const question&) = default;
 };
 
@@ -103,48 +103,48 @@ struct answer {
     question::kind to = question::kind::look;
     clock::time_point asked_at{};
     bool is_granted = false;
-    std::optional<agreed_state> state{};  ///< When it is newer than the asking member's.
+    std::optional<agreed_state> state{};  ///< Set if it is newer than the requester's state.
     friend bool operator==(const answer&, const answer&) = default;
 };
 
-/// From the leader to all, again and again.
+/// The leader sends this to all peers periodically.
 struct heartbeat {
     clock::time_point sent_at{};
-    state_id agreed{};  ///< A majority has it on disk.
-    /// The receiver may write to the primary of `epoch` until so long after it asked.
+    state_id agreed{};  ///< The state that a majority has stored.
+    /// The receiver may write to the primary of `grant_epoch` for this long after `grant_asked_at`.
     std::chrono::nanoseconds grant_length{};
     clock::time_point grant_asked_at{};
     std::uint64_t grant_epoch = 0;
-    bool is_closed = false;               ///< It may not, even if it had a grant.
-    server_set missed{};                  ///< Most members can't reach these: no gate uses them.
-    std::optional<agreed_state> state{};  ///< When the receiver doesn't have it.
+    bool is_closed = false;  ///< Forbids writes, and revokes any earlier grant.
+    server_set missed{};     ///< Most nodes cannot reach these servers, so no node uses them.
+    std::optional<agreed_state> state{};  ///< Set if the receiver has not stored it yet.
     friend bool operator==(const heartbeat&, const heartbeat&) = default;
 };
 
 struct heartbeat_answer {
-    clock::time_point sent_at{};  ///< Of the heartbeat.
+    clock::time_point sent_at{};  ///< Echoes heartbeat::sent_at.
     state_id on_disk{};
-    bool counts = false;  ///< The sender votes, and keeps its promises.
+    bool counts = false;  ///< The sender can vote, so its answer counts toward the quorum.
     bool has_grant = false;
-    clock::time_point grant_asked_at{};  ///< The epoch of the clock: it wants none.
+    clock::time_point grant_asked_at{};  ///< Zero if the sender wants no write grant.
     std::vector<server_report> reports{};
     friend bool operator==(const heartbeat_answer&, const heartbeat_answer&) = default;
 };
 
-/// The leader stops: the receiver is to take its place at once.
+/// The leader steps down, and asks the receiver to start an election at once.
 struct handover {
     friend bool operator==(const handover&, const handover&) = default;
 };
 
 struct proposal_request {
-    std::uint64_t number = 0;  ///< Among those of its sender.
+    std::uint64_t number = 0;  ///< Unique for the sender.
     proposal wanted{};
     friend bool operator==(const proposal_request&, const proposal_request&) = default;
 };
 
 struct proposal_answer {
     std::uint64_t number = 0;
-    std::string refusal{};  ///< Empty: a majority has it on disk.
+    std::string refusal{};  ///< The error; empty if a majority has stored the change.
     friend bool operator==(const proposal_answer&, const proposal_answer&) = default;
 };
 
@@ -152,47 +152,47 @@ struct farewell {
     friend bool operator==(const farewell&, const farewell&) = default;
 };
 
-/// From the member that an administrator has asked to all others.
+/// A cluster-wide command. The node that received it from the administrator sends it to all peers.
 struct order {
-    std::uint64_t number = 0;  ///< Among those of its sender.
+    std::uint64_t number = 0;  ///< Unique for the sender.
     member_order what = member_order::reload;
     friend bool operator==(const order&, const order&) = default;
 };
 
 struct order_answer {
     std::uint64_t number = 0;
-    std::string refusal{};  ///< Empty: it is done, or has begun.
+    std::string refusal{};  ///< The error; empty if the command has finished or begun.
     friend bool operator==(const order_answer&, const order_answer&) = default;
 };
 
-/// All members are to stop, and the sender has no clients left. It votes until the others are so
-/// far, too.
+/// The sender has no clients left in a cluster-wide shutdown. It keeps voting until its peers have
+/// none either.
 struct rest {
     friend bool operator==(const rest&, const rest&) = default;
 };
 
-/// What the sender can do at present. It is sent to all nodes when it changes, and with each look.
-/// A node that sends it also understands `succession`.
+/// The sender's current capabilities. They are sent to all nodes when they change, and with each
+/// state query. A node that sends this message also understands `succession`.
 struct status {
     bool can_vote = false;
     bool can_lead = false;
     server_set unreachable{};  ///< The servers that the sender can't reach.
     /// Time since the sender last failed to set the virtual IP; nullopt if it has not failed.
     std::optional<clock::duration> vip_failure_age{};
-    availability state = availability::serving;  ///< Only another value is encoded.
+    availability state = availability::serving;  ///< Omitted on the wire if `serving`.
     friend bool operator==(const status&, const status&) = default;
 };
 
 /// As `handover`, but the grants stay valid, and the receiver must count them as its own.
 struct succession {
     member_set holders{};            ///< The nodes that may still have a grant.
-    clock::duration grant_length{};  ///< On the sender's clock, until the last of them ends.
+    clock::duration grant_length{};  ///< Until the last grant expires, on the sender's clock.
     friend bool operator==(const succession&, const succession&) = default;
 };
 
 }  // namespace member_talk
 
-/// One message from a member to another.
+/// A message between two watchdog nodes.
 struct member_message {
     static constexpr std::size_t bytes_max = 64 * 1024;
     static constexpr std::size_t refusal_bytes_max = 1000;
@@ -217,7 +217,7 @@ struct member_message {
     int from = 0;
     int to = 0;
     std::uint64_t cluster = 0;  ///< agreed_state::cluster of the sender; zero: it has none yet.
-    std::uint64_t members = 0;  ///< fingerprint_of() its configured list.
+    std::uint64_t members = 0;  ///< fingerprint_of() the sender's configured nodes.
     std::uint64_t term = 0;
     int priority = 1;
     recall memory = recall::whole;
@@ -236,7 +236,7 @@ inline bool is_extension(const member_message& message)
 /// Returns the message for a node that can't read status::state: see reads_availability().
 member_message without_availability(member_message message);
 
-/// Why bytes are no message: for the log.
+/// The reason why a message could not be decoded, for the log.
 struct unreadable {
     std::string_view cause;
 };
@@ -248,7 +248,7 @@ struct unreadable {
     throw std::logic_error{std::string{error.cause}};
 }
 
-/// At most bytes_max bytes.
+/// Serializes a message into at most member_message::bytes_max bytes.
 std::vector<std::byte> encode(const member_message& message);
 
 /// Reads one message that fills `input`. The sender is not trusted: every length and number is

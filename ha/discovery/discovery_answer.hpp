@@ -15,7 +15,7 @@ struct listed_server {
     bool is_configured = false;                      ///< It is a backend of pgpool.conf.
 };
 
-/// What a source of backend_discovery returns.
+/// The server list from a source of backend_discovery.
 struct discovery_answer {
     std::vector<listed_server> servers{};
     std::string failure{};  ///< Empty if the source has responded.

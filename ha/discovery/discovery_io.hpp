@@ -28,7 +28,7 @@ public:
     /// Reconfigures the monitor, too. The caller has drained the nodes of displaced_by().
     void reconfigure(monitor::settings_ptr settings);
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
-    /// Takes each answer that the failover's client of Patroni gets.
+    /// Receives each member list that the Patroni client has fetched.
     void on_members(const patroni_answer& answer);
 
     /// See reconciler.
@@ -52,10 +52,10 @@ private:
     node_tests tests_;
     runtime::tls_context_ptr tls_;
     reconciler reconciler_;
-    std::vector<discovered_node> nodes_;  // as the monitor has them
+    std::vector<discovered_node> nodes_;  // as last passed to the monitor
     dns_source dns_;
     query_source query_;
-    std::uint32_t query_generation_ = 0;  // of the primary
+    std::uint32_t query_generation_ = 0;  // the primary's connection generation
     std::string failure_;
     bool is_paused_ = false;
     runtime::timer wake_;

@@ -11,8 +11,8 @@
 
 namespace pgtorii::ha {
 
-/// Turns the answers of a source into nodes. A node is a host and port, and keeps its ID until it
-/// is removed. Times never go back.
+/// Turns the server lists of a source into nodes. A node is a host and port, and keeps its ID until
+/// it is removed. The `now` arguments must not decrease.
 class reconciler {
 public:
     using node_test = std::function<bool(int node)>;
@@ -20,8 +20,8 @@ public:
     /// A node is drained when this many answers in a row, one period apart, have lacked it.
     static constexpr int miss_count_min = 3;
 
-    /// Returns the nodes that `next` leaves no place for: it has another source, or a backend with
-    /// their ID or their address. A backend with both takes the node over instead.
+    /// Returns the nodes that conflict with `next`: it has another source, or a backend with their
+    /// ID or their address. A backend with both takes the node over instead.
     std::vector<int> displaced_by(const config::settings& next) const;
     /// Drops the nodes that the settings displace or take over.
     void configure(const config::settings& settings);
@@ -32,9 +32,9 @@ public:
     /// are no longer used, or after recovery_timeout.
     void retire(const node_test& must_stay, const node_test& is_used, clock::time_point now);
 
-    /// In the order of their IDs.
+    /// Returns the nodes in ID order.
     std::vector<discovered_node> nodes() const;
-    /// Returns the ID of the server; -1 if it is no discovered node.
+    /// Returns the ID of the server, or -1 if it is not a discovered node.
     int id_of(const listed_server& server) const;
 
 private:

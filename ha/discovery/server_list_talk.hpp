@@ -17,7 +17,8 @@ public:
 
     /// `default_port` applies to rows without a port.
     void ask(std::string_view sql, int default_port);
-    /// The last result set, or what is wrong with it. Server errors are in refusal().
+    /// Returns the last result set, or the reason why it is invalid. Server errors are in
+    /// refusal().
     const discovery_answer& answer() const { return answer_; }
 
 private:

@@ -36,7 +36,7 @@ public:
     /// Keeps its connection, and ignores `server` and `tls`, until close() or a failure.
     runtime::awaitable<discovery_answer> ask(node_config server, runtime::tls_context_ptr tls,
                                              std::string sql, int default_port);
-    /// Not during ask().
+    /// Must not be called during ask().
     void close();
 
 private:

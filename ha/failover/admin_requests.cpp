@@ -71,7 +71,7 @@ void admin_requests::show_pause()
     event.hint = "Run pcp_resume_failover to resume it.";
 }
 
-/// Returns nullopt while a server that has just started may yet prove fit.
+/// Returns nullopt while further probes may show that a newly started server can be attached.
 std::optional<outcome> admin_requests::attach(const server_evidence& server,
                                               clock::time_point since)
 {
@@ -113,8 +113,7 @@ std::optional<outcome> admin_requests::attach(const server_evidence& server,
         return refuse(
             "Its WAL has diverged from the primary's. Run pg_rewind or pcp_recovery_node.");
     if (node.state == node_state::serving) return outcome{};
-    // The health check of a node that was down follows its probe; that of a detached one is
-    // skipped.
+    // Wait for the health check that follows the probe. A detached node gets no health checks.
     if (!is_fit && server.answers && is_on_timeline && !server.is_detached &&
         !has_passed(since + probe_timeout))
         return std::nullopt;

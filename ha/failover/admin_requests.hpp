@@ -5,7 +5,7 @@
 
 namespace pgtorii::ha {
 
-/// pcp_detach_node, pcp_attach_node, pcp_promote_node, and the pause of automatic failover.
+/// Handles pcp_detach_node, pcp_attach_node, pcp_promote_node, and pausing automatic failover.
 class admin_requests : machine_part {
 public:
     struct pending_request {

@@ -9,7 +9,8 @@ class commit_alerts : machine_part {
 public:
     struct memory {
         std::optional<clock::time_point> commits_wait_since{};
-        std::optional<clock::time_point> externals_since{};  ///< Enough to block a failover.
+        /// Since when there are enough external synchronous standbys to block a failover.
+        std::optional<clock::time_point> externals_since{};
         bool has_warned_of_externals = false;
     };
 

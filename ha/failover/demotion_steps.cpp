@@ -17,12 +17,12 @@
 namespace pgtorii::ha {
 namespace {
 
-// All three count from the start of restart_command.
-/// For the old primary to stop accepting connections.
+// These three timeouts run from the start of restart_command.
+// The time for the old primary to stop accepting connections.
 constexpr std::chrono::seconds shutdown_begin_limit{10};
-/// For it to run again. Clients wait 30 s by default.
+/// The time for the old primary to run again. Clients wait 30 s by default.
 constexpr std::chrono::seconds restart_limit{20};
-/// The same while it reports that it is shutting down or starting up.
+/// Replaces restart_limit while the server reports that it is shutting down or starting up.
 constexpr std::chrono::seconds slow_restart_limit{60};
 
 /// A standby reconnects within wal_retrieve_retry_interval, 5 s by default.
@@ -69,8 +69,8 @@ bool switchover_steps::begin_demotion()
     return true;
 }
 
-/// The server's own answer shows whether it was restarted, not the result of the command. A machine
-/// that has taken over this step does not run the command, which may still be running elsewhere.
+/// A probe, not the result of the command, shows whether the server was restarted. A new process or
+/// leader that resumes this step does not run the command, which may still be running elsewhere.
 bool switchover_steps::restart()
 {
     if (!primary()) return call_off("the primary is no longer configured");
@@ -124,7 +124,7 @@ bool switchover_steps::await_restart(const server_evidence& old)
     return take_candidate(*planned());
 }
 
-/// The old primary is a standby, and has replayed all its WAL.
+/// Runs once the old primary is a standby and has replayed all its WAL.
 bool switchover_steps::await_shutdown_checkpoint(const server_evidence& old)
 {
     if (!step_.demoted_at) step_.demoted_at = when_.now;

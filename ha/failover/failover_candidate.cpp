@@ -13,7 +13,7 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr std::uint64_t default_lag_max = 1024 * 1024;  // Patroni's
+constexpr std::uint64_t default_lag_max = 1024 * 1024;  // Patroni's default
 
 using server_list = std::vector<const server_evidence*>;
 
@@ -27,7 +27,8 @@ server_list servers_where(const cluster_evidence& seen, Predicate is_wanted)
     return found;
 }
 
-/// A script has no limit, as in Pgpool-II; but Pgpool-II never chooses a node that is down.
+/// With failover_command there is no default limit, as in Pgpool-II. That excludes nodes that are
+/// down, which Pgpool-II never chooses.
 std::uint64_t lag_limit(const failover_config& config, node_state state)
 {
     if (config.lag_max >= 0) return static_cast<std::uint64_t>(config.lag_max);
@@ -101,7 +102,7 @@ bool vouches_for(const server_evidence& standby, const server_evidence& promoted
            (end <= promoted.facts.fork_lsn || (!last.empty() && standby.facts.last_commit == last));
 }
 
-/// Returns why a server that was promoted by others is not adopted; empty if it is.
+/// Returns why a server that was promoted outside pgtorii is not adopted; empty if it is.
 std::string objection_to_promoted(const cluster_record& record, const cluster_evidence& seen,
                                   const failover_config& config, const server_evidence& promoted,
                                   clock::time_point lost_at)
@@ -124,7 +125,7 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
     if (!is_lossless && config.promotes() && record.plan.step != plan_step::promoting &&
         record.plan.commands_run.empty() && choose_candidate(record, seen, config, true).node >= 0)
         return fmt::format("Node {} was promoted, but a standby has more WAL.", id);
-    // A promotion after the loss of the primary is a decision of whoever made it.
+    // A promotion after the primary failed was deliberate, so it is accepted.
     if (promoted.progress.standby_at > lost_at) return {};
     if (node.state == node_state::former_primary && facts.timeline == record.timeline)
         return fmt::format("Node {} is a former primary.", id);
@@ -132,7 +133,8 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
     const auto standbys =
         servers_where(seen, [&](const auto& each) { return is_current_standby(record, each); });
     if (node.history == node_history::diverged) {
-        // The primary's last answer may be seconds old, so that a later witness is needed.
+        // The primary's last answer may be seconds old, so a more recent source must confirm the
+        // end of its WAL.
         const bool has_witness = old.is_writable() || std::ranges::any_of(standbys, [](auto* each) {
                                      return each->progress.streamed_to_end;
                                  });

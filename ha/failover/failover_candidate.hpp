@@ -7,16 +7,16 @@
 #include <cstdint>
 #include <string>
 
-/// Which server may become the primary, and what that costs. Pure functions.
+/// Pure functions that choose the new primary and estimate the data loss.
 namespace pgtorii::ha {
 
 struct candidate {
     int node = -1;         ///< -1: none is safe.
-    std::string reason{};  ///< Why none is; or what speaks against the chosen one.
-    int next_best = -1;    ///< If none is: the server that an administrator would name.
+    std::string reason{};  ///< Why no server is safe, or a warning about the chosen one.
+    int next_best = -1;    ///< If none is safe, the server to suggest to the administrator.
 };
 
-/// What is lost if a server replaces the recorded primary.
+/// The data that is lost if a server replaces the recorded primary.
 struct wal_loss {
     std::uint64_t bytes = 0;
     commit_proof proof{};
@@ -42,8 +42,8 @@ struct wal_transfer {
 wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& seen,
                                  const failover_config& config, bool needs_replay);
 
-/// Chooses among the servers that were promoted by others. The recorded primary has been lost since
-/// `lost_at`. Returns no reason if there is no such server.
+/// Chooses among the servers that were promoted outside pgtorii. The recorded primary has been down
+/// since `lost_at`. The reason is empty if there is no such server.
 candidate choose_promoted(const cluster_record& record, const cluster_evidence& seen,
                           const failover_config& config, clock::time_point lost_at);
 

@@ -7,7 +7,7 @@
 namespace pgtorii::ha {
 namespace {
 
-/// Scripts look for these where there is no server.
+/// Scripts expect an empty quoted string where there is no server.
 constexpr std::string_view no_text = "\"\"";
 
 std::string number_of(const node_config* server)

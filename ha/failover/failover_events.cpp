@@ -1,4 +1,4 @@
-// What the log and the history say about decisions.
+// The log messages and history events of failover_machine.
 
 #include "ha/failover/machine_part.hpp"
 
@@ -54,7 +54,7 @@ failover_record* machine_part::find_event(std::uint64_t number)
     return found == record_.events.end() ? nullptr : &*found;
 }
 
-/// Shows what the event waits for, and logs that whenever it changes.
+/// Marks the event as blocked, and logs the reason whenever it changes.
 void machine_part::block(failover_record& event, std::string message, std::string detail,
                          std::string hint)
 {
@@ -95,7 +95,7 @@ void machine_part::clear_alert(const std::string& kind)
     }
 }
 
-/// Names only a command that works in the present state.
+/// Returns a hint that suggests only commands that would work in the current state.
 std::string machine_part::hint_to_promote(int node) const
 {
     const auto* const server = seen_.find(node);

@@ -18,7 +18,7 @@ using namespace std::chrono_literals;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-/// What the other nodes of a watchdog report arrives without a call.
+/// The reports of other watchdog nodes trigger no callback, so they are polled.
 constexpr clock::duration votes_period = 100ms;
 /// In a switchover, transactions at the other nodes of a watchdog get this long to end.
 constexpr clock::duration leaving_pause = 500ms;
@@ -112,7 +112,7 @@ void failover::update_role()
     if (!agreed && next == role_) return;
     term_ = term;
     role_ = next;
-    // A node that has observed on its own goes back to what was agreed.
+    // A follower discards its local observations and uses the agreed record.
     auto record = next == role::following ? record_of(members_->agreed())
                   : agreed                ? merged_with(*agreed)
                                           : machine_.record();
@@ -124,7 +124,7 @@ void failover::update_role()
     if (next == role::following || next == role::deciding) discards_status_ = false;
 }
 
-/// Returns the record to go on with, when no leader keeps the agreed one current.
+/// Returns the record to continue with when this node is not following a leader.
 cluster_record failover::merged_with(const agreed_state& agreed)
 {
     const auto& config = servers_.state().config();
@@ -136,7 +136,8 @@ cluster_record failover::merged_with(const agreed_state& agreed)
     }
     const std::pair version{record.term, record.serial};
     const bool is_whole = record.serial != 0 && record.primary >= 0;
-    // A leader goes by what was agreed, so that it runs the scripts for what it has only observed.
+    // A new leader starts from the agreed record, so that it runs the scripts for changes that it
+    // had only observed.
     const bool is_binding =
         version > version_ || (role_ == role::deciding && needs_leader(config.failover));
     const bool differs = record.plan.is_active() || own.plan.is_active() ||
@@ -163,14 +164,14 @@ void failover::restart_machine(cluster_record record)
                not_promotable("another watchdog node has become the leader"));
 }
 
-/// The servers as this node sees them; for a leader, as the nodes do together.
+/// Returns this node's probe results. On the leader they are combined with the peers' votes.
 cluster_evidence failover::evidence()
 {
     auto seen = servers_.state().evidence();
     return term_ == 0 ? seen : members_->judged(std::move(seen));
 }
 
-/// Returns when the machine wants its next step.
+/// Runs one step of the machine, and returns the time of the next one.
 awaitable<clock::time_point> failover::decide()
 {
     auto made = machine_.step(evidence(), servers_.state().config(),
@@ -219,7 +220,8 @@ void failover::publish(const cluster_record& record)
     show_events();
 }
 
-/// Without a leader no record can say that a failover is due, so this node shows it by itself.
+/// Publishes the events. Without a leader a blocked failover cannot be recorded, so this node adds
+/// a local event for it.
 void failover::show_events()
 {
     const auto& record = servers_.state().decided();
@@ -284,7 +286,8 @@ awaitable<order_result> failover::result_of(failover_order order)
 {
     using enum failover_order::kind;
     if (order.is_exclusive) co_return co_await run_exclusively(std::move(order));
-    // After a restart, the stored record would promise more than the primary does.
+    // Otherwise, after a restart, the stale record would claim a stronger guarantee than the
+    // primary gives.
     if (order.what == set_standby_names && order.node == order.other && !members_ &&
         file_.is_behind())
         co_return order_result{

@@ -29,12 +29,13 @@ namespace pgtorii::ha {
 /// In a watchdog the leader decides and the quorum stores; the other nodes publish what was agreed.
 class failover {
 public:
-    /// What a change of primary needs of this process's sessions.
+    /// The operations on this process's sessions that a change of primary needs.
     struct sessions {
-        /// Returns when no transaction is open on the node; or, after `limit`, who has one.
+        /// Waits until no transaction is open on the node. After `limit`, returns a description of
+        /// the remaining ones.
         std::function<runtime::awaitable<std::string>(int node, std::chrono::milliseconds limit)>
             leave;
-        /// Returns when every worker has the present view.
+        /// Returns when every worker has the current view.
         std::function<runtime::awaitable<void>()> synchronize;
     };
 
@@ -45,7 +46,7 @@ public:
     void start();
     void stop() { tasks_.stop(); }
     runtime::awaitable<void> join() { return tasks_.join(); }
-    /// Before start(), and after a reload.
+    /// Sets the TLS contexts. Call it before start() and after a reload.
     void use_tls(const runtime::tls_contexts& tls);
     void reconfigure(const config::settings& settings) { patroni_.configure(settings); }
     void share_members(patroni::listener with) { patroni_.share_members(std::move(with)); }
@@ -68,20 +69,21 @@ public:
         return node == machine_.record().primary || node == machine_.record().plan.candidate;
     }
 
-    /// Returns when the command has taken effect, or why it has not. In a watchdog, for the leader.
+    /// Waits until the command has taken effect, or returns its error. In a watchdog cluster, only
+    /// the leader accepts commands.
     runtime::awaitable<outcome> request(admin_request asked);
     /// See failover_machine::preview(). Works on any watchdog node.
     switchover_preview preview(int node);
 
-    /// The nodes of the watchdog have agreed on another state.
+    /// Receives a new state that the watchdog nodes have agreed on.
     void adopt(const agreed_state& agreed);
 
 private:
     enum class role : std::uint8_t {
         deciding,   ///< The only pgtorii, or the watchdog's leader.
         following,  ///< A leader keeps the record current.
-        observing,  ///< No leader does: standbys are tracked in memory, and the primary stays.
-        /// The same where pgtorii promotes nothing: it follows the servers without a quorum.
+        observing,  ///< Without a leader: standbys are tracked in memory, and the primary stays.
+        /// Without a leader, if pgtorii never promotes: the node follows the roles of the servers.
         independent,
     };
 
@@ -107,26 +109,26 @@ private:
     failover_board& board_;
     sessions clients_;
     watchdog* members_;
-    bool discards_status_;  // until a leader's record has been taken or written
+    bool discards_status_;  // -D applies until a leader's record is adopted or written
     runtime::tls_context_ptr tls_;
     record_file file_;
     patroni patroni_;
-    std::shared_ptr<idle_connections> idle_;  // while a switchover lasts
-    std::function<void()> kill_restart_;      // of the last restart_command
+    std::shared_ptr<idle_connections> idle_;  // kept during a switchover
+    std::function<void()> kill_restart_;      // kills the last restart_command
 
     role role_ = role::deciding;
-    std::uint64_t term_ = 0;  // in which this node leads
+    std::uint64_t term_ = 0;  // the term in which this node leads, or 0
     std::optional<agreed_state> incoming_;
     bool is_agreed_current_ = false;  // the present leader has written the agreed record
     std::pair<std::uint64_t, std::uint64_t> version_;  // term and serial of the last stored record
     failover_machine machine_;
-    std::uint64_t machine_number_ = 0;  // results for an earlier one don't count
+    std::uint64_t machine_number_ = 0;  // results for an earlier machine are ignored
     std::optional<failover_record> no_quorum_;
 
     bool has_news_ = false;
     bool is_storing_ = false;
-    bool is_script_running_ = false;  // an exclusive one
-    std::size_t script_count_ = 0;    // that are running or about to run
+    bool is_script_running_ = false;  // an exclusive script is running
+    std::size_t script_count_ = 0;    // scripts that are running or about to run
     runtime::timer wake_;
     std::deque<failover_order> queue_;
     runtime::timer queue_wake_;

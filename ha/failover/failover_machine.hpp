@@ -13,14 +13,14 @@ struct switchover_preview {
     outcome refused{};
 };
 
-/// Makes every decision about the servers: takes the record, evidence, results and requests, and
-/// returns the next record and actions. Knows no socket, timer or clock.
+/// Makes every decision about the servers: takes the record, probe results, order results and
+/// requests, and returns the next record and actions. It uses no socket, timer or clock.
 ///
-/// All that safety depends on is in the record. The other members are timers and orders under way,
-/// so that a new machine can continue from any stored record, in this process or in another.
+/// All state that safety depends on is in the record. The other members are timers and running
+/// orders, so a new machine can continue from any stored record, in this process or in another.
 ///
 /// Each step is checked by is_legal_transition(). A candidate is chosen on probes that began after
-/// the last session stopped writing and the standbys were sealed.
+/// the last session stopped writing and the standbys were sealed (cut off from the old primary).
 class failover_machine {
 public:
     /// Ignores answers to probes that began before `since`: the record may be newer than those.
@@ -39,8 +39,8 @@ public:
     const cluster_record& record() const { return shared_.record; }
     /// Whether a plan is under way and not blocked.
     bool is_at_work() const { return is_plan_at_work(record()); }
-    /// Judges a promotion of `node`, or of the best standby if that is -1. Omits the checks that
-    /// need further queries.
+    /// Predicts the outcome of promoting `node`, or the best standby if that is -1. Omits the
+    /// checks that need further queries.
     switchover_preview preview(int node, const cluster_evidence& seen, const cluster_config& config,
                                moment when) const;
 

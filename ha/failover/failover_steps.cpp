@@ -1,4 +1,4 @@
-// The first steps of a failover: closing and choosing.
+// The first steps of a failover: stopping writes, and choosing the candidate.
 
 #include "ha/failover/plan_steps.hpp"
 
@@ -39,7 +39,7 @@ bool failover_steps::begin_if_lost()
     const auto found = condition();
     const auto& server = *primary();
     if (found == primary_condition::fit || found == primary_condition::unknown) {
-        // It does not serve, and is not marked down: it stays unless there is a replacement.
+        // A primary that is unusable but not marked down is kept unless there is a replacement.
         if (!server.has_failed && !server.stays_closed) return false;
         for (const auto& each : seen_.servers) poll(each, {});
         const bool has_standby = may_replace_primary() &&
@@ -140,7 +140,7 @@ bool failover_steps::choose()
     if (is_fetching_wal()) return false;
     const bool needs_replay = has_passed(step_.begun + replay_patience);
     const auto transfer = choose_wal_transfer(record_, seen_, rules(), needs_replay);
-    // Replication goes on while no promotion is in sight.
+    // Standbys are sealed only if a promotion is imminent; otherwise replication continues.
     const int likely =
         transfer.to >= 0 ? transfer.to : choose_candidate(record_, seen_, rules(), false).node;
     if (likely >= 0 && reason_to_wait(likely).empty() &&
@@ -197,7 +197,7 @@ std::string failover_steps::reason_to_wait(int node)
                            own_.promotion_failure.empty() ? "" : ": " + own_.promotion_failure);
     if (!own_.promotion_failure.empty() && !has_passed(own_.candidates[node].retry_at))
         return fmt::format("Node {} could not be promoted: {}.", node, own_.promotion_failure);
-    // After a power cut, machines boot in any order. A failover that has sealed is past that.
+    // After a power failure, hosts boot in any order. This wait is over once a standby is sealed.
     const bool is_booting = rules().failover_command.empty() && !primary()->is_detached &&
                             own_.sealing_plan != record_.plan.event &&
                             primary()->progress.answered_at == clock::time_point{};
@@ -225,7 +225,7 @@ bool failover_steps::choose_named()
         return call_off("an administrator chose the old primary");
     }
     if (next->is_writable()) return adopt(*next);
-    // This administrator has not been shown what it would cost.
+    // The administrator has not yet been warned of this data loss.
     if (const auto loss = loss_with(record_, seen_, *next);
         !own_.named->is_forced && !loss.proof.risk.empty()) {
         answer(not_promotable(loss.proof.risk));

@@ -1,4 +1,4 @@
-// What the log and the history say about the cost of a change of primary.
+// Reports the data loss of a change of primary in the log and in the event history.
 
 #include "ha/failover/plan_runner.hpp"
 
@@ -30,7 +30,8 @@ wal_loss plan_runner::assess_loss(const server_evidence& successor)
     return loss;
 }
 
-/// Returns sentences, each after a space, on what the old primary had and the new one lacks.
+/// Describes the slots and synchronous settings that the old primary had and the new one lacks.
+/// Each sentence begins with a space.
 std::string plan_runner::handicaps_of(const server_evidence& successor) const
 {
     std::string text;

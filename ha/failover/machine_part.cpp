@@ -30,7 +30,8 @@ machine_part::machine_part(const machine_part& step, const cluster_evidence& see
 std::uint64_t machine_part::give(failover_order order)
 {
     if (const auto* const server = seen_.find(order.node)) order.seal = server->facts.seal;
-    // A deposed leader may have probed the seal of its successor.
+    // A deposed leader may have seen a seal that its successor set. Changing the record forces a
+    // write before the order runs, and a deposed leader fails that write.
     using enum failover_order::kind;
     if (!order.seal.empty() &&
         (order.what == unseal || order.what == follow || order.what == restore))
@@ -41,7 +42,8 @@ std::uint64_t machine_part::give(failover_order order)
     return shared_.order_count;
 }
 
-/// Whether the command of this parameter, or without one any SQL, runs for the node (-1: for any).
+/// Returns true if the script of `parameter` is running for the node (-1 for any node). Without a
+/// parameter, tests for SQL orders instead.
 bool machine_part::is_busy(int node, std::string_view parameter) const
 {
     return std::ranges::any_of(shared_.running, [&](const auto& each) {
@@ -103,13 +105,14 @@ bool machine_part::are_all_fresh(clock::time_point since)
     bool is_waiting = false;
     for (const auto& each : seen_.servers) {
         if (!each.config.is_configured || is_fresh(each, since)) continue;
-        // A server that is down refuses at once, or hangs.
+        // A down server either refuses the connection at once or hangs, so wait only briefly for
+        // it.
         is_waiting = is_waiting || !each.has_failed || !has_passed(since + 100ms);
     }
     return !is_waiting || has_passed(since + probe_timeout);
 }
 
-/// Returns the evidence in which an answer to an earlier probe counts as none.
+/// Returns the probe results, with answers from before `since` treated as missing.
 cluster_evidence machine_part::evidence_since(clock::time_point since) const
 {
     auto recent = seen_;
@@ -124,7 +127,7 @@ void machine_part::poll(const server_evidence& server, clock::time_point since)
     out_.probes.emplace_back(server.id(), server.looked_at + pause);
 }
 
-/// Asks for a step at `limit` if that is still ahead.
+/// Returns true if `limit` has passed. Otherwise schedules a step for that time.
 bool machine_part::has_passed(clock::time_point limit)
 {
     if (when_.now >= limit) return true;

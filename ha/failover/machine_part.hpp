@@ -17,7 +17,7 @@
 
 namespace pgtorii::ha {
 
-/// What one step of failover_machine asks for. The record is stored before any of it is done.
+/// The output of one step of failover_machine. The driver stores the record before it acts on this.
 struct decision {
     std::vector<failover_order> orders;
     std::vector<log_text> log;
@@ -29,13 +29,13 @@ struct decision {
 
 struct running_order {
     failover_order order;
-    std::string parameter{};  ///< Of a command.
-    std::uint64_t event = 0;  ///< It ends with the order.
+    std::string parameter{};  ///< For a script, the name of its configuration parameter.
+    std::uint64_t event = 0;  ///< The event that ends together with the order.
     std::optional<order_result> result{};
 };
 
-/// The base of the parts of failover_machine. A part lives for one step, and refers to that step's
-/// input and output. What it needs in later steps is in its `memory`, which no other part sees.
+/// The base class of the parts of failover_machine. A part lives for one step, and refers to that
+/// step's input and output. It keeps state between steps in its private `memory`.
 class machine_part {
 public:
     struct shared_memory {
@@ -44,12 +44,13 @@ public:
         bool is_observer = false;
         std::map<std::uint64_t, running_order> running{};
         std::uint64_t order_count = 0;
-        std::map<int, clock::time_point> changed_at{};  ///< A node's state or history.
+        /// When each node's state or history last changed.
+        std::map<int, clock::time_point> changed_at{};
     };
 
     machine_part(shared_memory& shared, const cluster_evidence& seen, const cluster_config& config,
                  moment when, decision& out);
-    /// The same step with other evidence.
+    /// Copies `step`, but uses different probe results.
     machine_part(const machine_part& step, const cluster_evidence& seen);
 
     void say(config::message_level level, std::string message, std::string detail = {},

@@ -18,8 +18,7 @@ void node_states::degenerate(int node, node_state next, std::string kind, std::s
     const bool was_serving = record_.node(node).state == node_state::serving;
     const int old_main = main_node(node);
     set_state(node, next);
-    // Without a primary %P would be -1, which Pgpool-II's sample script takes for a call to
-    // promote.
+    // Without a primary %P would be -1, which makes Pgpool-II's sample script promote a standby.
     const bool lacks_primary = config_.compares_histories() && !record_.has_history;
     if (!was_serving || rules().has_manager || is_observer_ || lacks_primary) return;
     say(message_level::log,
@@ -51,9 +50,9 @@ void node_states::fail_back(int node)
         fmt::format("=== Failback done. reconnect host {} ===", place_of(node)));
 }
 
-/// The next server with the id of a removed backend starts as a new node. Until the primary has
-/// answered, the entry may be needed to choose one. The synchronous role goes when the list
-/// changes.
+/// Resets the entries of removed backends, so that a server that reuses an ID starts as a new node.
+/// This waits until the primary has answered, because an entry may be needed to choose one. The
+/// synchronous role is cleared when the list changes.
 void node_states::forget_removed_nodes()
 {
     if (record_.plan.is_active() ||
@@ -101,7 +100,8 @@ void node_states::track_standby(const server_evidence& server)
 {
     const int id = server.id();
     auto& node = record_.edit(id);
-    // While the primary tells nothing, synchronous_standby_names may come to match any standby.
+    // While the primary cannot be queried, synchronous_standby_names may change to match any
+    // standby.
     const bool may_confirm = record_.sync.count > 0 && primary() && primary()->is_unverified;
     if (may_confirm && !record_.sync.is_owned) node.sync = sync_role::member;
     const auto name = standby_name_of(record_, server);
@@ -112,7 +112,7 @@ void node_states::track_standby(const server_evidence& server)
         node.history = history;
         return;
     }
-    // A primary sends only WAL that it has. A later answer of it decides.
+    // A standby cannot be ahead of its primary, so wait for a newer probe of the primary.
     if (primary()->progress.answered_at < server.progress.answer_ended) {
         if (node.history != node_history::diverged) node.history = history;
         if (server.progress.returned_at > primary()->progress.answered_at)
@@ -140,7 +140,7 @@ bool node_states::seems_ahead(const server_evidence& standby) const
            facts.lsn != 0 && standby.facts.lsn > facts.lsn;
 }
 
-/// A server that is not in recovery, and not the primary.
+/// Handles a server that is not in recovery, but is not the primary.
 void node_states::track_writable(const server_evidence& server)
 {
     const int id = server.id();
@@ -149,7 +149,8 @@ void node_states::track_writable(const server_evidence& server)
     if (is_old || is_foreign(record_, server.facts)) {
         node.history = node_history::unknown;
     } else {
-        // Only a later answer of the primary refutes it: the primary may just have been replaced.
+        // It is a false primary only if a later probe finds the recorded primary still writable,
+        // because that may just have been replaced.
         const auto found = condition();
         const bool is_in_office =
             found == primary_condition::fit ||
@@ -173,7 +174,7 @@ void node_states::track_writable(const server_evidence& server)
     if (next == node_state::false_primary) add_event("false primary", id, cause).outcome = "done";
 }
 
-/// A node that was out of service returns when it streams from the primary.
+/// Reattaches a node that is out of service once it streams from the primary.
 void node_states::track_return(const server_evidence& server)
 {
     const int id = server.id();
@@ -199,7 +200,7 @@ void node_states::track_return(const server_evidence& server)
         poll(server, changed_at(id));
         if (server.facts.is_receiving && !is_current) poll(*primary(), changed_at(id));
     }
-    // A WAL receiver that its sender refuses lives for a moment. Log shipping has none.
+    // A rejected WAL receiver exists for a moment, so it must be seen twice. Log shipping has none.
     const bool gets_wal =
         server.facts.is_receiving
             ? server.progress.is_steady
@@ -207,7 +208,7 @@ void node_states::track_return(const server_evidence& server)
     const bool streams = has_primary && is_current && server.is_standby() && !server.is_lost &&
                          gets_wal && !node.must_follow && !is_busy(id, "failover_command");
     if (node.state == node_state::serving) return;
-    // A standby that is ahead has a WAL receiver, too, although it can't replay what that gets.
+    // A standby that is ahead of the primary has a WAL receiver too, but cannot replay its WAL.
     if (streams && server.facts.is_receiving && seems_ahead(server)) {
         is_fresh(*primary(), server.progress.answer_ended);
         return;
@@ -215,7 +216,8 @@ void node_states::track_return(const server_evidence& server)
     if (needs_attach ? may_fail_back(id, streams) : streams) fail_back(id);
 }
 
-/// auto_failback. A node that is lost again within the interval has to stream that long first.
+/// Applies auto_failback_interval: a node that fails again within it must first stream for that
+/// long.
 bool node_states::may_fail_back(int node, bool streams)
 {
     auto& times = own_[node];
@@ -252,7 +254,7 @@ void node_states::choose_fixed_primary()
     if (old && is_observer_) return;  // the leader runs the script
     const bool is_streaming = config_.mode == config::clustering_mode::streaming_replication;
     if (flagged >= 0 && (rules().failover_command.empty() || !is_streaming)) return;
-    // No subscriber is written to in the place of a publisher that an administrator has detached.
+    // Writes never move to a subscriber when an administrator has detached the publisher.
     if (is_logical && (!seen_.is_complete || (old && !old->is_standby() &&
                                               (old->is_detached || own_[old->id()].is_reserved))))
         return;
@@ -260,7 +262,7 @@ void node_states::choose_fixed_primary()
         if (!each.config.is_configured) continue;
         if (is_logical && !old && each.is_detached && each.is_writable()) return;
         if (!serves(each.id())) continue;
-        // At the start the lowest that is there wins, not the first that answers.
+        // At startup the live node with the lowest ID wins, not the first that answers.
         if (config_.is_raw() && !old && !each.was_probed()) return;
         if (config_.is_raw() ? !each.was_probed() : !each.is_writable()) continue;
         if (old && !is_logical && record_.node(old->id()).state != node_state::detached)
@@ -274,7 +276,7 @@ void node_states::choose_fixed_primary()
 
 void node_states::detach(int node)
 {
-    // A plan runs the script for a primary with a history.
+    // In streaming replication, the failover plan runs the script for the primary.
     if (node == record_.primary && config_.compares_histories())
         return set_state(node, node_state::detached);
     degenerate(node, node_state::detached, "standby detached", "An administrator has detached it.");

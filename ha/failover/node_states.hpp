@@ -4,11 +4,11 @@
 
 namespace pgtorii::ha {
 
-/// The state of each node that no plan deals with, and the scripts that run when it changes.
+/// Tracks the state of nodes outside a failover plan, and runs the scripts for state changes.
 class node_states : machine_part {
 public:
     struct node_memory {
-        bool is_reserved = false;  ///< A publisher that was detached, until it serves again.
+        bool is_reserved = false;  ///< A detached publisher keeps its role until it is reattached.
         std::optional<clock::time_point> streaming_since{};
         std::optional<clock::time_point> failed_back_at{};
     };

@@ -29,7 +29,7 @@ bool is_plan_at_work(const cluster_record& record)
     });
 }
 
-/// Takes over what the previous process or leader has left unfinished.
+/// Resumes the work that the previous process or leader left unfinished.
 void plan_runner::resume()
 {
     const auto& plan = record_.plan;
@@ -40,7 +40,7 @@ void plan_runner::resume()
         if (event.is_open_pause()) continue;
         if (event.outcome == failover_record::in_progress && event.number != plan.event)
             event.outcome = "interrupted";
-        if (event.is_open()) event.hint.clear();  // so that this log gets the warning, too
+        if (event.is_open()) event.hint.clear();  // so that this process logs the warning too
     }
     if (!plan.is_active() || plan.step == plan_step::promoting || plan.is_restarting()) return;
     if (plan.is_switchover)
@@ -190,7 +190,7 @@ failover_record& plan_runner::plan_event()
     return added;
 }
 
-/// The earliest sign that the primary was lost.
+/// Returns the time of the earliest sign that the primary had failed.
 clock::time_point plan_runner::lost_at() const
 {
     const auto begun = record_.plan.is_active() ? own_.plan_begun : when_.now;
@@ -229,7 +229,7 @@ bool plan_runner::is_demoted(const server_evidence& server) const
            server.is_standby() && !is_foreign(record_, server.facts);
 }
 
-/// False while it replays its own WAL, or if its data directory was replaced.
+/// Returns false while the server replays its own WAL, or if its data directory was replaced.
 bool plan_runner::has_all_wal(const server_evidence& demoted) const
 {
     auto needed = std::max(record_.replicated_lsn, record_.sync.confirmed_lsn);
@@ -258,8 +258,8 @@ void plan_runner::follow_manager()
         return tracking_.start_history(*leader);
     }
     if (follow_new_address(*leader)) return;
-    // A member that is cut off from the others may report a leader of the past. The report is
-    // current if Patroni has rewound the recorded primary to that leader.
+    // A partitioned Patroni member may report a former leader. The report is current if Patroni has
+    // rewound the recorded primary to follow that leader.
     const bool is_older =
         !is_foreign(record_, leader->facts) && leader->facts.timeline < record_.timeline;
     if (is_older && !(primary() && streams_from(record_, seen_, *primary(), *leader))) return;
@@ -359,10 +359,10 @@ bool plan_runner::finish(const server_evidence& server)
             fmt::format("Stop it, and run pcp_recovery_node {}, or pgtorii rejoin on its host.",
                         old));
     }
-    return false;  // the evidence is older than this record
+    return false;  // the probe results predate this record
 }
 
-/// standby_upkeep restores what the plan has changed on servers.
+/// Cancels the plan. standby_upkeep then undoes its changes on the servers.
 bool plan_runner::call_off(const std::string& why)
 {
     enter(plan_step::none);

@@ -17,33 +17,35 @@ public:
     struct step_progress {
         clock::time_point begun{};
         std::vector<std::uint64_t> awaited{};
-        std::optional<order_result> result{};  ///< Of all awaited orders; a failure prevails.
-        clock::time_point ended{};             ///< When the last of them ended.
+        std::optional<order_result> result{};  ///< The combined result; any failure prevails.
+        clock::time_point ended{};             ///< When the last awaited order ended.
         std::uint64_t target_lsn = 0;
         int attempt_count = 0;
         std::optional<clock::time_point> demoted_at{};  ///< The old primary was seen as a standby.
         std::string seal{};                             ///< The token of this step's seals.
         std::map<int, seal_state> sealed{};             ///< By node.
-        std::vector<int> fetched{};  ///< Those that were told to fetch WAL up to `target_lsn`.
+        /// The nodes that were ordered to fetch WAL up to `target_lsn`.
+        std::vector<int> fetched{};
         clock::time_point fetched_at{};
-        std::string seal_failure{};  ///< The last one.
+        std::string seal_failure{};  ///< The last error from sealing a standby.
 
-        /// Earlier probes do not show what the orders have done.
+        /// Returns the time from which probes show the effects of this step's orders.
         clock::time_point settled() const { return std::max(begun, ended); }
     };
-    /// pcp_promote_node
+    /// A candidate that pcp_promote_node has named.
     struct named_candidate {
         admin_request asked;
-        bool is_forced = false;  ///< The failover was blocked when it came.
+        bool is_forced = false;  ///< The failover was blocked when the request arrived.
     };
     struct candidate_memory {
-        clock::time_point retry_at{};    ///< Of its promotion.
-        std::uint64_t safe_in_plan = 0;  ///< change_plan::event: it had all synchronous commits.
-        std::string unproven{};          ///< commit_proof::gap() at that time.
+        clock::time_point retry_at{};  ///< When its promotion may be retried.
+        /// The change_plan::event in which it was found to have all synchronous commits.
+        std::uint64_t safe_in_plan = 0;
+        std::string unproven{};  ///< commit_proof::gap() at that time.
         /// change_plan::end_lsn of its canceled switchover, while the old primary cannot commit.
         std::uint64_t last_commit_lsn = 0;
     };
-    /// Of fence_command, which an administrator can waive.
+    /// The progress of fence_command, which an administrator can waive.
     enum class fence_state : std::uint8_t { due, succeeded, waived };
     struct memory {
         step_progress step;
@@ -51,10 +53,10 @@ public:
         std::optional<named_candidate> named{};
         std::vector<std::pair<std::uint64_t, outcome>> answers{};
         std::map<int, candidate_memory> candidates{};
-        std::string demotion_conninfo{};         ///< Not stored, for its password.
-        fence_state fencing = fence_state::due;  ///< In this plan.
+        std::string demotion_conninfo{};  ///< Not in the record, because it may contain a password.
+        fence_state fencing = fence_state::due;  ///< Reset for each plan.
         std::uint64_t sealing_plan = 0;   ///< change_plan::event, once a standby has its seal.
-        std::string promotion_failure{};  ///< The last one in this plan.
+        std::string promotion_failure{};  ///< The last promotion error in this plan.
     };
 
     plan_runner(const machine_part& step, memory& own, primary_tracking& tracking,
@@ -66,14 +68,14 @@ public:
           nodes_(nodes)
     {
     }
-    /// The same with other evidence.
+    /// Copies `plan`, but uses different probe results.
     plan_runner(const plan_runner& plan, const cluster_evidence& seen)
         : plan_runner(machine_part{plan, seen}, plan.own_, plan.tracking_, plan.nodes_)
     {
     }
 
     void resume();
-    /// Returns whether the present step has waited for the order.
+    /// Returns true if the current step was waiting for the order.
     bool on_result(const running_order& ended);
     void follow_manager();
     void update();

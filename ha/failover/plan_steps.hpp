@@ -56,7 +56,7 @@ private:
     bool is_candidate_ready() const;
 };
 
-/// The last two steps of both.
+/// Fencing and promotion, which end both a failover and a switchover.
 class promotion_steps : plan_runner {
 public:
     using plan_runner::plan_runner;

@@ -52,7 +52,8 @@ void primary_tracking::check_restart()
         is_fresh(*server, when_.now);
 }
 
-/// Whether a restored primary stays: a manager has moved its name, or no server has what it lacks.
+/// Returns true if a primary that has lost WAL is kept: a cluster manager has pointed its host name
+/// at another server, or no standby has the missing WAL.
 bool primary_tracking::accepts_restore() const
 {
     if (!record_.is_restored || !primary()->is_writable() || primary()->is_lost ||
@@ -69,11 +70,11 @@ bool primary_tracking::accepts_restore() const
     });
 }
 
-/// Drops a history that the configured servers have nothing to do with.
+/// Discards the recorded history if the configured servers belong to a different cluster.
 void primary_tracking::forget_other_cluster(const std::function<void()>& end_plan)
 {
     if (!record_.has_history || is_observer_ || (primary() && !seen_.is_complete)) return;
-    // Another cluster may have taken the addresses. Only Patroni can tell: see follow_manager().
+    // Another cluster may have reused the addresses. Only Patroni knows: see follow_manager().
     if (primary() && primary()->config.is_discovered) return;
     int count = 0;
     int foreign_count = 0;
@@ -108,7 +109,8 @@ void primary_tracking::forget_other_cluster(const std::function<void()>& end_pla
     if (is_remade) record_.slots.clear();
     for (auto& node : record_.nodes) {
         auto state = node.state == node_state::detached ? node.state : node_state::serving;
-        // That the primary was removed from the configuration is no reason to trust these.
+        // Former and false primaries stay out of service even if the primary was removed from the
+        // configuration.
         const bool was_primary =
             node.state == node_state::former_primary || node.state == node_state::false_primary;
         if (was_primary && !is_remade && (count > 1 || config_.discovers()))
@@ -145,8 +147,8 @@ void primary_tracking::find_first_primary()
         assume_silent_primary();
 }
 
-/// If all servers but one are standbys, the one that is down was their primary. Of several that
-/// are down, it is the one that a state file without a history names.
+/// If all servers except one are standbys, assumes that the down server was their primary. If
+/// several are down, uses the one that a state file without a history names.
 void primary_tracking::assume_silent_primary()
 {
     const server_evidence* silent = nullptr;
@@ -168,7 +170,7 @@ void primary_tracking::assume_silent_primary()
     assumed.facts = {};
     assumed.facts.system_identifier = newest->facts.system_identifier;
     assumed.facts.timeline = newest->facts.timeline;
-    // Its setting is not known. If all standbys respond, it costs nothing to assume the worst.
+    // The primary's setting is unknown. If all standbys respond, assuming the worst costs nothing.
     assumed.facts.synchronous_names = silent_count == 1 ? "*" : newest->facts.synchronous_names;
     start_history(assumed);
 }
@@ -202,7 +204,7 @@ void primary_tracking::start_history(const server_evidence& server)
     own.history = node_history::current;
     own.must_follow = own.must_move = false;
     if (own.state != node_state::detached) own.state = node_state::serving;
-    // What an earlier pgtorii has done to the setting is not known.
+    // An earlier process may have left a change of synchronous_standby_names unfinished.
     if (rules().owns_standby_names() && (facts.may_alter_system || !server.answers))
         record_.sync = {.is_owned = true, .is_changing = true};
     else
@@ -252,7 +254,8 @@ void primary_tracking::set_primary(const server_evidence& server)
     clear_alert("asynchronous");
 }
 
-/// The primary's name has moved to a promoted standby, or it has gone through an archive recovery.
+/// Handles a new timeline on the primary: its host name now leads to a promoted standby, or it has
+/// gone through an archive recovery.
 void primary_tracking::take_new_timeline(const server_evidence& server)
 {
     const auto message =
@@ -287,7 +290,7 @@ void primary_tracking::track_primary()
     if (server.facts.lsn != 0) note_positions(server);
 }
 
-/// A server that comes back with less WAL is noticed only against these positions.
+/// Records the LSNs that later reveal whether a restarted server has lost WAL.
 void primary_tracking::note_positions(const server_evidence& server)
 {
     auto& latest = own_.unstored ? *own_.unstored : own_.unstored.emplace();

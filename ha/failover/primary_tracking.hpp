@@ -6,7 +6,7 @@
 
 namespace pgtorii::ha {
 
-/// How the record gets a primary, and what it keeps of that primary's answers.
+/// Finds the first primary, and keeps the primary's timeline and LSNs in the record up to date.
 class primary_tracking : machine_part {
 public:
     /// cluster_record::lsn, synchronous_set::confirmed_lsn and cluster_record::replicated_lsn

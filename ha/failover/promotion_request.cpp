@@ -20,7 +20,7 @@ outcome plan_runner::refuses_promotion(const server_evidence& server) const
     if (is_plan_at_work(record_) &&
         (own_.named || plan.is_switchover || plan.step > plan_step::choosing))
         return not_promotable("promote node operation is in progress");
-    // A slip of the node id must not discard the commits of a cluster that works.
+    // A mistyped node ID must not discard the commits of a working cluster.
     const bool is_past =
         is_foreign(record_, server.facts) || server.facts.timeline < record_.timeline;
     if (server.is_writable() && is_past && (!plan.is_active() || is_plan_at_work(record_)))
@@ -65,7 +65,8 @@ void plan_runner::name_candidate(const admin_request& asked)
         return;
     }
     if (!is_blocked) return;
-    // The administrator answers for the old primary, and for a candidate that was told to promote.
+    // The administrator takes responsibility for the old primary, and for a candidate whose
+    // promotion was already ordered.
     if (plan.step == plan_step::fencing) own_.fencing = fence_state::waived;
     if (plan.step == plan_step::promoting && plan.candidate != asked.node && planned()) {
         auto& abandoned = record_.edit(plan.candidate);

@@ -14,7 +14,7 @@ using config::message_level;
 using order_kind = failover_order::kind;
 
 constexpr clock::duration promotion_retry_pause = 5s;
-/// pcp_promote_node returns then, although the plan goes on.
+/// pcp_promote_node returns after this time, although the plan continues.
 constexpr clock::duration promote_answer_limit = 60s;
 
 }  // namespace
@@ -61,7 +61,7 @@ bool promotion_steps::is_unprepared() const
     return rules().owns_standby_names() && !record_.plan.is_prepared;
 }
 
-/// The server's own answer shows whether a promotion has worked, not the result of the order.
+/// A probe, not the result of the order, shows whether the promotion has succeeded.
 bool promotion_steps::promote()
 {
     auto& plan = record_.plan;
@@ -104,7 +104,7 @@ bool promotion_steps::promote()
             own_.promotion_failure);
         return give_up_candidate(own_.promotion_failure);
     }
-    // A promotion can't be taken back, so that a request with an unknown fate is repeated.
+    // A promotion cannot be undone, so a request with an unknown outcome is repeated.
     if (!step_.result || has_passed(step_.ended + promotion_retry_pause)) {
         ++step_.attempt_count;
         await({.what = order_kind::promote, .node = next->id()});
@@ -155,8 +155,8 @@ bool promotion_steps::await_promotion(const server_evidence& next)
     return false;
 }
 
-/// No session has written to the candidate. Should it turn out promoted, it is judged like any
-/// server that others have promoted.
+/// No session has written to the candidate. If it turns out to be promoted, it is treated like any
+/// server that was promoted outside pgtorii.
 bool promotion_steps::give_up_candidate(const std::string& why)
 {
     if (planned()) record_.edit(planned()->id()).was_abandoned = true;

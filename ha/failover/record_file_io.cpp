@@ -37,16 +37,17 @@ record_file::record_file(runtime::executor home, const config::settings& setting
 
 runtime::awaitable<void> record_file::store(const cluster_record& record)
 {
-    // Never two at a time: the older text must not come last.
+    // Writes must not overlap, or an older text could replace a newer one.
     if (writing_ && !writing_->is_over()) co_return;
-    // Should this file become part of a watchdog, the highest epoch counts as the newest state.
+    // If this node later joins a watchdog, the highest epoch counts as the newest state.
     consensus_memory memory;
     memory.state = with_record({}, record);
     memory.state.id.number = record.epoch;
     writing_.emplace(
         home_, [path = path_, text = text_of(memory), is_obsolete = record.epoch != stored_epoch_] {
             auto problem = config::replace_own_file(path, text);
-            // No record is safer than one that names a former primary, and a full disk allows this.
+            // A missing file is safer than one that names a former primary, and unlink() works on a
+            // full disk.
             if (problem && is_obsolete) ::unlink(path.c_str());
             return problem;
         });

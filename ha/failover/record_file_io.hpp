@@ -11,11 +11,11 @@
 
 namespace pgtorii::ha {
 
-/// Reads pgtorii_ha of any version. Returns an empty record, and logs why, if it can't be used.
-/// Blocks: for the start.
+/// Reads any version of pgtorii_ha. If the file is unusable, logs why and returns an empty record.
+/// It blocks, so call it only at startup.
 cluster_record load_record(const config::settings& settings);
 
-/// pgtorii_ha of one pgtorii without a watchdog. Control thread only.
+/// Writes the state file pgtorii_ha when there is no watchdog. Control thread only.
 class record_file {
 public:
     record_file(runtime::executor home, const config::settings& settings,

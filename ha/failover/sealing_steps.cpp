@@ -25,7 +25,7 @@ bool failover_steps::needs_seal(const server_evidence& server) const
     const bool is_member = node.sync == sync_role::member;
     if (is_member && record_.sync.is_owned) return true;
     if (std::ranges::count(step_.fetched, server.id()) > 0) return true;
-    // A cascaded standby stops with its sender, and stays with it.
+    // A cascaded standby gets no more WAL once its upstream is sealed, and keeps following it.
     const auto* const sender = sender_of(record_, seen_, server);
     return !(sender && sender->is_standby()) && (is_member || node.state != node_state::detached);
 }

@@ -10,7 +10,7 @@ namespace {
 
 /// The default of max_wal_size.
 constexpr std::uint64_t copy_allowance_bytes_min = std::uint64_t{1} << 30;
-/// Of max_replication_slots, for pg_basebackup and the like.
+/// The part of max_replication_slots that is left free for pg_basebackup and the like.
 constexpr int spare_slot_count = 2;
 /// The rest of the record is for slots that are in use.
 constexpr std::size_t copy_count_max = cluster_record::slot_count_max * 3 / 4;
@@ -98,8 +98,8 @@ struct slot_planner {
                record.slots.size() < copy_count_max;
     }
 
-    /// Only a new slot is without the xmin of its last user. It begins at the last checkpoint, so
-    /// the old one stays while an absent standby can still catch up by it.
+    /// Only recreating a slot clears the xmin of its last user. A new slot begins at the last
+    /// checkpoint, so the old one is kept while an absent standby can still catch up from it.
     void update_copy(const slot_row& copy, std::uint64_t needed, bool is_owner_present)
     {
         const auto target = std::clamp(std::max(needed, copy.restart_lsn), oldest_lsn(), here.lsn);

@@ -15,7 +15,7 @@
 /// record, a copy is a created_slot without a standby, so that it is dropped unless is_kept_copy().
 namespace pgtorii::ha {
 
-/// By node. A server is missing unless it answered as the primary, or as a standby.
+/// Indexed by node ID. It has only servers that answered as the primary or as a standby.
 using slot_surveys = std::map<int, slot_survey>;
 
 /// Whether pgtorii, and not a script or another manager, is responsible for the slots.

@@ -13,9 +13,10 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::chrono::seconds slot_round_period{5};
-/// While no server has a slot. A standby that begins to use one gets a new WAL receiver.
+/// The period while no server has a slot. A standby that begins to use one restarts its WAL
+/// receiver, which triggers a round.
 constexpr std::chrono::seconds slotless_round_period{300};
-/// After a change of the topology.
+/// The minimum interval between rounds when the topology changes.
 constexpr std::chrono::seconds slot_round_pause{1};
 
 }  // namespace
@@ -38,7 +39,8 @@ void slot_rounds::on_result(const running_order& ended)
             fmt::format("could not maintain the replication slots on node {}", node), result.cause);
 }
 
-// Rounds go on during a pause and a blocked failover: a copy that stands still retains WAL.
+// Rounds continue during a pause or a blocked failover, because a copy that is not advanced retains
+// WAL.
 void slot_rounds::update()
 {
     if (is_running(failover_order::kind::maintain_slots)) return;

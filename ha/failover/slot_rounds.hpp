@@ -8,17 +8,18 @@
 
 namespace pgtorii::ha {
 
-/// Surveys the replication slots of all servers from time to time, and orders what plan_slots() and
-/// adapt_standby_slots() make of the answers.
+/// Periodically reads the replication slots of all servers, and orders the changes that
+/// plan_slots() and adapt_standby_slots() compute.
 class slot_rounds : machine_part {
 public:
-    /// For each server: it can be surveyed; it is the primary; it has to follow; its WAL receiver.
+    /// For each server: whether it can be surveyed, is the primary, and must be repointed; and the
+    /// PID of its WAL receiver.
     using topology = std::vector<std::tuple<bool, bool, bool, int>>;
     struct memory {
         slot_surveys surveys;
-        clock::time_point begun{};  ///< The last round.
-        std::uint64_t epoch = 0;    ///< At that time.
-        topology servers;           ///< At that time.
+        clock::time_point begun{};  ///< The start of the last round.
+        std::uint64_t epoch = 0;    ///< As of the last round.
+        topology servers;           ///< As of the last round.
         bool are_slots_used = true;
         std::uint64_t cleared_epoch = 0;   ///< See clear_demoted_primary().
         std::set<int> failing;             ///< Nodes whose last change has failed.
@@ -27,7 +28,7 @@ public:
 
     slot_rounds(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
 
-    /// For an order of the kind maintain_slots.
+    /// Handles the result of a maintain_slots order.
     void on_result(const running_order& ended);
     void update();
 

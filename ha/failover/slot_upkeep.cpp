@@ -58,8 +58,8 @@ void slot_upkeep::on_result(const running_order& ended)
                     order.other, order.node));
 }
 
-/// A copy becomes the slot of a standby that is pointed at it, and retains all that this needs. One
-/// that is past the fork will never use it.
+/// When a standby is repointed, the copy becomes its real slot and retains all WAL that it needs. A
+/// standby that is past the fork will never use the slot.
 void slot_upkeep::claim_copy(const running_order& ended)
 {
     const auto& order = ended.order;
@@ -111,7 +111,8 @@ void slot_upkeep::drop_obsolete_slots()
     });
     for (const auto& slot : record_.slots) {
         if (is_kept_copy(record_, seen_, rules(), slot)) continue;
-        // A copy looks active while it is advanced. One that is no longer advanced cannot wait.
+        // A copy looks active while it is being advanced. An abandoned copy is dropped even during
+        // a pause, because it retains WAL.
         if (slot.standby < 0 ? is_running(maintain_slots) : record_.is_paused) continue;
         const bool is_moving =
             is_busy(slot.standby) ||

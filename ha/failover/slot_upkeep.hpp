@@ -10,7 +10,7 @@ class slot_upkeep : machine_part {
 public:
     struct slot_check {
         clock::time_point due{};
-        /// At the last check: it is obsolete; its standby streams.
+        /// Whether the slot was obsolete, and whether its standby was streaming, at the last check.
         std::pair<bool, bool> state{};
     };
     struct memory {
@@ -20,7 +20,7 @@ public:
 
     slot_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
 
-    /// For every order that has ended.
+    /// Call it for every order that has ended.
     void on_result(const running_order& ended);
     void update();
     outcome adopt_slot(int standby);

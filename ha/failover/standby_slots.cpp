@@ -74,7 +74,7 @@ std::optional<standby_slots_change> adapt_standby_slots(const cluster_record& re
                                                         const slot_survey& server)
 {
     const auto& setting = server.standby_slots;
-    // A value other than the noted one is the administrator's.
+    // A value that differs from the one in pgtorii.standby_slots was set by the administrator.
     const auto mark = "(" + setting.value + ")";
     const bool is_adapted = setting.is_from_auto && setting.note.starts_with(mark);
     const auto saved = is_adapted ? setting.note.substr(mark.size()) : setting.value;

@@ -13,7 +13,8 @@ using config::message_level;
 
 /// A cascaded standby follows its sender to the new timeline within this time.
 constexpr clock::duration cascade_patience = 7s;
-/// The candidate of a switchover may be gone for good, with its slots.
+/// Retries are limited, because the candidate of a switchover and its slots may be permanently
+/// gone.
 constexpr int restore_count_max = 5;
 
 }  // namespace
@@ -96,7 +97,7 @@ void standby_upkeep::undo_changes()
     }
     std::erase_if(record_.moved, [this](const auto& each) { return !seen_.find(each.node); });
     for (const auto& each : record_.moved) {
-        // slot_upkeep sees to the slots on a candidate that is down.
+        // slot_upkeep drops the slots on a candidate that is down.
         const auto* const holder = seen_.find(each.candidate);
         if (is_idle && may_retry(*seen_.find(each.node)))
             give({.what = restore,
@@ -110,7 +111,7 @@ void standby_upkeep::undo_changes()
     }
 }
 
-/// A sealed standby returns to its sender if the primary has stayed. Otherwise it is moved.
+/// Unseals the standbys if the primary has not changed. Otherwise move_standbys() repoints them.
 void standby_upkeep::remove_seals()
 {
     for (const auto& each : seen_.servers) {
@@ -126,7 +127,8 @@ void standby_upkeep::remove_seals()
     }
 }
 
-/// If the primary lacks a synchronous standby, one whose sender has failed is moved there.
+/// If the primary lacks synchronous standbys, repoints cascaded ones whose upstream has failed to
+/// it.
 void standby_upkeep::mend_cascades()
 {
     const bool is_needed =
@@ -143,8 +145,8 @@ void standby_upkeep::mend_cascades()
     }
 }
 
-/// Points standbys at a new primary. One that has followed it once is left to its administrator.
-/// Where that is the job of a script, only those are moved that the script has left sealed.
+/// Points standbys at a new primary. A standby that has followed it once is not changed again. If a
+/// script is responsible, only the standbys that it has left sealed are repointed.
 void standby_upkeep::move_standbys()
 {
     const bool commits_wait = lacks_synchronous_standbys(primary()->facts);
@@ -157,7 +159,8 @@ void standby_upkeep::move_standbys()
             is_foreign(record_, each.facts) || each.facts.timeline > record_.timeline)
             continue;
         const auto* const sender = sender_of(record_, seen_, each);
-        // One that was down during a switchover finds its primary demoted.
+        // A standby that was down during a switchover streams from the demoted primary. That is not
+        // a deliberate cascade.
         const bool is_cascaded = sender && sender->is_standby() &&
                                  sender->id() != record_.previous_primary && !commits_wait;
         const bool is_ours = rules().moves_standbys() ||
@@ -191,7 +194,7 @@ void standby_upkeep::end_move(const server_evidence& standby)
     }
 }
 
-/// As in Pgpool-II: for every other node, one at a time, in the order of their ids.
+/// Runs follow_primary_command for every other node, one at a time in ID order, as in Pgpool-II.
 void standby_upkeep::run_follow_commands()
 {
     if (record_.plan.holds_clients() || condition() != primary_condition::fit ||
@@ -225,7 +228,7 @@ void standby_upkeep::end_command(const running_order& ended)
                              : fmt::format("{} has failed: {}", ended.parameter, result.cause);
 }
 
-/// An order has ended that no step waits for.
+/// Handles the result of an order that no plan step waits for.
 void standby_upkeep::end_order(const running_order& ended)
 {
     using enum failover_order::kind;
@@ -237,9 +240,8 @@ void standby_upkeep::end_order(const running_order& ended)
     if (order.what != follow && order.what != restore && order.what != unseal &&
         order.what != unfence && order.what != undo_demotion)
         return;
-    if (order.what == follow && order.other != record_.primary) {  // its plan was called off
-        own_.nodes[order.node].retry_at =
-            when_.now;  // a probe must show what it has received there
+    if (order.what == follow && order.other != record_.primary) {  // its plan was canceled
+        own_.nodes[order.node].retry_at = when_.now;  // requires a new probe of its LSN
         return;
     }
     auto& times = own_.nodes[order.node];

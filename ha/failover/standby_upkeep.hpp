@@ -8,22 +8,23 @@ namespace pgtorii::ha {
 class standby_upkeep : machine_part {
 public:
     struct node_memory {
-        clock::time_point retry_at{};  ///< Of an order.
-        int failure_count = 0;         ///< Of those.
-        bool is_unfenced = false;      ///< A probe has yet to confirm it.
-        int sender = -1;               ///< The last server that it was seen to stream from.
+        clock::time_point retry_at{};  ///< When the next order may be issued.
+        int failure_count = 0;         ///< Consecutive failed orders.
+        bool is_unfenced = false;  ///< `unfence` has succeeded, but no probe has confirmed that.
+        int sender = -1;           ///< The last server that it was seen to stream from.
         clock::time_point end_move_at{};
     };
     struct memory {
-        std::uint64_t epoch = 0;  ///< To which `nodes` applies.
+        std::uint64_t epoch = 0;  ///< The epoch to which `nodes` applies.
         std::map<int, node_memory> nodes{};
-        /// Of cluster_record::moved, before the move. Not stored, for their passwords.
+        /// The previous primary_conninfo of each standby in cluster_record::moved. These are not in
+        /// the record, because they may contain passwords.
         std::map<int, std::string> conninfos{};
     };
 
     standby_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
 
-    /// For every order that has ended.
+    /// Call it for every order that has ended.
     void on_result(const running_order& ended, bool was_awaited);
     void update();
     bool is_undoing() const;

@@ -1,4 +1,4 @@
-// What a promotion would do now, judged by the last probes. Changes nothing.
+// Predicts the outcome of a promotion from the last probes, without changing anything.
 
 #include "ha/failover/failover_machine.hpp"
 #include "ha/failover/plan_steps.hpp"

@@ -1,4 +1,5 @@
-// A switchover up to the promotion: checking, leaving, (closing,) catching up, gathering.
+// The steps of a switchover up to the promotion: checks, draining transactions, catching up, and
+// repointing the standbys.
 
 #include "ha/failover/plan_steps.hpp"
 
@@ -16,7 +17,7 @@ constexpr std::chrono::seconds catch_up_limit{10};
 /// Patroni may answer before its new leader is writable.
 constexpr std::chrono::seconds delegation_limit{30};
 
-/// After a move, such a standby streams only when it has replayed what it had.
+/// After it is repointed, such a standby streams only once it has replayed its existing WAL.
 bool replays_late(const server_evidence& standby)
 {
     return standby.facts.has_apply_delay || standby.facts.replay == replay_activity::paused;
@@ -38,7 +39,7 @@ std::vector<const server_evidence*> switchover_steps::standbys_to_move() const
     return found;
 }
 
-/// Returns why the candidate would not be able to commit; empty if it would.
+/// Returns why the switchover cannot proceed; empty if it can.
 std::string switchover_steps::objection_to_switchover() const
 {
     const auto& next = *planned();
@@ -120,11 +121,11 @@ bool switchover_steps::call_off_if_late()
                                 has_it ? "replay" : "receive"));
 }
 
-/// Changes nothing, and holds no client.
+/// Checks the preconditions, without changing a server or blocking a client.
 bool switchover_steps::check()
 {
     if (!are_all_fresh(step_.begun) || !step_.awaited.empty()) return false;
-    // What an earlier plan has changed is being undone.
+    // Wait until the changes of an earlier plan have been undone.
     if (record_.is_fenced || record_.node(record_.primary).has_standby_signal || is_busy(-1))
         return has_passed(step_.begun + catch_up_limit) &&
                call_off(

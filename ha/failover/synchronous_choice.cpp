@@ -9,8 +9,8 @@
 namespace pgtorii::ha {
 namespace {
 
-/// A listed standby may be silent for this long: the time between two probes, and that between two
-/// attempts to connect (wal_retrieve_retry_interval).
+/// A listed standby may show no progress for this long. This covers the time between two probes and
+/// between two attempts to connect (wal_retrieve_retry_interval).
 constexpr std::chrono::seconds stall_limit{8};
 
 }  // namespace
@@ -45,7 +45,8 @@ bool synchronous_choice::is_connected(const server_evidence& standby) const
     });
 }
 
-/// Both ends of a broken link report "streaming" until wal_sender_timeout.
+/// Both ends of a broken connection report "streaming" until wal_sender_timeout, so progress is
+/// checked too.
 bool synchronous_choice::is_healthy(const server_evidence& standby)
 {
     auto& own =
@@ -58,7 +59,7 @@ bool synchronous_choice::is_healthy(const server_evidence& standby)
     }
     const bool streams = own.keeps_up && is_current_standby(record_, standby) &&
                          streams_from(record_, seen_, standby, *primary());
-    // One that is out of connection slots still confirms commits.
+    // A standby that has run out of connection slots still confirms commits.
     if (is_connected(standby) && (streams || standby.is_refusing))
         own.healthy_at = std::max(own.healthy_at, standby.looked_at);
     return streams && is_connected(standby);

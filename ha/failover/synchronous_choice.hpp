@@ -11,17 +11,17 @@ public:
     using standby_list = std::vector<const server_evidence*>;
     struct standby_progress {
         clock::time_point answered_at{};
-        std::uint64_t primary_lsn = 0;  ///< As known at that answer.
-        bool keeps_up = false;          ///< It had the WAL known at the answer before, or got some.
+        std::uint64_t primary_lsn = 0;  ///< The primary's LSN as known at `answered_at`.
+        bool keeps_up = false;  ///< It has reached the previous `primary_lsn`, or received WAL.
         clock::time_point healthy_at{};
     };
     using memory = std::map<int, standby_progress>;
 
     synchronous_choice(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
 
-    /// The primary must have answered.
+    /// Returns the standbys to list on the primary, which must have answered its probe.
     standby_list for_primary();
-    /// Those that will be able to follow the candidate.
+    /// Returns the standbys to list on a candidate: those that will be able to follow it.
     standby_list for_candidate(const server_evidence& next) const;
     /// Returns a sentence for each standby on why it is not listed.
     std::string explain() const;

@@ -11,7 +11,7 @@ namespace {
 
 using config::message_level;
 
-/// Commits may be waiting, so a stalled standby is not left to sr_check_period.
+/// Commits may be waiting, so a stalled standby must be detected regardless of sr_check_period.
 constexpr std::chrono::seconds synchronous_check_period{1};
 constexpr std::chrono::seconds change_retry_pause{2};
 
@@ -86,8 +86,7 @@ void synchronous_upkeep::maintain_primary()
     for (const auto& each : seen_.servers) {
         if (each.answers) is_fresh(each, each.looked_at + synchronous_check_period);
     }
-    // Somebody else may have changed the setting. A probe from before our last change tells
-    // nothing.
+    // The setting may have been changed externally. Probes from before our last change are ignored.
     const auto& reported = server.facts.synchronous_names;
     if (reported && (sync.is_changing || is_fresh(server, own_.ended_at))) {
         const int count = sync.count;
@@ -118,7 +117,7 @@ void synchronous_upkeep::maintain_primary()
     show_state(choice, !standbys.empty());
 }
 
-/// Steps 1 to 3. Returns null until they are done.
+/// Performs steps 1 to 3 of the class comment. Returns null until they are done.
 const order_result* synchronous_upkeep::apply(const server_evidence& server,
                                               const std::string& setting)
 {
@@ -152,7 +151,8 @@ const order_result* synchronous_upkeep::apply(const server_evidence& server,
     return nullptr;
 }
 
-/// The standbys' own answers count: the primary also shows the position of one that has diverged.
+/// Uses the LSNs that the standbys report, because pg_stat_replication also lists diverged
+/// standbys.
 bool synchronous_upkeep::has_passed_barrier(const synchronous_choice::standby_list& standbys,
                                             std::uint64_t lsn)
 {

@@ -19,15 +19,15 @@ public:
         int node = -1;
         std::uint64_t epoch = 0;
         std::uint32_t timeline = 0;
-        std::uint64_t order = 0;               ///< The last one given.
-        std::optional<std::string> setting{};  ///< From step 2 on.
+        std::uint64_t order = 0;               ///< The ID of the last order.
+        std::optional<std::string> setting{};  ///< Set from step 2 on.
         std::optional<order_result> result{};
     };
     struct memory {
         synchronous_choice::memory standbys{};
         std::optional<change> pending{};
-        clock::time_point ended_at{};  ///< Of the last order.
-        std::string failure{};         ///< Of the last change.
+        clock::time_point ended_at{};  ///< When the last order ended.
+        std::string failure{};         ///< The error of the last change.
     };
 
     synchronous_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}

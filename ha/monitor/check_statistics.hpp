@@ -12,18 +12,18 @@
 
 namespace pgtorii::ha {
 
-/// The health checks of one server since the start, as SHOW POOL_HEALTH_CHECK_STATS counts them.
-/// One check is an attempt with all its retries. A server that refuses the login is there: its
-/// check has succeeded.
+/// The health checks of one server since startup, as SHOW POOL_HEALTH_CHECK_STATS counts them. One
+/// check is an attempt with all its retries. A server that rejects the login is alive, so its check
+/// counts as a success.
 struct check_statistics {
     using wall_time = std::chrono::system_clock::time_point;
 
-    std::uint64_t total_count = 0;  ///< Skipped ones included.
+    std::uint64_t total_count = 0;  ///< Includes skipped checks.
     std::uint64_t success_count = 0;
     std::uint64_t fail_count = 0;
     std::uint64_t skip_count = 0;  ///< The server was down already.
     std::uint64_t retry_count = 0;
-    std::uint64_t retry_count_max = 0;  ///< Of one check.
+    std::uint64_t retry_count_max = 0;  ///< The most retries in a single check.
     std::chrono::milliseconds duration_max{};
     std::chrono::milliseconds duration_min{};
     std::chrono::milliseconds duration_sum{};
@@ -32,9 +32,9 @@ struct check_statistics {
     std::optional<wall_time> last_skip;
     std::optional<wall_time> last_failure;
 
-    /// For each check that was not skipped; 0 before the first one.
+    /// Returns the mean over all checks that were not skipped, or 0 if there were none.
     double average_retry_count() const { return average(static_cast<double>(retry_count)); }
-    /// In milliseconds.
+    /// Returns the mean duration in milliseconds.
     double average_duration() const { return average(static_cast<double>(duration_sum.count())); }
 
     friend bool operator==(const check_statistics&, const check_statistics&) = default;
@@ -56,22 +56,22 @@ public:
         failure,
     };
 
-    /// An attempt has ended.
+    /// Records an attempt that has ended.
     void on_attempt(outcome how, clock::time_point begun, clock::time_point ended,
                     check_statistics::wall_time wall);
-    /// The server was not looked at.
+    /// Records a skipped check.
     void on_skip(check_statistics::wall_time wall);
 
     const check_statistics& figures() const { return figures_; }
 
 private:
     check_statistics figures_;
-    std::optional<clock::time_point> begun_;  // the check under way, if it has been retried
-    std::uint64_t retry_count_ = 0;           // of the check under way
+    std::optional<clock::time_point> begun_;  // start of the current check, if it was retried
+    std::uint64_t retry_count_ = 0;           // retries of the current check
 };
 
-/// Where other threads read the statistics of all servers. Any thread; they change once a period,
-/// so one mutex will do.
+/// Shares the health check statistics of all servers between threads. They change only once a
+/// period, so one mutex is enough.
 class check_board {
 public:
     void put(int node, const check_statistics& figures)

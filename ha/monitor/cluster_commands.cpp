@@ -1,4 +1,4 @@
-// What an administrator asks of the cluster: detaching and attaching servers.
+// Administrative commands that detach and attach servers.
 
 #include "ha/monitor/cluster_state.hpp"
 
@@ -9,7 +9,7 @@
 namespace pgtorii::ha {
 namespace {
 
-/// The number that Pgpool-II's texts have for a status.
+/// Returns the status code that Pgpool-II's messages use.
 int number_of(node_status status)
 {
     return static_cast<int>(status);

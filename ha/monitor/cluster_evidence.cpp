@@ -1,4 +1,4 @@
-// What successive probes of a server show together.
+// Derives facts from successive probes of a server.
 
 #include "ha/monitor/cluster_state.hpp"
 
@@ -10,14 +10,15 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// At the start the first server that is not in recovery waits this long for the others to be seen.
+/// At startup, the first writable server waits this long for the other servers to be probed.
 constexpr clock::duration settle_time = 900ms;
 /// An ordinary restart refuses connections for less than this.
 constexpr clock::duration restart_time = 10s;
 
 }  // namespace
 
-/// One server never tells a start time again that it has told before its last one.
+/// Detects an address that leads to several servers: a single server never returns to an earlier
+/// start time.
 void cluster_state::note_start(record& node)
 {
     constexpr std::size_t remembered_max = 16;
@@ -44,15 +45,16 @@ void cluster_state::note_addresses(record& node, const observation& seen)
     node.addresses = seen.addresses;
 }
 
-/// Once the primary accepts no connections, new ones lead to whichever server answers there next.
+/// Once the primary stops accepting connections, new ones may reach a different server at its
+/// address.
 void cluster_state::expect_successor(record& node) const
 {
     if (node.config.id == primary_ && !is_raw() && !node.successor_generation)
         node.successor_generation = ++node.generation_max;
 }
 
-/// Connections go where probes go: if another server answers at the primary's address, those to the
-/// previous one must not write again. That server may still be running.
+/// If a different server answers at the primary's address, connections to the previous one must not
+/// write again, because that server may still be running.
 void cluster_state::note_identity(record& node, const server_facts& facts)
 {
     const auto& before = node.facts;
@@ -92,8 +94,8 @@ void cluster_state::note_progress(record& node, const server_facts& facts)
     progress.answer_ended = now_;
     const bool has_moved = !is_same_run || facts.lsn != before.lsn;
     if (has_moved) progress.replayed_at = node.look.begun;
-    // A probe reads the wait event after the position, and replay may advance in between. So a wait
-    // vouches only for the position that the next probe reads.
+    // A probe reads the wait event after the LSN, and replay may advance in between. So a wait for
+    // WAL is valid only for the LSN that the next probe reads.
     progress.is_out_of_wal =
         !has_moved && (progress.is_out_of_wal || before.replay == replay_activity::waits_for_wal);
     progress.has_received = is_same_run && facts.received_lsn > before.received_lsn;

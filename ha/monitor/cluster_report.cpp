@@ -1,4 +1,4 @@
-// What the log is told of the cluster, and the view that is published.
+// Produces the log events and the published view of the cluster.
 
 #include "ha/monitor/cluster_state.hpp"
 
@@ -35,7 +35,7 @@ void cluster_state::tell_returns()
 {
     for (auto& node : records_) {
         const bool is_news = std::exchange(node.has_returned, false);
-        // One that may not serve is told of by what speaks against it.
+        // For a node that may not be used, the reason is logged instead.
         if (is_news && unfitness_of(node) == down_reason::none)
             tell(cluster_event::kind::node_up, node);
     }
@@ -71,7 +71,7 @@ void cluster_state::tell_fitness()
 {
     using enum cluster_event::kind;
     for (auto& node : records_) {
-        // Of one that is down, this has been told; whether it may serve matters when it answers
+        // A down node has already been logged. Its other problems matter only when it responds
         // again.
         if (node.is_down || !node.config.is_configured) {
             node.told = down_reason::none;
@@ -89,8 +89,8 @@ void cluster_state::tell_fitness()
             tell(duplicate_found, node);
             events_.back().other_node = original_of(node);
             break;
-        case down_reason::unverified:  // normal for a moment, and a listed problem if it lasts
-        // These have been told when they began.
+        case down_reason::unverified:  // briefly normal; listed as a problem if it lasts
+        // These were logged when they occurred.
         case down_reason::administrator:
         case down_reason::failover:
         case down_reason::remembered:
@@ -108,13 +108,13 @@ void cluster_state::tell_search(clock::time_point now)
         return;
     }
     if (!search_start_) {
-        // At the start, the first round of looks is no search yet.
+        // The first round of probes at startup does not count as a search.
         if (!had_primary_ && !is_seen_by_all()) return;
         search_start_ = now;
         tell(search_started, records_.front());
     }
     const auto limit = config_.search_warning_after;
-    // While an administrator keeps the primary away, there is no other to be found.
+    // While an administrator has detached the primary, no other one is expected.
     if (decided_.node(decided_.primary).state != node_state::detached && !search_warning_given_ &&
         limit > 0ms && now - *search_start_ >= limit) {
         search_warning_given_ = true;
@@ -149,7 +149,7 @@ node_view cluster_state::describe(const record& node, double weight_sum) const
     out.status = status_of(node);
     if (out.status == node_status::down) out.why_down = why_down(node);
     out.role = role_of(node);
-    // Before the first health check, and while they are skipped, a look at its role will do.
+    // Before the first health check, and while they are skipped, the replication check is used.
     const bool is_checked =
         node.config.health_period.count() > 0 && node.check.number > 0 && !is_detached(node);
     out.answers = (is_checked ? node.check : node.look).found == verdict::answered;
@@ -204,14 +204,14 @@ void cluster_state::describe_replication(node_view& out, const record& node) con
 }
 
 /// Finds the standby in pg_stat_replication by backend_application_name, or else by the name that
-/// it reports itself. Standbys with default names share one, and get what their rows agree on.
+/// it reports itself. If several rows have that name, only values that they share are used.
 void cluster_state::describe_stream(node_view& out, const record& node, const record& primary) const
 {
     const auto& name = node.config.application_name;
     const auto& own = node.facts;
     if (!name.empty() &&
         std::ranges::count(config_.nodes, name, &node_config::application_name) == 1) {
-        for (const auto& row : primary.facts.receivers) {  // of several rows the last, as Pgpool-II
+        for (const auto& row : primary.facts.receivers) {  // the last match wins, as in Pgpool-II
             if (row.application_name != name) continue;
             out.replication_state = row.state;
             out.replication_sync_state = row.sync_state;

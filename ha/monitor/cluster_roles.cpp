@@ -1,4 +1,4 @@
-// Which servers sessions may use: what the record allows, and this process's probes confirm.
+// Decides which servers sessions may use, from the record and this process's own probes.
 
 #include "ha/monitor/cluster_state.hpp"
 
@@ -46,7 +46,8 @@ bool cluster_state::is_astray(const record& node) const
 {
     const int id = node.config.id;
     if (id == primary_) return false;
-    // The promotion takes it out of service until it streams, which would end its transactions.
+    // The promotion takes the old primary out of service until it streams, which would end its
+    // transactions.
     if (id == decided_.primary && decided_.plan.restarts) return true;
     if (is_excluded(node)) return true;
     if (node.look.number == 0) return true;  // not even its address is known
@@ -62,7 +63,7 @@ bool cluster_state::is_astray(const record& node) const
     return is_newer || decided_.node(id).history != node_history::current;
 }
 
-/// What speaks against a server by its own last answer.
+/// Returns the reason, if any, why the server's last probe disqualifies it.
 down_reason cluster_state::flaw_of(const record& node) const
 {
     if (!compares_histories() || !decided_.has_history || !node.has_facts) return down_reason::none;
@@ -73,7 +74,7 @@ down_reason cluster_state::flaw_of(const record& node) const
     return is_stale ? down_reason::stale_timeline : down_reason::none;
 }
 
-/// Why a server must not serve even if it answers; `none`: it may.
+/// Returns why a server must not be used even if it responds, or `none`.
 down_reason cluster_state::unfitness_of(const record& node) const
 {
     if (is_detached(node)) return down_reason::administrator;

@@ -36,7 +36,7 @@ cluster_view_ptr cluster_state::on_lags(const lag_reports& lags, moment when)
     return publish_if_changed(when.wall);
 }
 
-/// Takes a probe of a discovered server, while the node has the facts of the previous one.
+/// Processes a probe of a discovered server. `node` still has the facts of the previous probe.
 void cluster_state::note_discovered(record& node, const observation& seen)
 {
     auto& own = node.discovered;
@@ -77,7 +77,7 @@ int cluster_state::original_of(const record& node) const
     return -1;
 }
 
-/// What speaks against a discovered server, by its last answer.
+/// Returns the reason, if any, why its last probe disqualifies a discovered server.
 down_reason cluster_state::objection_to(const record& node) const
 {
     using enum down_reason;
@@ -119,7 +119,7 @@ void cluster_state::verify(record& node)
     }
 }
 
-/// Whether the node is hidden, because another one stands for its server.
+/// Returns true if the node is hidden because another node represents the same server.
 bool cluster_state::is_duplicate(const record& node)
 {
     return !node.discovered.is_admitted && node.discovered.objection == down_reason::duplicate;
@@ -174,7 +174,7 @@ void cluster_state::describe_discovered(node_view& out, const record& node) cons
     out.is_astray = out.is_astray || is_in_doubt;
     out.is_closed = out.is_closed || is_in_doubt || node.config.is_draining;
     if (!own.lag || !config_.delay.by_time) return;
-    // When reports cease, replay may have stood still since the last one.
+    // If the reports have stopped, assume that replay has made no progress since the last one.
     const auto age = std::chrono::floor<std::chrono::microseconds>(now_ - own.lag_reported_at);
     const auto lag = age > 2 * config_.discovery_period ? *own.lag + age : *own.lag;
     out.replication_delay_time = std::max(out.replication_delay_time, lag);

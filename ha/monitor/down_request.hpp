@@ -4,8 +4,8 @@
 
 namespace pgtorii::ha {
 
-/// Whether the testing aid of health_check_test calls a server down. `text` is the file
-/// backend_down_request: lines of a node id, a tab and "down". Other lines say nothing.
+/// Returns true if the file backend_down_request (see health_check_test) marks the node as down.
+/// `text` has lines of a node ID, a tab and "down"; other lines are ignored.
 bool calls_down(std::string_view text, int node);
 
 }  // namespace pgtorii::ha

@@ -100,7 +100,7 @@ outage explain_outage(const cluster_view& view, const cluster_record& record,
         return found;
     }
     if (found.detail.empty()) return {.detail = "The search for the primary is in progress."};
-    // A cluster manager works unseen.
+    // A cluster manager may be making progress that pgtorii cannot observe.
     if (rules.has_manager || (plan.is_active() && plan.step != plan_step::choosing) ||
         std::ranges::any_of(seen.servers, is_server_progressing))
         return found;

@@ -30,7 +30,7 @@ void write_health::on_facts(const server_facts& facts, clock::time_point begun,
 
 void write_health::on_test(const observation& seen)
 {
-    // Sessions whose commits hang soon take all connections.
+    // too_many_connections proves nothing: sessions with hung commits soon use up all connections.
     const bool is_inconclusive = seen.verdict == verdict::absent || seen.sqlstate == "53300";
     if (seen.has_write_failed) {
         test_failure_ = fmt::format("A test write failed: {}.", seen.message.empty()

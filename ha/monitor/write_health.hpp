@@ -12,9 +12,9 @@ namespace pgtorii::ha {
 /// Whether a server that answers can also write, judged by its WAL positions and by test writes.
 class write_health {
 public:
-    /// A replication check that ran from `begun` to `ended` was answered.
+    /// Records a successful replication check that ran from `begun` to `ended`.
     void on_facts(const server_facts& facts, clock::time_point begun, clock::time_point ended);
-    /// A probe with a test write has ended.
+    /// Records the result of a probe with a test write.
     void on_test(const observation& seen);
     /// A session has received SQLSTATE 53100. Any client can raise that, so a test must confirm it.
     void on_disk_full() { is_disk_suspect_ = true; }

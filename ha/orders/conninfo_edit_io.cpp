@@ -8,11 +8,11 @@ namespace {
 using namespace std::chrono_literals;
 using runtime::awaitable;
 
-/// Ends a seal that ALTER SYSTEM RESET removes.
+/// The suffix of a seal that must be removed with ALTER SYSTEM RESET.
 constexpr std::string_view override_mark = "-override";
 constexpr clock::duration seal_limit = 2s;
 
-/// The files count, because they may not have been reloaded yet.
+/// Queries the configuration files, because they may not have been reloaded yet.
 std::string conninfo_in_files(std::string_view condition)
 {
     return fmt::format("SELECT setting FROM pg_file_settings WHERE lower(name) = "
@@ -34,7 +34,7 @@ awaitable<std::string> conninfo_edit::read_overridden()
     return standby_.ask(conninfo_in_files("sourcefile NOT LIKE '%/postgresql.auto.conf'"));
 }
 
-/// Returns the whole setting.
+/// Takes the lock, and returns the setting including its seal.
 awaitable<std::string> conninfo_edit::lock()
 {
     co_await standby_.lock(guarded_setting::primary_conninfo);
@@ -77,7 +77,7 @@ awaitable<void> conninfo_edit::seal(std::string token)
         co_await write(prefix + std::string{without_seal(before)});
         applies += "^@ " + quote_literal(prefix);
     }
-    // Only the value in effect proves anything.
+    // The seal protects nothing until the server has reloaded it.
     if (!co_await standby_.wait_for(applies, seal_limit))
         standby_.fail("it does not reload its configuration; its server log gives the cause");
     co_await stop_receiver();

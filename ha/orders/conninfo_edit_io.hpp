@@ -32,7 +32,7 @@ public:
 
     /// Whether the sealed value came from another file than postgresql.auto.conf.
     bool overrides_file() const;
-    /// That of the standby, with order_result::had_no_effect.
+    /// Returns the standby's result, with order_result::had_no_effect filled in.
     order_result result() const;
 
 private:

@@ -15,8 +15,8 @@ namespace {
 
 using runtime::awaitable;
 
-/// Lists the settings with which a standby would not accept connections, or would not follow.
-/// The files count, since the restart applies them.
+/// Lists the settings with which a standby would not accept connections, or would not follow. It
+/// reads the configuration files, since the restart applies them.
 constexpr const char* unfit_settings_query =
     "SELECT string_agg(name || ' = ' || quote_literal(setting), ', ') FROM"
     " (SELECT name, COALESCE((SELECT f.setting FROM pg_file_settings f WHERE lower(f.name) = s.name"
@@ -39,7 +39,8 @@ awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int n
     const auto is_taken = co_await candidate.ask(
         "SELECT active OR slot_type <> 'physical' FROM pg_replication_slots WHERE slot_name = " +
         quote_literal(own));
-    // A standby that is down has an inactive slot. The candidate then has a copy by the other name.
+    // An inactive slot may belong to a standby that is down. The candidate then has a copy with the
+    // default name.
     const auto other = default_slot_name(node);
     const std::string reserves =
         "SELECT restart_lsn IS NOT NULL FROM pg_replication_slots WHERE slot_name = ";
@@ -50,7 +51,7 @@ awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int n
 }
 
 /// Tests whether the host of `target.node` can open a replication connection with `conninfo`. Only
-/// exit status 2 is a failure: a host without psql cannot tell.
+/// exit status 2 is a failure, so a host without psql passes.
 awaitable<order_result> try_replication(const order_target& target, std::string conninfo)
 {
     sql_action server{target, target.node};
@@ -68,7 +69,7 @@ awaitable<order_result> try_replication(const order_target& target, std::string 
 awaitable<order_result> prepare_demotion(order_target target, std::string name)
 {
     if (auto slots = co_await check_failover_slots(target); !slots.is_done) co_return slots;
-    // The file is not created unless it can be removed again.
+    // standby.signal must not be created unless it can be removed again.
     if (auto removed = co_await remove_standby_signal(target); !removed.is_done) co_return removed;
     std::string own;
     std::string candidates;
@@ -85,7 +86,7 @@ awaitable<order_result> prepare_demotion(order_target target, std::string name)
     for (auto& conninfo : conninfos_for_demotion(own, candidates, target.other, name)) {
         auto result = co_await try_replication(target, conninfo);
         if (!result.is_done) continue;
-        // Clients wait for the shutdown checkpoint, but not for this one.
+        // This shortens the shutdown checkpoint, which clients have to wait for.
         sql_action old{target, target.node};
         co_await old.run("CHECKPOINT");
         result.conninfo = std::move(conninfo);
@@ -107,7 +108,7 @@ awaitable<order_result> demote_server(order_target target, std::string conninfo)
     if (candidate.has_failed()) co_return candidate.result();
     if (!slot.empty())
         co_await old.run("ALTER SYSTEM SET primary_slot_name = " + quote_literal(slot));
-    // Without a reload, which would write the password to the server's log.
+    // No reload follows, because it would write the password to the server's log.
     co_await old.hide_statements();
     co_await old.run("ALTER SYSTEM SET primary_conninfo = " + quote_literal(conninfo));
     const auto path =

@@ -16,17 +16,17 @@ struct failover_order {
         command,     ///< Run `text` in a shell.
         check,       ///< Verify that the standbys of `node` may stream from `other`.
         leave,       ///< Wait at most `limit` until no transaction is open on `node`.
-        close,       ///< Wait until every session goes by the stored record.
+        close,       ///< Wait until every session uses the stored record.
         fence,       ///< Make `node`, the primary of timeline `other`, read-only.
-        unfence,     ///< Undo that.
+        unfence,     ///< Undo `fence`.
         position,    ///< Flush the WAL of `node` and return its end.
         promote,     ///< Call pg_promote() on `node`.
         follow,      ///< Make the standby `node` stream from `other`.
         end_follow,  ///< Remove what `follow` has set on `node` for the timeline switch.
         seal,        ///< Keep the standby `node` from receiving WAL. `text` identifies the seal.
-        unseal,      ///< Undo that, unless its WAL has diverged from the primary `other`.
+        unseal,      ///< Undo `seal`, unless the WAL has diverged from the primary `other`.
         lock_standby_names,  ///< Take the lock on synchronous_standby_names of `node`.
-        set_standby_names,   ///< Set that to `text` under `lock`, and verify that it applies.
+        set_standby_names,   ///< Set it to `text` under `lock`, and verify that it applies.
         restore,   ///< Undo `follow`: stream from `text` and `port`, and drop `names` on `other`.
         delegate,  ///< Ask Patroni to make `node` the leader.
         check_demotion,  ///< Verify that the primary `node` can be a standby of `other`, as `text`.
@@ -51,8 +51,8 @@ struct failover_order {
     bool is_queued = false;     ///< Queued commands run one after the other.
     bool is_restart = false;    ///< The command is restart_command.
     bool is_exclusive = false;  ///< Two such commands never overlap.
-    /// The seal that `node` was seen with. If it has another, a later decision has overtaken this
-    /// order.
+    /// The seal that `node` had at the last probe. If the seal differs now, a later decision has
+    /// superseded this order.
     std::string seal{};
     /// `follow`, `unseal`: a primary_conninfo that a script keeps in another file prevails.
     bool prefers_file = false;
@@ -74,19 +74,21 @@ struct failover_order {
 
 struct order_result {
     bool is_done = false;
-    std::string cause{};  ///< When not.
+    std::string cause{};  ///< The error, if the order failed.
     std::uint64_t lsn =
-        0;  ///< Of `position`; of `set_standby_names`, the end of all earlier commits.
+        0;  ///< The LSN from `position`; for `set_standby_names`, the end of all earlier commits.
     /// `promote` has not begun; `seal` found no primary_conninfo; another order found another seal.
     bool had_no_effect = false;
-    std::string conninfo{};      ///< Of `follow`: the previous primary_conninfo.
-    std::string created_slot{};  ///< On `other`; also if the order has failed.
-    bool is_slot_gone = false;   ///< Of `check_slot` and `drop_slot`.
-    std::string slot_name{};  ///< Of `check_slot` without a name: the standby's primary_slot_name.
+    std::string conninfo{};      ///< From `follow`: the previous primary_conninfo.
+    std::string created_slot{};  ///< A slot created on `other`, even if the order then failed.
+    bool is_slot_gone = false;   ///< Set by `check_slot` and `drop_slot`.
+    /// From `check_slot` without a name: the standby's primary_slot_name.
+    std::string slot_name{};
     slot_report slots{};
-    bool is_diverged = false;  ///< Of `follow` and `unseal`: the standby stays sealed.
-    bool is_verified = false;  ///< Of `set_standby_names`: every later commit waits accordingly.
-    /// Of `lock_standby_names`: the session that holds the lock. It ends with the last copy.
+    bool is_diverged = false;  ///< From `follow` and `unseal`: the standby stays sealed.
+    bool is_verified = false;  ///< From `set_standby_names`: the value applies to later commits.
+    /// From `lock_standby_names`: the session that holds the lock. It is closed when the last copy
+    /// of this pointer is destroyed.
     std::shared_ptr<void> lock{};
 };
 

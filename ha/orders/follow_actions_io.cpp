@@ -84,7 +84,8 @@ awaitable<order_result> follow_server(const order_target& target, const failover
     const auto before = co_await edit.read();
     if (before.empty()) standby.fail("primary_conninfo is empty");
     const auto timeline = co_await timeline_of_primary(sender);
-    // After a switchover it is about to cross the fork by itself, and commits may wait for it.
+    // After a switchover the standby is about to switch timelines by itself. Let it, because
+    // commits may be waiting for it.
     if (timeline && order.seal.empty() && before == conninfo_to(before, to.hostname, to.port))
         static_cast<void>(co_await standby.wait_for(streams_from_server(to, *timeline), 1s));
     if (timeline && co_await check_fork(standby, edit, sender, *timeline, order))

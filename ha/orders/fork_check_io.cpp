@@ -37,7 +37,8 @@ awaitable<std::string> switch_point(sql_action& server, std::uint32_t timeline, 
         timeline, first, last));
 }
 
-/// WAL past the fork may be an incomplete record, which is never replayed. So only replay can tell.
+/// WAL past the fork may be an incomplete record, which is never replayed. So only the replay LSN
+/// proves a divergence.
 awaitable<bool> is_past(sql_action& standby, std::string fork, const failover_order& order)
 {
     const auto has_passed = "pg_last_wal_replay_lsn() > " + quote_literal(fork);
@@ -78,7 +79,8 @@ awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action&
     if (standby.has_failed()) co_return false;
     has_diverged = has_diverged || fork.empty();
     if (!has_diverged && co_await is_past(standby, fork, order)) {
-        // It may have reached a later timeline before it was sealed, or through the archive.
+        // The standby may have reached a later timeline before it was sealed, or through the
+        // archive.
         if (co_await timeline_of_standby(standby) > own)
             co_return co_await check_fork(standby, edit, primary, timeline, order);
         has_diverged = !standby.has_failed();

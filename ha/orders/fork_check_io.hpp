@@ -4,11 +4,11 @@
 
 namespace pgtorii::ha {
 
-/// Fails `standby` unless its WAL is a part of the history of `primary`, which is on `timeline`.
-/// A standby past the fork cannot stream, but its position would count as the confirmation of
-/// commits. One on another timeline is sealed first, so that its position stays.
+/// Fails `standby` unless its WAL is part of the history of `primary`, which is on `timeline`. A
+/// standby past the fork cannot stream, but its LSN would count as the confirmation of commits. A
+/// standby on another timeline is sealed first, so that its LSN cannot advance.
 ///
-/// Returns whether it is known to have diverged.
+/// Returns true if the standby is known to have diverged.
 runtime::awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action& primary,
                                     std::uint32_t timeline, const failover_order& order);
 

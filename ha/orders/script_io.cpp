@@ -13,9 +13,9 @@ namespace {
 using namespace std::chrono_literals;
 using config::message_level;
 
-/// How often the log is told that a script still runs.
+/// How often to log that a script is still running.
 constexpr clock::duration report_period = 60s;
-/// A script may be copying a server.
+/// Practically unlimited, because a script may be taking a base backup.
 constexpr std::chrono::milliseconds script_limit = 24h * 365;
 
 void log(message_level level, const std::string& message, const std::string& detail = {},
@@ -33,7 +33,7 @@ void log_output(const std::string& output)
     }
 }
 
-/// Tells the log now and then that a script runs, as long as it lives.
+/// Periodically logs that a script is still running, until this object is destroyed.
 class long_run {
 public:
     long_run(runtime::executor home, std::string command)

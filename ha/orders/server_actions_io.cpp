@@ -24,7 +24,7 @@ awaitable<order_result> promote_server(const order_target& target)
     sql_action standby{target, target.node};
     const auto is_standby = co_await standby.ask("SELECT pg_is_in_recovery()");
     const bool is_sent = is_standby == "t";
-    // The server's own wait polls every 100 ms.
+    // pg_promote(true) would poll only every 100 ms.
     if (is_sent) co_await standby.run("SELECT pg_promote(false)");
     const bool had_no_effect = standby.has_failed() && (!is_sent || !standby.is_broken());
     static_cast<void>(co_await standby.wait_for("NOT pg_is_in_recovery()", promotion_limit));

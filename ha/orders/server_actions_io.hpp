@@ -15,8 +15,8 @@ struct idle_connection {
     std::unique_ptr<sql_connection> server;
     clock::time_point since;
 };
-/// By host and port. The orders of one switchover share them, so that clients wait for fewer
-/// logins.
+/// Idle connections by host and port. The orders of one switchover share them, so that clients wait
+/// for fewer logins.
 using idle_connections = std::map<std::pair<std::string, int>, idle_connection>;
 
 /// The servers of an order, as failover_order names them.

@@ -48,7 +48,8 @@ awaitable<bool> change_slot(sql_action& server, const slot_change& change, bool 
     if (change.what == create) {
         done = co_await server.ask(slot_creation_query(change.name, true) + role);
     } else if (change.what != advance) {
-        // One message, so that a lost connection does not leave a standby without its slot.
+        // Drop and create in one query, so that a lost connection leaves no standby without its
+        // slot.
         auto sql = "SELECT slot_name, pg_drop_replication_slot(slot_name)" + row;
         // Another order may have replaced the primary's invalid slot since the survey.
         if (!in_recovery && change.lsn == 0) sql += fmt::format(" AND {}", invalid_slot_condition);
@@ -63,7 +64,7 @@ awaitable<bool> change_slot(sql_action& server, const slot_change& change, bool 
     co_return !done.empty();
 }
 
-/// The note is set first and reset last, so that the administrator's value is never lost.
+/// pgtorii.standby_slots is set first and reset last, so the administrator's value is never lost.
 awaitable<void> set_standby_slots(sql_action& server, const standby_slots_change& change)
 {
     co_await server.run("SET pgtorii.standby_slots = ''");  // ALTER SYSTEM wants a known name

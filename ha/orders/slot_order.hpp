@@ -39,7 +39,7 @@ struct standby_slots_change {
     friend bool operator==(const standby_slots_change&, const standby_slots_change&) = default;
 };
 
-/// What `maintain_slots` changes on its node. If that is nothing, the order is a survey.
+/// The changes that `maintain_slots` makes on its node. An empty request only reads the slots.
 struct slot_request {
     bool in_recovery = false;  ///< No slot is changed unless the server still has this role.
     std::vector<slot_change> changes{};
@@ -50,7 +50,7 @@ struct slot_request {
 
 struct slot_report {
     std::optional<slot_survey> survey{};
-    std::vector<slot_change> changes{};  ///< Those that were made; also if the order has failed.
+    std::vector<slot_change> changes{};  ///< The changes made, even if the order then failed.
     bool has_set_standby_slots = false;
 };
 

@@ -16,7 +16,7 @@ struct slot_row {
     bool is_active = false;
     bool is_temporary = false;
     bool is_invalid = false;
-    bool has_xmin = false;  ///< Or catalog_xmin.
+    bool has_xmin = false;  ///< xmin or catalog_xmin is set.
     bool is_failover = false;
     bool is_synced = false;
 
@@ -26,8 +26,9 @@ struct slot_row {
 /// The state of synchronized_standby_slots on a server.
 struct standby_slots_setting {
     std::string value{};
-    std::string note{};         ///< pgtorii.standby_slots: see standby_slots_change.
-    std::string file_value{};   ///< Without postgresql.auto.conf. Read only if there is a note.
+    std::string note{};  ///< pgtorii.standby_slots: see standby_slots_change.
+    /// The value outside postgresql.auto.conf; read only if `note` is set.
+    std::string file_value{};
     bool is_from_auto = false;  ///< `value` comes from postgresql.auto.conf.
 };
 
@@ -36,7 +37,7 @@ struct slot_survey {
     bool in_recovery = false;
     std::uint64_t lsn = 0;  ///< Written on a primary, replayed on a standby.
     std::uint64_t redo_lsn =
-        0;  ///< Of the last checkpoint or restartpoint: a new slot begins here.
+        0;  ///< The redo LSN of the last checkpoint or restartpoint, where a new slot begins.
     std::string primary_slot_name{};
     int slot_count_max = 0;
     std::uint64_t max_wal_bytes = 0;  ///< max_wal_size
@@ -57,7 +58,7 @@ inline constexpr std::string_view invalid_slot_condition =
 std::string slot_rows_query();
 std::vector<slot_row> slot_rows_from(std::string_view text);
 
-/// Returns a query of one text, for a superuser.
+/// Returns a query whose single value describes a slot_survey. It requires a superuser.
 std::string slot_survey_query();
 /// Returns nullopt if the text is not an answer to that query.
 std::optional<slot_survey> slot_survey_from(std::string_view text);

@@ -14,8 +14,8 @@
 
 namespace pgtorii::ha {
 
-/// Returns an error in the configuration files because of which a reload changes nothing. After a
-/// syntax error, pg_file_settings also omits postgresql.auto.conf.
+/// Finds an error in the configuration files that would make a reload fail. After a syntax error,
+/// pg_file_settings also omits postgresql.auto.conf.
 inline constexpr const char* reload_error_query =
     "SELECT pg_catalog.concat(error, ' at ', sourcefile, ':', sourceline) FROM "
     "pg_catalog.pg_file_settings WHERE error IS NOT NULL AND (name IS NULL OR error "
@@ -50,7 +50,7 @@ public:
     /// Returns the first column of the answer; empty if there is none, or after a failure.
     runtime::awaitable<std::string> ask(std::string sql)
     {
-        // The database's search_path is not ours, and no commit of ours may wait for a standby.
+        // The database's search_path is untrusted, and our commits must not wait for a standby.
         if (!std::exchange(is_prepared_, true))
             co_await run("SET search_path = pg_catalog; SET synchronous_commit = local");
         if (has_failed()) co_return std::string{};

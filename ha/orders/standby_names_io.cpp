@@ -11,10 +11,11 @@ using runtime::awaitable;
 
 constexpr clock::duration reload_limit = 2s;
 constexpr std::chrono::seconds checkpoint_limit = 300s;
-/// Clients wait for a promotion meanwhile.
+/// This is short because clients are waiting for the promotion.
 constexpr std::chrono::seconds restartpoint_limit = 1s;
 
-/// A WAL sender releases waiting commits by its own copy of the setting.
+/// Each WAL sender releases waiting commits according to its own copy of the setting, so those with
+/// a stale copy are terminated.
 awaitable<void> verify_senders(sql_action& server, standby_names listed, int recorded_count)
 {
     std::string names = "''";
@@ -22,7 +23,7 @@ awaitable<void> verify_senders(sql_action& server, standby_names listed, int rec
     auto stale = "FROM pg_stat_replication WHERE sync_priority > 0 AND (application_name = '' OR "
                  "lower(application_name COLLATE \"C\") NOT IN (" +
                  names + "))";
-    // Nothing shows how many confirmations a WAL sender waits for.
+    // No view shows how many confirmations a WAL sender waits for.
     const bool needs_more = listed.count > std::max(recorded_count, 1);
     if (needs_more) {
         const auto pids = co_await server.ask(
@@ -36,8 +37,8 @@ awaitable<void> verify_senders(sql_action& server, standby_names listed, int rec
         server.fail("a WAL sender keeps the previous setting");
 }
 
-/// After an empty setting, commits do not wait until the checkpointer has reloaded the new one.
-/// It may take a request before the signal, but handles that before the next request.
+/// After an empty setting, commits do not wait until the checkpointer has reloaded the new one. It
+/// may serve one checkpoint request before it handles SIGHUP, but not two.
 awaitable<void> reach_checkpointer(sql_action& server, std::chrono::seconds limit)
 {
     server.renew(limit);

@@ -80,7 +80,7 @@ std::optional<std::vector<patroni_member>> parse_patroni_cluster(std::string_vie
     constexpr int default_port = 5432;  // connect_address may lack one
     std::vector<patroni_member> members;
     for (const auto& each : *list) {
-        // Patroni takes any value but false, zero and the empty text for true.
+        // Patroni treats every value except false, zero and the empty string as true.
         const auto& tag = value_at(each, "/tags/noloadbalance");
         const auto& port = value_at(each, "/port");
         const auto role = text_at(each, "/role");

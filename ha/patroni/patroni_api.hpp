@@ -26,7 +26,7 @@ struct patroni_member {
     int port = 0;
     bool is_leader = false;
     bool has_no_load_balance = false;
-    int node = -1;               ///< The backend that it is.
+    int node = -1;               ///< The ID of the matching backend, or -1.
     std::uint32_t timeline = 0;  ///< Zero if it is not reported.
 };
 
@@ -38,7 +38,7 @@ std::uint64_t parse_patroni_identifier(std::string_view body);
 
 struct patroni_answer {
     std::vector<patroni_member> members{};
-    std::string failure{};  ///< Empty: it has answered.
+    std::string failure{};  ///< Empty on success.
     std::string url{};
     std::uint64_t system_identifier = 0;  ///< Zero if it was not requested.
 };
@@ -46,7 +46,7 @@ struct patroni_answer {
 /// The cluster whose members have been discovered so far.
 struct known_cluster {
     std::uint64_t system_identifier = 0;  ///< Zero if none is known.
-    bool responds = false;                ///< One of its servers does.
+    bool responds = false;                ///< At least one of its servers responds.
 };
 
 /// Chooses among the answers of all patroni_urls, of which some may lead to another cluster.
@@ -67,8 +67,8 @@ manager_report match_members(std::vector<patroni_member>& members,
                              const std::vector<node_config>& nodes,
                              const address_test& has_address);
 
-/// Adds those of the `tagged` nodes that are no members any more. A member leaves the list when its
-/// Patroni stops, although its server may go on.
+/// Keeps the noloadbalance tag of `tagged` nodes that are no longer members. A member leaves the
+/// list when its Patroni stops, although its server may keep running.
 void keep_tags(manager_report& report, const std::vector<patroni_member>& members,
                const std::vector<int>& tagged);
 

@@ -197,7 +197,8 @@ bool patroni::may_be_other_cluster(const patroni_answer& answer) const
            (leader && leader->answers && leader->facts.system_identifier != system_identifier_);
 }
 
-/// With discovery, no list of backends keeps the members of another cluster out.
+/// With discovery there is no list of backends to exclude another cluster, so the system identifier
+/// is checked.
 awaitable<patroni_answer> patroni::ask_own_cluster()
 {
     // Before the first primary, no recorded timeline exposes a stale answer, so all are compared.

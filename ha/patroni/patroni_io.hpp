@@ -56,8 +56,8 @@ private:
     std::string answering_url_;
     std::string authorization_;
     std::vector<patroni_member> members_;
-    std::vector<int> no_load_balance_;  // of the last report
-    std::string warning_;               // the last one in the log
+    std::vector<int> no_load_balance_;  // the tagged nodes of the last report
+    std::string warning_;               // the last warning that was logged
     std::uint64_t system_identifier_ = 0;
     listener listener_ = [](const patroni_answer&) {};
     runtime::timer wake_;

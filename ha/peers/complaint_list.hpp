@@ -11,15 +11,14 @@
 
 namespace pgtorii::ha {
 
-/// Keeps the log readable while a cause lasts: each text passes once a minute. Pure: the time is an
-/// argument.
+/// Limits repeated log messages: each text is logged at most once a minute. No I/O.
 class complaint_list {
 public:
     static constexpr std::chrono::minutes interval{1};
-    /// So many different texts pass in an interval, whoever invents more.
+    /// At most this many different texts are logged in an interval.
     static constexpr std::size_t count_max = 100;
 
-    /// Whether the text should be written now.
+    /// Returns true if the text should be logged now, and records that.
     bool lets_pass(std::string_view text, clock::time_point now)
     {
         std::erase_if(told_, [now](const auto& each) { return now - each.at >= interval; });
@@ -28,7 +27,7 @@ public:
         return true;
     }
 
-    /// It has passed within the interval.
+    /// Returns true if the text was logged within the interval.
     bool has(std::string_view text, clock::time_point now) const
     {
         return std::ranges::any_of(told_, [text, now](const entry& each) {

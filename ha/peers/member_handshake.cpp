@@ -13,8 +13,8 @@
 
 namespace pgtorii::ha {
 
-/// What the byte behind the version says. Its values, the form of a refusal, and the caller's two
-/// ids at the head of its first message hold for all versions.
+/// The message type, which follows the version byte. These values, the format of a refusal, and the
+/// two IDs that begin the caller's first message are the same in all versions.
 enum class member_handshake::kind : char {
     tls = 't',
     hello = 'h',
@@ -26,13 +26,13 @@ enum class member_handshake::kind : char {
 
 enum class member_handshake::refusal : char {
     other_version = 'v',
-    other_member = 'o',    // the caller looks for another one
+    other_member = 'o',    // the caller expects a different node
     same_member = 's',     // the caller has the id of the listener
     unknown_member = 'u',  // the caller is not in the listener's configuration
     wrong_key = 'k',
     no_tls = 't',      // wd_ssl is off at the listener, and on at the caller
-    no_plain = 'p',    // the other way round
-    other_name = 'n',  // the caller's certificate is not made out to it
+    no_plain = 'p',    // wd_ssl is on at the listener, and off at the caller
+    other_name = 'n',  // the caller's certificate does not match its host name
 };
 
 enum class member_handshake::purpose : char {
@@ -51,7 +51,7 @@ constexpr std::string_view handshake_mark = "pgtM";
 constexpr std::size_t handshake_head_bytes = 6;
 constexpr std::size_t handshake_ids_bytes = 2;
 
-// Both ends may see these, and both call: the log has one line for each.
+// These errors occur on the connections in both directions. Identical texts are logged once.
 constexpr auto other_key_text = "wd_authkey does not match";
 constexpr auto other_tls_text = "wd_ssl differs: remote node has {}, this node has {}";
 
@@ -62,11 +62,11 @@ std::string other_version_text(int its_version)
 }
 static_assert(member_count_max <= 256, "an id is one byte");
 
-// Of a sealed message: its length and its number.
+// The header of a signed message has its length and its sequence number.
 constexpr std::size_t seal_head_bytes = 12;
 constexpr std::size_t seal_length_bytes = 4;
 
-/// HMAC fails only without SHA-256: member_key_of() has found out that it is there.
+/// HMAC fails only if SHA-256 is unavailable, which member_key_of() has ruled out.
 scram_key mac_of(const scram_key& key, std::string_view text)
 {
     const auto made = protocol::hmac_sha_256(key.bytes(), text);
@@ -79,7 +79,7 @@ std::string_view chars_of(const scram_key& key)
     return {reinterpret_cast<const char*>(key.bytes().data()), scram_key::size};
 }
 
-/// In a time that does not depend on the bytes. `given` has the size of a key.
+/// Compares in constant time. `given` must have the size of a key.
 bool is_same_mac(const scram_key& made, std::string_view given)
 {
     scram_key other;
@@ -184,7 +184,7 @@ void member_handshake::take(std::string& input)
     }
 }
 
-/// Returns false if more has to come.
+/// Returns false if the message is incomplete or unexpected.
 bool member_handshake::take_message(std::string& input)
 {
     const auto marked = std::min(input.size(), handshake_mark.size());
@@ -197,7 +197,7 @@ bool member_handshake::take_message(std::string& input)
     const auto what = static_cast<kind>(input[handshake_mark.size() + 1]);
     const bool is_refusal = is_caller_ && what == kind::refusal;
     if (!is_refusal && (its_version != version || what != awaited_)) {
-        // The log should name it.
+        // Read the caller's ID first, so that the log can name it.
         if (!reads_caller(input, what)) return false;
         if (its_version != version)
             on_other_version(its_version);
@@ -225,7 +225,7 @@ bool member_handshake::take_message(std::string& input)
     return true;
 }
 
-/// False: more has to come before it is known who has called.
+/// Reads the caller's ID from its first message. Returns false if more input is needed.
 bool member_handshake::reads_caller(std::string_view input, kind what)
 {
     if (is_caller_ || peer_ >= 0 || (what != kind::hello && what != kind::tls)) return true;
@@ -250,7 +250,7 @@ void member_handshake::on_other_kind(kind what)
         static_cast<std::uint8_t>(what), static_cast<std::uint8_t>(awaited_)));
 }
 
-/// Of the caller, and of whom it looks for.
+/// Validates the caller's ID, and the ID that it expects this node to have.
 bool member_handshake::accepts_ids(std::string_view ids)
 {
     peer_ = static_cast<std::uint8_t>(ids[0]);
@@ -327,7 +327,7 @@ void member_handshake::on_welcome(std::string_view body)
     state_ = state::proven;
 }
 
-/// Not proven: it only tells the log what to look for.
+/// A refusal is not authenticated, so it only selects the message for the log.
 void member_handshake::on_refusal(refusal why, int its_version)
 {
     switch (why) {
@@ -359,7 +359,7 @@ void member_handshake::say(kind what, std::string_view body)
 
 void member_handshake::refuse(refusal why, std::string cause)
 {
-    // Who is called tells the caller; the other way round nobody waits for it.
+    // Only the listener sends a refusal, because only the caller expects one.
     const char code = static_cast<char>(why);
     if (!is_caller_) say(kind::refusal, {&code, 1});
     give_up(std::move(cause));

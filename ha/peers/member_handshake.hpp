@@ -14,38 +14,37 @@
 #include <string_view>
 #include <vector>
 
-/// How members of a watchdog prove themselves to each other, and protect what they say after it.
-/// Pure: bytes in, bytes out.
+/// Mutual authentication of watchdog nodes, and the integrity of their later messages. No I/O.
 ///
 ///     caller                              listener
 ///     hello: both ids, a nonce    ->
 ///                                 <-      challenge: its nonce
 ///     proof                       ->
 ///                                 <-      welcome: its proof
-///     sealed messages            <->      sealed messages
+///     signed messages            <->      signed messages
 ///
-/// With wd_ssl both ends first say who they are in one plain message each (tls); all that follows,
-/// the same words as without it, is inside of TLS, and the listener looks whether the caller's
-/// certificate names that member. One without TLS and one with it so learn why they can't talk.
+/// With wd_ssl, both ends first exchange the IDs in one plain message each (tls). The handshake
+/// above then runs inside TLS, and each end checks that the peer's certificate matches its host
+/// name. The plain message lets nodes with different wd_ssl settings report the mismatch.
 ///
-/// A proof is HMAC-SHA-256 with the members' key over the version, the role of who proves himself,
-/// both ids and both nonces: it fits no other connection, and not the other direction. The caller
-/// proves himself first, so that strangers get nothing by which they could try keys. The keys that
-/// seal messages follow from the same, one for each direction.
+/// A proof is an HMAC-SHA-256 with the shared key over the version, the sender's role, both IDs and
+/// both nonces, so it cannot be replayed on another connection or in the other direction. The
+/// caller authenticates first, so that an unauthenticated client gets nothing for an offline attack
+/// on the key. The signing key of each direction is derived from the same values.
 namespace pgtorii::ha {
 
-/// The key that all members have, made from wd_authkey. Throws std::runtime_error if the
-/// cryptographic library has no SHA-256.
+/// Derives the shared key from wd_authkey. Throws std::runtime_error if the cryptographic library
+/// has no SHA-256.
 protocol::scram_key member_key_of(const config::secret& authkey);
 
-/// Protects the messages of one direction of one connection. A sealed message: its length (4
-/// bytes), its number in the connection (8), itself, and an HMAC-SHA-256 over all that.
+/// Signs the messages of one direction of a connection. A signed message consists of the length (4
+/// bytes), a sequence number (8 bytes), the payload, and an HMAC-SHA-256 over all of these.
 class message_sealer {
 public:
     explicit message_sealer(const protocol::scram_key& key) : key_(key) {}
 
-    /// Appends a message, of member_message::bytes_max at most, to what will be sent. An empty one
-    /// says that its sender lives.
+    /// Appends a signed message to `out`. The payload has at most member_message::bytes_max bytes;
+    /// an empty one is a keepalive.
     void seal(std::span<const std::byte> message, std::string& out);
 
 private:
@@ -53,13 +52,13 @@ private:
     std::uint64_t count_ = 0;
 };
 
-/// Reads what a message_sealer with the same key has made.
+/// Verifies the output of a message_sealer that has the same key.
 class message_opener {
 public:
     explicit message_opener(const protocol::scram_key& key) : key_(key) {}
 
-    /// Takes the next message off the head of `input`; nullopt: more of it has to come. After an
-    /// error the connection is of no use any more.
+    /// Consumes the next message from `input`. Returns nullopt if it is incomplete. After an error
+    /// the connection must be closed.
     boost::system::result<std::optional<std::vector<std::byte>>, unreadable>
     open(std::string& input);
 
@@ -68,46 +67,47 @@ private:
     std::uint64_t count_ = 0;
 };
 
-/// One end of the conversation until both have proven themselves.
+/// The state machine of one end of the handshake.
 class member_handshake {
 public:
     static constexpr std::uint8_t version = 1;
-    /// No message is longer, and no more of `input` is ever needed to understand it.
+    /// The longest handshake message; parsing never needs more input than this.
     static constexpr std::size_t message_bytes_max = 64;
     using nonce = std::array<char, 16>;  ///< Random, and never used twice.
 
-    /// The end that has connected, and wants to talk with `peer`.
+    /// Creates the end that has opened a connection to `peer`.
     static member_handshake of_caller(const protocol::scram_key& key, int self, int peer,
                                       const nonce& random, bool uses_tls = false);
-    /// The end that was called; it talks with `members` only.
+    /// Creates the end that has accepted a connection. It admits only the IDs in `members`.
     static member_handshake of_listener(const protocol::scram_key& key, int self,
                                         std::vector<int> members, const nonce& random,
                                         bool uses_tls = false);
 
-    /// Takes what it understands off the head of `input`. Behind the last message there may be
-    /// sealed ones.
+    /// Consumes complete handshake messages from `input`. Signed messages that follow them are left
+    /// there.
     void take(std::string& input);
-    /// What has to be sent now, also after a refusal. Empty: nothing.
+    /// Returns the bytes to send now, if any. A failed handshake can have output too.
     std::string take_output() { return std::exchange(output_, {}); }
 
     enum class state : std::uint8_t {
         talks,     ///< It waits for the other end.
-        encrypts,  ///< TLS begins behind take_output(): on_encrypted() is to follow.
-        proven,    ///< peer() is who it says, and has got, or will get, our proof.
-        refused,   ///< One end doesn't want the other; cause() is why.
+        encrypts,  ///< Send take_output(), start TLS, and then call on_encrypted().
+        proven,    ///< peer() is authenticated, and our own proof is sent or pending.
+        refused,   ///< One end has rejected the other; see cause().
     };
     state present() const { return state_; }
-    /// From now on all words are inside of TLS. `doubt_of`: why the certificate that
-    /// the other end has shown is not this member's; empty: it is.
+    /// Continues the handshake inside TLS. `doubt_of` returns why the peer's certificate does not
+    /// belong to the given node, or an empty string if it does.
     void on_encrypted(std::function<std::string(int member)> doubt_of);
     bool is_caller() const { return is_caller_; }
-    /// -1: it hasn't said who it is. Before `proven` anyone may say anything.
+    /// Returns the peer's ID, or -1 if it has sent none. The ID is unverified until the handshake
+    /// has succeeded.
     int peer() const { return peer_; }
-    /// For the log, about the other end. Where both ends see the same difference, each of them has
-    /// the same words for it, whoever has called.
+    /// Returns the error for the log. A mismatch has the same text for incoming and outgoing
+    /// connections.
     const std::string& cause() const { return cause_; }
 
-    /// For the messages that follow. Only when `proven`.
+    /// These protect the later messages. Call them only after a successful handshake.
     message_sealer sealer() const;
     message_opener opener() const;
 

@@ -23,10 +23,10 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// Between two rounds over the addresses of a member: it grows while they fail.
+/// The delay between rounds of connection attempts to a peer doubles within these bounds.
 constexpr std::chrono::milliseconds redial_pause_min{100};
 constexpr std::chrono::milliseconds redial_pause_max{2000};
-/// A connection that has lasted for so long was a good one.
+/// A connection that has lasted this long resets the delay.
 constexpr std::chrono::seconds good_line_age{10};
 constexpr std::chrono::seconds member_lookup_limit{5};
 
@@ -44,12 +44,12 @@ member_handshake::nonce fresh_nonce()
     return made;
 }
 
-// A sealed text that begins so is no message of the consensus, which begins with another byte.
+// The first byte of payloads that are not consensus messages, which begin with a different byte.
 constexpr char settings_mark = 's';
 constexpr char words_mark = 'w';
 
 struct remote_end {
-    std::string host;  // numeric; empty: it has gone already
+    std::string host;  // numeric; empty if the peer has already disconnected
     int family = 0;
 };
 
@@ -67,7 +67,7 @@ remote_end remote_end_of(const runtime::descriptor& socket)
 
 }  // namespace
 
-/// Another member.
+/// The connections to another watchdog node.
 struct member_network::peer {
     peer(runtime::executor home, const member_place& where)
         : id(where.id),
@@ -82,20 +82,20 @@ struct member_network::peer {
     int id;
     int port;
     std::vector<std::string> hosts;
-    std::vector<std::unique_ptr<address_source>> addresses;  // of each host
-    runtime::timer wake;                                     // ends the pause before the next call
-    line_ptr called;                                         // by this member; null: not proven
-    line_ptr calls;                                          // the other way round
+    std::vector<std::unique_ptr<address_source>> addresses;  // one for each host
+    runtime::timer wake;  // ends the delay before the next connection attempt
+    line_ptr called;      // opened by this node; null until authenticated
+    line_ptr calls;       // opened by the peer; null until authenticated
     std::string calls_from;
-    bool reads_extensions = false;  // by its newest connection
+    bool reads_extensions = false;  // as announced on its newest connection
     bool reads_availability = false;
     std::string trouble = "not connected yet";
 };
 
-/// How an attempt to talk with a member went.
+/// The result of one attempt to connect to a peer.
 struct member_network::call_outcome {
-    bool was_there = false;  ///< It has proven who it is.
-    std::string cause;       ///< Why there is no connection, or no more.
+    bool was_there = false;  ///< The peer authenticated, and its settings are compatible.
+    std::string cause;       ///< Why the connection failed or ended.
 };
 
 member_network::member_network(boost::asio::io_context& control, member_network_config config,
@@ -140,7 +140,7 @@ void member_network::connect_to_peers()
             "Set the same wd_authkey on all watchdog nodes, or enable wd_ssl.");
     }
     for (const auto& each : peers_) {
-        if (each->hosts.empty()) continue;  // it has to call
+        if (each->hosts.empty()) continue;  // wait for the peer to connect
         tasks_.spawn([this, at = each.get()] { return reach(at); });
     }
 }
@@ -160,7 +160,7 @@ void member_network::stop()
 void member_network::take_in(runtime::descriptor socket)
 {
     const auto from = remote_end_of(socket);
-    // Those who have to make room are gone in a moment.
+    // Evicted connections stay in the list until their tasks end, so the hard limit is higher.
     if (tasks_.is_stopped() || from.host.empty() || strangers_.size() >= 2 * stranger_count_max)
         return;
     if (strangers_.size() >= stranger_count_max) {
@@ -226,7 +226,7 @@ member_network::peer* member_network::find(int member) const
     return found == peers_.end() ? nullptr : found->get();
 }
 
-/// Once a minute while it lasts.
+/// Logs the same text at most once a minute.
 void member_network::tell(complaint_list& told, config::message_level level,
                           const std::string& text)
 {
@@ -238,8 +238,8 @@ void member_network::complain(const std::string& text)
     tell(told_, config::message_level::warning, text);
 }
 
-/// Two that don't go together call each other, and find the same cause twice: one line is enough.
-/// `told`: whoever claims to be a member must not keep others out of the log.
+/// Logs a cause once for each peer, although incompatible nodes find it in both directions.
+/// Unauthenticated clients have their own `limiter`, so that they cannot suppress other messages.
 void member_network::complain_of(int member, const std::string& cause, complaint_list& told,
                                  const std::string& text)
 {
@@ -258,7 +258,7 @@ peer_connection_tls member_network::line_tls() const
             }};
 }
 
-/// The first that two members say to each other. False: the connection has ended.
+/// Exchanges the settings, as the first signed message. Returns false if the connection has ended.
 runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line_ptr line)
 {
     line->say(settings_mark + settings_);
@@ -285,7 +285,7 @@ runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line
     co_return true;
 }
 
-/// Calls a member again and again, until set_key() starts a successor.
+/// Keeps reconnecting to a peer, until set_key() starts a new task for that.
 runtime::awaitable<void> member_network::reach(peer* at)
 {
     clock::duration pause = redial_pause_min;
@@ -304,7 +304,7 @@ runtime::awaitable<void> member_network::reach(peer* at)
         }
         at->trouble = std::move(trouble);
         if (was_there && clock::now() - begun >= good_line_age) pause = redial_pause_min;
-        // Members that were started together don't go on in step.
+        // Jitter keeps nodes that were started together from retrying in lockstep.
         std::uniform_real_distribution<> share{0.5, 1};
         at->wake.expires_after(std::chrono::duration_cast<clock::duration>(pause * share(random_)));
         pause = std::min<clock::duration>(2 * pause, redial_pause_max);
@@ -313,7 +313,7 @@ runtime::awaitable<void> member_network::reach(peer* at)
     }
 }
 
-/// Calls a member at one of its hosts, and listens to it until the connection ends.
+/// Connects to one host name of a peer, and receives messages until the connection ends.
 runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, std::size_t host)
 {
     const auto name = fmt::format("watchdog node {} at {}:{}", at.id, at.hosts[host], at.port);
@@ -337,7 +337,7 @@ runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, 
             co_await listen_to(at, line);
             if (at.called == line) at.called = nullptr;
         }
-        // What a member says tells more than the silence of its other addresses.
+        // An error from the peer itself is more useful than a failure to reach its other addresses.
         if (answers || !has_answered) outcome.cause = line->cause();
         has_answered = has_answered || answers;
         if (outcome.was_there) break;
@@ -348,7 +348,7 @@ runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, 
     co_return outcome;
 }
 
-/// Finds out who has connected; a member is listened to until its connection ends.
+/// Authenticates an incoming connection, and then receives its messages until it ends.
 runtime::awaitable<void> member_network::serve_stranger(line_ptr line, std::string address)
 {
     const bool is_proven = co_await line->shake_hands();
@@ -376,7 +376,7 @@ runtime::awaitable<void> member_network::serve_stranger(line_ptr line, std::stri
     }
     from->calls = line;
     from->calls_from = address;
-    from->wake.cancel();  // it is there, and can be called now
+    from->wake.cancel();  // the peer is up, so connect to it now
     co_await listen_to(*from, line);
     if (from->calls == line) from->calls = nullptr;
     if (line->has_refused()) {
@@ -394,7 +394,7 @@ runtime::awaitable<void> member_network::listen_to(const peer& from, line_ptr li
     }
 }
 
-/// `bytes` are what this member has sent, and nobody else.
+/// Dispatches a payload that is verified to come from this peer.
 void member_network::take(const peer& from, std::span<const std::byte> bytes)
 {
     if (protocol::as_text(bytes).starts_with(words_mark)) {

@@ -29,32 +29,32 @@ namespace pgtorii::ha {
 class peer_connection;
 struct peer_connection_tls;
 
-/// Where a member is reached.
+/// The network addresses of a watchdog node.
 struct member_place {
     int id = 0;                      ///< The N of hostnameN.
-    std::vector<std::string> hosts;  ///< Tried in turn: hostnameN, then those of its heartbeat.
+    std::vector<std::string> hosts;  ///< Tried in order: hostnameN, then heartbeat_hostnameN.
     std::uint16_t port = 0;          ///< wd_portN.
 };
 
 struct member_network_config {
     int self = 0;
     std::vector<member_place> members;  ///< May name `self`, too.
-    config::secret key;                 ///< wd_authkey; empty: everyone is believed.
+    config::secret key;                 ///< wd_authkey; if it is empty, any host can authenticate.
     std::string settings{};             ///< See shared_settings_of().
 };
 
-/// Brings messages between the members of a watchdog: control thread only. A message may get lost;
-/// of heartbeats that wait for a slow member the newest is kept.
+/// Carries messages between watchdog nodes. Messages may be lost, and only the newest heartbeat is
+/// queued for a slow peer. Control thread only.
 ///
-/// Each member connects to all others, and both ends speak on every connection: two members talk as
-/// long as one of them reaches the other. Nothing is believed before member_handshake is over, and
-/// nothing else is said before both have compared their settings.
+/// Each node connects to all others, and every connection is bidirectional, so two nodes
+/// communicate as long as either can reach the other. A connection carries messages only after
+/// member_handshake has succeeded and both ends have compared their settings.
 class member_network {
 public:
-    /// Strangers that may try to prove themselves at a time. With one more, the oldest has to go.
+    /// The limit on unauthenticated connections. A further one evicts the oldest.
     static constexpr std::size_t stranger_count_max = 32;
 
-    /// `receive` gets messages whose sender has proven that he is message.from. It may call send()
+    /// `receive` gets messages whose sender has authenticated as message.from. It may call send()
     /// and stop(). Throws std::runtime_error if the cryptographic library has no SHA-256.
     member_network(boost::asio::io_context& control, member_network_config config,
                    std::function<void(member_message)> receive);
@@ -62,33 +62,34 @@ public:
     member_network(const member_network&) = delete;
     member_network& operator=(const member_network&) = delete;
 
-    /// wd_ssl: for new connections. Null, or never called: they are plain text.
+    /// Sets the TLS context for new connections (wd_ssl). Without one they are unencrypted.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
-    /// After a reload: for new connections.
+    /// Sets the settings that new connections compare, after a reload.
     void set_settings(std::string shared) { settings_ = std::move(shared); }
     /// After a reload: new connections need this wd_authkey. An open connection stays until one
     /// with the new key replaces it, so the nodes can change their keys one after another.
     void set_key(const config::secret& authkey);
 
-    /// Begins to connect to the others, and never gives up.
+    /// Starts connecting to the peers, and retries indefinitely.
     void start();
-    /// A connection to wd_port, as core::accept_from() hands it over.
+    /// Takes over a connection that core::accept_from() has accepted on wd_port.
     void take_in(runtime::descriptor socket);
 
-    /// To message.to; never blocks. Lost while there is no connection.
+    /// Sends to message.to without blocking. The message is dropped if there is no connection.
     void send(const member_message& message);
-    /// A few words besides, for who listens there; lost also while the connection is busy.
+    /// Sends a text to the peer's listeners, outside the consensus. The text is also dropped if the
+    /// connection is busy.
     void say(int member, std::string_view words);
-    /// `hear` gets the words of others from now on, as do the earlier listeners.
+    /// Adds a listener for the texts that peers send.
     void listen(std::function<void(int member, std::string_view words)> hear)
     {
         listeners_.push_back(std::move(hear));
     }
-    /// Why a member is not connected; empty: it is. For SHOW, REST and the log.
+    /// Returns why a peer is not connected, or an empty string. SHOW, REST and the log display it.
     std::string trouble_with(int member) const;
 
-    /// Ends all connections. What was sent before, a farewell for example, still goes out, unless
-    /// the other end is slow. Then join(), before the network is destroyed.
+    /// Closes all connections. Earlier messages, such as a shutdown notice, are still delivered
+    /// unless the peer is slow. Call join() before destroying this object.
     void stop();
     runtime::awaitable<void> join() { return tasks_.join(); }
 
@@ -119,13 +120,13 @@ private:
     bool has_authkey_;
     std::string settings_;
     runtime::tls_context_ptr tls_;
-    std::uint64_t cluster_ = 0;  // of the last message that was sent
+    std::uint64_t cluster_ = 0;  // the cluster ID in the last message that was sent
     std::vector<std::unique_ptr<peer>> peers_;
     std::function<void(member_message)> receive_;
     std::vector<std::function<void(int, std::string_view)>> listeners_;
     std::list<line_ptr> strangers_;     // the oldest first
-    complaint_list told_;               // of members
-    complaint_list told_of_strangers_;  // apart, so that they can't keep the others out of the log
+    complaint_list told_;               // for messages about peers
+    complaint_list told_of_strangers_;  // separate, so that it cannot crowd out those about peers
     std::minstd_rand random_{std::random_device{}()};
     runtime::task_group tasks_;
 };

@@ -12,8 +12,8 @@
 
 namespace pgtorii::ha {
 
-/// The messages that wait until one member takes them. A slow member gets what is new: a heartbeat
-/// replaces the one that waits, and when there are too many the oldest goes.
+/// The send queue for one peer. It favors recent messages: a heartbeat replaces the queued one, and
+/// a full queue drops its oldest message.
 class member_queue {
 public:
     static constexpr std::size_t count_max = 32;
@@ -28,7 +28,7 @@ public:
         waiting_.push_back({is_heartbeat, encode(message)});
     }
 
-    /// The oldest, encoded; nullopt: none waits.
+    /// Removes and returns the oldest encoded message, or nullopt if the queue is empty.
     std::optional<std::vector<std::byte>> pop()
     {
         if (waiting_.empty()) return std::nullopt;

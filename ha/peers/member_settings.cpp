@@ -14,14 +14,14 @@
 namespace pgtorii::ha {
 namespace {
 
-/// Stands before a name whose values must be the same: two leaders could be the price.
+/// Prefixes a setting that must be equal on all nodes, because a difference risks a split brain.
 constexpr char vital_mark = '!';
 constexpr std::string_view node_name = "node ";
 /// A capability, not a setting: a node that doesn't know the name ignores it.
 constexpr std::string_view extensions_name = "reads status and succession";
 constexpr std::string_view availability_name = "reads availability";
 
-// Of these only the leader's value counts.
+// For these parameters only the leader's value applies.
 constexpr std::string_view leaders_parameters[] = {
     "failover_when_quorum_exists",
     "failover_require_consensus",
@@ -33,7 +33,7 @@ constexpr std::string_view leaders_parameters[] = {
 
 constexpr std::size_t shared_value_bytes_max = 200;
 constexpr std::size_t shared_count_max = 300;
-/// The log names so many differences.
+/// The log lists at most this many differences.
 constexpr std::size_t told_difference_count_max = 3;
 
 using shared_values = std::map<std::string, std::string, std::less<>>;
@@ -59,8 +59,8 @@ shared_values values_from(std::string_view text)
     return found;
 }
 
-/// A server that has one number there and another one here: what the members agree on would be done
-/// to the wrong one.
+/// Describes a server that has different node IDs on the two nodes, if there is one. Decisions
+/// would then be applied to the wrong server.
 std::string misplaced_server(const shared_values& own, const shared_values& its)
 {
     for (const auto& [name, address] : its) {
@@ -85,7 +85,7 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
     const auto add = [&text](std::string_view name, std::string_view value) {
         text += fmt::format("{}={}\n", name, fit_for_log(value));
     };
-    // Leases are safe only if all promise the same time.
+    // Leases are safe only if all nodes use the same election timeout.
     add("!the time of wd_heartbeat_deadtime",
         fmt::format("{} ms",
                     std::chrono::duration_cast<std::chrono::milliseconds>(election).count()));

@@ -59,7 +59,7 @@ runtime::awaitable<bool> peer_connection::shake_hands()
             continue;
         }
         if (talk_.present() != member_handshake::state::talks) break;
-        // What is left in the input is shorter than any message.
+        // The remaining input is an incomplete message, so it is shorter than the maximum.
         if (!co_await read(member_handshake::message_bytes_max - input_.size())) co_return false;
     }
     if (talk_.present() == member_handshake::state::refused) {
@@ -72,7 +72,7 @@ runtime::awaitable<bool> peer_connection::shake_hands()
     co_return !has_ended_;
 }
 
-/// False: the connection has ended. Both have agreed to use TLS.
+/// Runs the TLS handshake that both ends have agreed on. Returns false if the connection has ended.
 runtime::awaitable<bool> peer_connection::encrypt()
 {
     const bool is_unasked = !input_.empty();
@@ -125,7 +125,7 @@ runtime::awaitable<std::optional<std::vector<std::byte>>> peer_connection::recei
     co_return std::nullopt;
 }
 
-/// Waits for more input. Others have their turn before it is read, however much there is.
+/// Reads more input. It always yields first, so that a fast sender cannot starve other tasks.
 runtime::awaitable<bool> peer_connection::read(std::size_t bytes_max)
 {
     while (!has_ended_) {
@@ -149,7 +149,7 @@ runtime::awaitable<bool> peer_connection::read(std::size_t bytes_max)
     co_return false;
 }
 
-/// What the other end did, or the network.
+/// Closes the connection after an error, which it attributes to the peer or to the network.
 void peer_connection::fail(const error_code& why)
 {
     using runtime::tls_blame;
@@ -183,7 +183,7 @@ void peer_connection::say(std::string_view words)
     flush();
 }
 
-/// A message is sealed when its turn has come: until then another one may take its place.
+/// A message is signed only when it is sent, because a newer one may replace it in the queue.
 void peer_connection::flush()
 {
     while (!has_ended_ && !waits_for_room_) {
@@ -208,14 +208,14 @@ void peer_connection::flush()
     }
 }
 
-/// The connection ends `length` from now, unless another call comes before.
+/// Sets the deadline of the connection to `length` from now, replacing any earlier deadline.
 void peer_connection::limit(clock::duration length, const char* cause)
 {
     if (has_ended_) return;
     const bool is_watched = until_ != clock::time_point::max();
     until_ = clock::now() + length;
     late_cause_ = cause;
-    // The timer finds out by itself that it has more time.
+    // A running timer rearms itself when it finds that the deadline has moved.
     if (!is_watched) watch();
 }
 
@@ -242,7 +242,7 @@ void peer_connection::end(std::string cause)
     cause_ = std::move(cause);
     timer_.cancel();
     if (tls_) tls_->shut_down();
-    // Input that nobody has read would make the system throw away what is on its way out.
+    // Closing with unread input would make the kernel discard the pending output.
     std::array<std::byte, 1024> unread;
     for (int count = 0; count < 100; ++count) {
         const auto got = runtime::receive_some(stream_.native_handle(), unread);

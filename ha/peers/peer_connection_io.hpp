@@ -21,57 +21,58 @@
 
 namespace pgtorii::ha {
 
-/// For TLS between members. Without `context` they speak plain text.
+/// The TLS settings of a peer connection. It is unencrypted if `context` is null.
 struct peer_connection_tls {
     runtime::tls_context_ptr context{};
-    /// To whom a member's certificate is made out: its hostname.
+    /// Returns the host name that the certificate of a node must match.
     std::function<std::string(int member)> name_of{};
 };
 
-/// One connection between two members: proves who they are, then carries messages both ways. Its
-/// task, its timer and a waiting write share it. Control thread only.
+/// A connection between two watchdog nodes. It authenticates both ends, and then carries messages
+/// in both directions. Its task, its timer and a pending write share the object. Control thread
+/// only.
 class peer_connection : public std::enable_shared_from_this<peer_connection> {
 public:
     using socket =
         boost::asio::basic_stream_socket<boost::asio::generic::stream_protocol, runtime::executor>;
 
-    /// A member whose host doesn't answer a connection for so long is not there.
+    /// The timeout for establishing the TCP connection.
     static constexpr std::chrono::seconds connect_limit{2};
-    /// For the whole handshake.
+    /// The timeout for the whole handshake.
     static constexpr std::chrono::seconds proof_limit{3};
-    /// A member says something each second, if only that it lives: keep_alive().
+    /// Each node sends at least a keepalive at this interval: see keep_alive().
     static constexpr std::chrono::seconds alive_interval{1};
     static constexpr std::chrono::seconds silence_limit{4};
 
-    /// `talk` expects TLS exactly if `tls` has it.
+    /// `talk` must expect TLS if and only if `tls` has a context.
     peer_connection(socket stream, member_handshake talk, peer_connection_tls tls = {});
     peer_connection(const peer_connection&) = delete;
     peer_connection& operator=(const peer_connection&) = delete;
 
-    /// Returns false if it can't be had; see cause().
+    /// Returns false if the attempt fails; see cause().
     runtime::awaitable<bool> connect(socket_address to);
-    /// Returns true when the other end has proven that it is member peer().
+    /// Returns true once the other end has authenticated as peer().
     runtime::awaitable<bool> shake_hands();
-    /// The next message of the other end; nullopt when the connection has ended.
+    /// Returns the next message, or nullopt when the connection has ended.
     runtime::awaitable<std::optional<std::vector<std::byte>>> receive();
 
-    /// Sends as much as the socket takes now, and the rest as soon as it can. Only after
+    /// Queues a message and sends it as soon as the socket allows. Call it only after
     /// shake_hands().
     void send(const member_message& message);
-    /// Says that this member lives, unless something else is on its way.
+    /// Sends a keepalive, unless other output is pending.
     void keep_alive() { say({}); }
-    /// The same with a few words, which get lost then.
+    /// Sends a text, or drops it if other output is pending.
     void say(std::string_view words);
 
-    /// The connection ends for this reason, unless it had ended before. What the socket has taken
-    /// still goes out.
+    /// Closes the connection with this cause, unless it is already closed. Data that the socket has
+    /// accepted is still delivered.
     void end(std::string cause);
-    /// The same, for what the other end did or failed to do.
+    /// Like end(), but blames the peer for a protocol violation or a timeout.
     void refuse(std::string cause);
     bool has_ended() const { return has_ended_; }
     bool has_refused() const { return has_refused_; }
     const std::string& cause() const { return cause_; }
-    /// -1: the other end hasn't said who it is.
+    /// Returns -1 if the peer has not sent its ID yet.
     int peer() const { return talk_.peer(); }
 
 private:
@@ -85,13 +86,13 @@ private:
     socket stream_;
     member_handshake talk_;
     peer_connection_tls with_tls_;
-    std::unique_ptr<runtime::tls_stream> tls_;  // null: plain text, as yet
-    bool holds_more_ = false;                   // it may, and no event will tell
-    std::optional<message_sealer> sealer_;      // these two only when both have proven themselves
+    std::unique_ptr<runtime::tls_stream> tls_;  // null until TLS starts
+    bool holds_more_ = false;               // TLS may have buffered input, which raises no event
+    std::optional<message_sealer> sealer_;  // these two are set after authentication
     std::optional<message_opener> opener_;
     std::string input_;
     std::string output_;
-    std::size_t sent_bytes_ = 0;  // of output_
+    std::size_t sent_bytes_ = 0;  // the part of output_ that has been sent
     member_queue queue_;
     bool waits_for_room_ = false;
     runtime::timer timer_;

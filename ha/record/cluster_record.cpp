@@ -48,7 +48,7 @@ node_record& cluster_record::edit(int id)
 void take_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
                    const cluster_config& config)
 {
-    // The status file is all that these modes go by, unless a script replaced ALWAYS_PRIMARY.
+    // These modes rely on the status file alone, unless a script has replaced ALWAYS_PRIMARY.
     const bool is_replaced = !record.has_history && record.primary >= 0 &&
                              config.flagged_primary() >= 0 &&
                              record.previous_primary == config.flagged_primary();
@@ -61,7 +61,7 @@ void take_statuses(cluster_record& record, const std::vector<remembered_status>&
     }
     // A backend that was removed may still hold the only copy of a synchronous commit.
     if (record.nodes.size() < config.nodes.size()) record.nodes.resize(config.nodes.size());
-    // It may also be configured under another id: see renumber_nodes().
+    // A removed backend may also be configured under another ID: see renumber_nodes().
     for (auto id = config.nodes.size(); statuses.empty() && id < record.nodes.size(); ++id) {
         auto& state = record.nodes[id].state;
         const bool is_primary = record.has_history && std::cmp_equal(id, record.primary);

@@ -16,7 +16,7 @@ namespace pgtorii::ha {
 enum class node_state : std::uint8_t {
     serving,
     down,       ///< It failed, and waits for pcp_attach_node or auto_failback.
-    detached,   ///< By an administrator.
+    detached,   ///< An administrator has detached it.
     rejoining,  ///< It failed or is being moved, and serves when it streams from the primary.
     former_primary,
     false_primary,  ///< It was promoted while the primary was serving.
@@ -43,7 +43,7 @@ struct node_record {
     std::string name{};        ///< Its name as a standby, if that is not backend_application_name.
     bool must_follow = false;  ///< follow_primary_command has yet to finish for it.
     bool must_move = false;    ///< auto_promote has yet to point it at the primary.
-    /// It was told to promote, and no plan waits for the outcome any more.
+    /// Its promotion was ordered, but no plan waits for the outcome any more.
     bool was_abandoned = false;
     std::string identity{};  ///< See node_config and renumber_nodes().
     /// A switchover may have created standby.signal there while it was the primary.
@@ -52,7 +52,7 @@ struct node_record {
     friend bool operator==(const node_record&, const node_record&) = default;
 };
 
-/// A synchronous standby that is no backend, so that pgtorii can't ask it for its position.
+/// A synchronous standby that is not a configured backend, so pgtorii cannot query its LSN.
 struct external_standby {
     std::string name;
     std::uint64_t gone_lsn = 0;  ///< The primary's position when it reported this one gone.
@@ -96,7 +96,7 @@ struct change_plan {
     std::string candidate_start{};  ///< Its start time: a restart cancels a pending promotion.
     /// The values of %m for which failover_command has finished.
     std::vector<int> commands_run{};
-    std::string loss{};           ///< What the promotion of the candidate costs, in words.
+    std::string loss{};           ///< Describes the data that promoting the candidate may lose.
     std::uint64_t event = 0;      ///< failover_record::number
     bool restarts = false;        ///< The old primary becomes a standby before the promotion.
     std::uint64_t end_lsn = 0;    ///< Switchover: the end of the old primary's last commit.
@@ -127,17 +127,18 @@ struct created_slot {
     friend bool operator==(const created_slot&, const created_slot&) = default;
 };
 
-/// What has been decided about the cluster. It is stored before it is acted on: in pgtorii_ha by
-/// one pgtorii, by the quorum in a watchdog. Only failover_machine changes it.
+/// The decisions about the cluster. They are stored before they are acted on: in pgtorii_ha, and by
+/// a quorum if there is a watchdog. Only failover_machine changes the record.
 struct cluster_record {
     static constexpr std::size_t event_count_max = 16;
     static constexpr std::size_t slot_count_max = 128;
 
-    std::uint64_t term = 0;    ///< Of the watchdog's leader that wrote it.
+    std::uint64_t term = 0;    ///< The term of the watchdog leader that wrote it.
     std::uint64_t serial = 0;  ///< Grows with each write.
     std::uint64_t epoch = 0;   ///< Grows whenever another server is named as the primary.
     int primary = -1;
-    /// The fields below describe `primary`. Otherwise that comes from an older file, if it is set.
+    /// Whether the fields below describe `primary`. If not, `primary` is unset or comes from an
+    /// older state file.
     bool has_history = false;
     std::string address{};  ///< Host and port of the primary.
     std::uint64_t system_identifier = 0;
@@ -154,7 +155,7 @@ struct cluster_record {
     std::vector<failover_record> events{};  ///< The oldest first.
     std::uint64_t event_count = 0;
     std::uint64_t replicated_lsn = 0;  ///< A recent position that some standby has replayed.
-    std::string start_time{};  ///< Of the primary, when its WAL was last checked after a restart.
+    std::string start_time{};          ///< The primary's start time when its WAL was last checked.
     bool is_restored = false;  ///< That check found WAL missing, as after a restore from a backup.
     bool is_paused = false;    ///< An administrator has paused automatic failover.
     std::vector<created_slot> slots{};
@@ -166,8 +167,8 @@ struct cluster_record {
     friend bool operator==(const cluster_record&, const cluster_record&) = default;
 };
 
-/// Takes up and down from pgpool_status, which Pgpool-II or an administrator may have changed.
-/// Empty `statuses` discard up and down, as -D does. The history stays.
+/// Applies the statuses from pgpool_status, which Pgpool-II or an administrator may have changed.
+/// If `statuses` is empty, the recorded ones are discarded, as by -D. The history is kept.
 void take_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
                    const cluster_config& config);
 

@@ -17,7 +17,7 @@ bool has_position(const cluster_record& record, const server_evidence* server)
            is_position_known(*server);
 }
 
-/// This goes by the position alone: PostgreSQL takes it for a confirmation on any timeline.
+/// Compares only the LSN, because PostgreSQL accepts it as a confirmation on any timeline.
 bool ends_before(const cluster_record& record, const server_evidence* member,
                  std::uint64_t position)
 {
@@ -72,7 +72,7 @@ commit_proof prove_commits(const cluster_record& record, const cluster_evidence&
     std::vector<std::string> missing;
     std::vector<std::string> receiving;
     bool is_any_replaying = false;
-    // An administrator may name the failed primary afterwards.
+    // An administrator may have set the failed primary's backend_application_name only afterwards.
     const auto* const old = seen.find(record.primary);
     const auto own_name = old ? normalized_name(old->config.application_name) : "";
     const bool is_used_twice =

@@ -20,7 +20,7 @@ struct commit_proof {
     std::string unsealed{};      ///< Too few have stopped receiving from the old primary.
     std::string open_set{};      ///< Standbys that pgtorii has never seen may be among the N.
 
-    /// What is missing for a proof, if there is no risk.
+    /// Returns why the proof is incomplete although there is no known risk.
     const std::string& gap() const { return unsealed.empty() ? open_set : unsealed; }
 };
 

@@ -1,3 +1,3 @@
-// Boost.JSON's own code, which Debian has as headers.
+// Compiles the implementation of Boost.JSON from its headers.
 
 #include <boost/json/src.hpp>

@@ -7,7 +7,7 @@
 namespace pgtorii::ha {
 namespace {
 
-/// Returns the present id of each recorded node; -1 if there is no room for it.
+/// Returns the current ID of each recorded node, or -1 if no ID is free for it.
 std::vector<int> present_ids(const cluster_record& record, const cluster_config& config)
 {
     std::vector<int> ids(record.nodes.size(), -1);
@@ -93,7 +93,8 @@ void reset_discovered_nodes(cluster_record& record, const cluster_config& config
             if (record.primary == id) record.primary = -1;
             if (record.previous_primary == id) record.previous_primary = -1;
         }
-        // The entry of a backend may yet come from another ID.
+        // A configured backend gets no identity here, because renumber_nodes() may move its entry
+        // from another ID.
         if (is_configured_now || present.starts_with(prefix)) record.edit(id).identity = present;
     }
 }

@@ -5,9 +5,9 @@
 
 namespace pgtorii::ha {
 
-/// Makes what is recorded about a server follow it to another node id, and records the configured
-/// identities. A new identity under an old id is taken for a renamed server. Servers that were
-/// removed move behind the configured ones. Returns whether an id has changed.
+/// Moves the entry of each server to its current node ID, and records the configured identities. A
+/// new identity under an old ID is treated as a renamed server. Removed servers are placed after
+/// the configured ones. Returns whether an ID has changed.
 bool renumber_nodes(cluster_record& record, const cluster_config& config);
 
 /// Clears the entry of each ID that a discovered server has left or taken. Call it before

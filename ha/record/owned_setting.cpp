@@ -11,7 +11,7 @@
 namespace pgtorii::ha {
 namespace {
 
-/// Makes commits wait. "*" would accept the confirmation of any replication client.
+/// A name that matches no standby, so commits wait. "*" would match any replication client.
 constexpr std::string_view no_standby_name = "pgtorii_no_standby";
 
 std::string quoted_standby_name(std::string_view name)

@@ -12,7 +12,8 @@ namespace pgtorii::ha {
 std::string setting_for(const std::vector<const server_evidence*>& standbys,
                         const failover_config& config);
 
-/// Makes the record hold also for commits under `setting`: more standbys, fewer confirmations.
+/// Extends the record to also cover commits under `setting`. This can add synchronous standbys and
+/// lower the number of confirmations.
 void weaken_record(cluster_record& record, const cluster_evidence& seen,
                    const std::string& setting);
 
@@ -20,7 +21,7 @@ void weaken_record(cluster_record& record, const cluster_evidence& seen,
 void strengthen_record(cluster_record& record, const cluster_evidence& seen,
                        const std::string& setting, std::uint64_t floor);
 
-/// Whether the record is as strong as its setting allows.
+/// Returns true if the record has exactly the standbys and the count that its setting implies.
 bool is_record_exact(const cluster_record& record, const cluster_evidence& seen);
 
 }  // namespace pgtorii::ha

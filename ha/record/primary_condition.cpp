@@ -59,7 +59,7 @@ primary_condition condition_of_primary(const cluster_record& record, const clust
     if (primary->is_lost && primary->has_failed) return down;
     const bool is_named = seen.manager && seen.manager->has_leader;
     if (is_named && seen.manager->leader != record.primary) {
-        // A member that is cut off from the others may report a leader of the past.
+        // A partitioned Patroni member may report a former leader.
         const auto* const leader = seen.find(seen.manager->leader);
         if (!leader || !leader->is_writable() || leader->facts.timeline >= record.timeline)
             return deposed;

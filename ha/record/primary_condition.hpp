@@ -22,16 +22,17 @@ enum class primary_condition : std::uint8_t {
 
 primary_condition condition_of_primary(const cluster_record& record, const cluster_evidence& seen);
 
-/// Returns how far the WAL of the recorded primary is at most that of the recorded timeline.
+/// Returns an upper bound on the WAL of the recorded timeline that the primary still has.
 std::uint64_t retained_position(const cluster_record& record, const server_facts& primary);
 
-/// Whether a standby has replayed more than retained_position(). With `needs_proof` only a standby
-/// counts that answered before the primary was probed, since the primary may be writing.
+/// Returns true if a standby has replayed past retained_position(). With `needs_proof`, only
+/// standbys that answered before the primary was probed count, since the primary may be writing.
 bool is_behind_standby(const cluster_record& record, const cluster_evidence& seen,
                        bool needs_proof);
 
-/// Returns a newer primary that has the standbys, while the recorded one has none, and this process
-/// has not sent any write yet. A failover may have happened while pgtorii was not running.
+/// Detects a failover that happened while pgtorii was not running. Returns a primary on a newer
+/// timeline that has standbys, if the recorded primary has none and this process has not sent any
+/// write yet; otherwise null.
 const server_evidence* rival_at_start(const cluster_record& record, const cluster_evidence& seen);
 
 /// Returns a writable server of the same cluster as `leader` on a newer timeline, or null.

@@ -16,7 +16,8 @@ using std::pair;
 using wall_time = std::chrono::system_clock::time_point;
 
 constexpr std::size_t list_length_max = config::backend_index_max + 2;
-/// Release 0.2.0 stored this for a listed standby that was down. It may have returned unseen.
+/// Release 0.2.0 stored this for a listed standby that was down. It is read as `member`, because
+/// the standby may have returned unnoticed.
 constexpr sync_role stored_left{2};
 
 // The stored format: the names must not change.
@@ -204,7 +205,7 @@ bool is_in_range(const cluster_record& record)
            record.plan.step <= plan_step::promoting && std::ranges::all_of(record.nodes, is_node);
 }
 
-/// Drops what no guarantee depends on. The rest of 128 nodes fits.
+/// Drops some data that no guarantee depends on. The essential data of 128 nodes always fits.
 void shorten(cluster_record& record)
 {
     auto& events = record.events;

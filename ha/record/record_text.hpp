@@ -9,11 +9,11 @@
 
 namespace pgtorii::ha {
 
-/// The room that the watchdog's messages have for a record: see agreed_record.hpp.
+/// The space for a record in a watchdog message: see agreed_record.hpp.
 inline constexpr std::size_t record_bytes_max = 12'400;
 
 /// Returns the record as one line of JSON, at most record_bytes_max long. Fields with their default
-/// value are left out, and so are old events if the room is short.
+/// value are omitted, and so are old events if they do not fit.
 std::string text_of(cluster_record record);
 
 /// Returns nullopt if the text is malformed. Unknown fields are ignored.

@@ -30,8 +30,8 @@ bool is_legal_transition(const cluster_record& before, const cluster_record& aft
     if (after.primary != before.primary || after.timeline < before.timeline) return false;
     if (after.timeline > before.timeline) return true;
 
-    // On one timeline, the minimum LSN of a candidate never falls. An owned synchronous set becomes
-    // stronger only at the end of a change that was stored before.
+    // On one timeline, the minimum LSN of a candidate never decreases. Under synchronous_mode, the
+    // recorded guarantee becomes stronger only at the end of a change that was stored first.
     if (after.sync.confirmed_lsn < before.sync.confirmed_lsn) return false;
     return !before.sync.is_owned || !after.sync.is_owned || before.sync.is_changing ||
            !promises_more(before, after);

@@ -8,7 +8,7 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::uint64_t wal_page_bytes = 8192;
-/// Without pg_monitor, a promotion waits no longer for replay that stands still.
+/// Without pg_monitor, a promotion waits at most this long for replay that makes no progress.
 constexpr std::chrono::seconds standstill_time{1};
 
 bool stands_still(const server_evidence& standby)
@@ -168,7 +168,8 @@ std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evide
 bool is_position_known(const server_evidence& standby)
 {
     if (standby.facts.received_lsn == 0) return false;
-    // A standstill proves nothing: a query, restore_command or a slow disk may hold replay up.
+    // A constant LSN proves nothing: a query, restore_command or a slow disk may be delaying
+    // replay.
     return !standby.facts.may_have_more_wal || standby.progress.is_out_of_wal;
 }
 

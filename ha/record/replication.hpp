@@ -31,7 +31,7 @@ bool catches_up(const server_evidence& standby, const server_evidence& primary);
 bool has_standbys(const cluster_record& record, const cluster_evidence& seen,
                   const server_evidence& origin);
 
-/// Returns what the evidence makes of a standby's node_record::history.
+/// Derives a standby's node_record::history from the probe results.
 node_history history_of(const cluster_record& record, const cluster_evidence& seen,
                         const server_evidence& standby);
 

@@ -75,7 +75,7 @@ name_list unowned_names(const cluster_record& record, const cluster_evidence& se
     return unowned;
 }
 
-/// Standbys that are connected or listed by name, and are no backend.
+/// Returns the standbys that are connected or listed by name, but are not configured backends.
 name_list external_names(const cluster_record& record, const cluster_evidence& seen,
                          const server_evidence& primary, const standby_names& listed)
 {
@@ -99,7 +99,7 @@ name_list external_names(const cluster_record& record, const cluster_evidence& s
     return names;
 }
 
-/// The k-th highest position among the members that answer.
+/// Returns the k-th highest LSN among the responding synchronous standbys, where k is sync.count.
 std::uint64_t quorum_position(const cluster_record& record, const cluster_evidence& seen,
                               std::uint64_t server_facts::* position)
 {

@@ -13,7 +13,7 @@ namespace pgtorii::ha {
 void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
                            const server_evidence& primary);
 
-/// Makes `lsn` the least that a failover candidate needs, unless it needs more already.
+/// Raises the minimum LSN of a failover candidate to `lsn`, unless it is already higher.
 void raise_floor(cluster_record& record, std::uint64_t lsn);
 
 /// Returns the one listed name that no server uses; empty if there is none, or several.

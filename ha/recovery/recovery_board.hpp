@@ -9,16 +9,16 @@
 
 namespace pgtorii::ha {
 
-/// The present online recovery, or the last one.
+/// The progress of the current or last online recovery.
 struct recovery_progress {
-    int node = -1;  ///< The server that comes back; -1: there was no recovery yet.
+    int node = -1;  ///< The server being recovered; -1 if there has been no recovery.
     recovery_step step = recovery_step::none;
     std::chrono::system_clock::time_point started{};
     std::chrono::system_clock::time_point step_started{};
-    std::string failure{};  ///< When step is `failed`.
+    std::string failure{};  ///< The error, if `step` is `failed`.
 };
 
-/// The progress of online recovery.
+/// Shares that progress between threads.
 using recovery_board = board<recovery_progress>;
 
 }  // namespace pgtorii::ha

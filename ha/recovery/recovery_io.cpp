@@ -22,8 +22,9 @@ constexpr std::chrono::seconds login_limit{20};
 constexpr std::chrono::seconds look_limit{5};
 constexpr std::chrono::seconds start_look_pause{1};
 
-/// A host that is gone says nothing, and a script may take hours: the kernel asks after 30 s of
-/// silence, and gives up after another 30 s. Unix-domain sockets refuse it, and need none.
+/// Enables TCP keepalives, because a script may run for hours and a dead host would go unnoticed.
+/// Probes begin after 30 s of idle time and fail after another 30 s. Unix-domain sockets reject
+/// these options, and do not need them.
 void keep_alive(int socket)
 {
     const auto set = [socket](int level, int option, int value) {
@@ -37,7 +38,7 @@ void keep_alive(int socket)
 
 }  // namespace
 
-/// A recovery that has begun, and who waits for its end.
+/// A running recovery, shared between its task and the caller that waits for it.
 struct recovery::errand {
     errand(runtime::executor home, recovery_plan what) : plan(std::move(what)), ended(home) {}
 
@@ -58,7 +59,7 @@ struct recovery::channel {
     channel(const channel&) = delete;
     channel& operator=(const channel&) = delete;
 
-    /// Why the last step of the conversation has failed; empty: it has not.
+    /// Returns the error of the last query or login, or an empty string.
     std::string cause_of(error_code failure) const
     {
         if (!talk.refusal().empty()) return talk.refusal();
@@ -96,7 +97,7 @@ runtime::awaitable<outcome> recovery::recover(cluster_view_ptr view, settings_pt
     co_return begun->how;
 }
 
-/// A stop ends this task wherever it waits, and who has asked hears of that, too.
+/// stop() may end this task at any co_await, so a guard object notifies the waiting caller.
 runtime::awaitable<void> recovery::carry_out(errand_ptr what)
 {
     struct closing {
@@ -155,7 +156,7 @@ runtime::awaitable<outcome> recovery::run_scripts(const recovery_plan& plan)
     co_return std::nullopt;
 }
 
-/// Returns why the primary can't be asked; nothing: it can, and without a time limit.
+/// Logs in to the primary and disables all timeouts. Returns the error, or an empty string.
 runtime::awaitable<std::string> recovery::log_in(channel& at, const recovery_plan& plan)
 {
     const auto deadline = clock::now() + login_limit;

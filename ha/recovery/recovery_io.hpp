@@ -18,29 +18,27 @@
 
 namespace pgtorii::ha {
 
-/// Online recovery: brings a server back that is down, as a copy of the primary, while clients go
-/// on. Scripts in the primary's data directory do the work; PostgreSQL runs them, by the extension
-/// pgpool_recovery. One at a time.
-///
-/// Belongs to the control thread, except where a function says otherwise.
+/// Online recovery: rebuilds a down server as a copy of the primary, without interrupting clients.
+/// The extension pgpool_recovery runs scripts from the primary's data directory, which do the work.
+/// Only one recovery runs at a time. Control thread only.
 class recovery {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
     /// Lets clients use the node again.
     using attacher = std::function<runtime::awaitable<outcome>(int node)>;
 
-    /// `board` hears of each step.
+    /// Each step is published on `board`.
     recovery(boost::asio::io_context& control, recovery_board& board, attacher attach);
 
-    /// For connections to come; null: plain text.
+    /// Sets the TLS context for new connections; null disables TLS.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
 
-    /// Returns when the node is attached, or with the reason why it is not: perhaps after hours.
-    /// The recovery goes on when the awaiting task is cancelled.
+    /// Waits until the node is attached, which may take hours, or returns the error. The recovery
+    /// continues if the awaiting task is canceled.
     runtime::awaitable<outcome> recover(cluster_view_ptr view, settings_ptr settings, int node);
 
-    /// Ends a recovery that is under way. A script that runs on the primary goes on there, and
-    /// nothing follows it.
+    /// Aborts a running recovery. A script that is running on the primary continues, but no further
+    /// step follows.
     void stop() { tasks_.stop(); }
     runtime::awaitable<void> join() { return tasks_.join(); }
 

@@ -136,7 +136,7 @@ refusal source_is_unreachable(const recovery_plan& plan, std::string_view cause)
 refusal first_stage_failed(const recovery_plan& plan, std::string_view cause)
 {
     auto detail = fmt::format("command:\"{}\"", plan.first_stage_command);
-    // The extension's words for an exit code other than 0 add nothing.
+    // Omit the extension's generic message for a nonzero exit status.
     if (cause != "pgpool_recovery failed") detail += fmt::format(": {}", cause);
     return {.message = "executing recovery, execution of command failed at \"1st stage\"",
             .detail = std::move(detail)};

@@ -14,23 +14,23 @@
 
 namespace pgtorii::ha {
 
-/// How far an online recovery has come.
+/// The steps of an online recovery.
 enum class recovery_step : std::uint8_t {
     none,          ///< There was no recovery yet.
     checking,      ///< Makes sure that the target does not run.
     first_stage,   ///< recovery_1st_stage_command copies the primary.
     remote_start,  ///< pgpool_remote_start starts the target.
-    waiting,       ///< The target starts, and lets nobody in yet.
-    attaching,     ///< Clients may go there again.
+    waiting,       ///< The target is starting, and accepts no connections yet.
+    attaching,     ///< The target is being attached.
     done,
     failed,
 };
 
-/// A word for operators, as "1st stage".
+/// Returns the name for display, such as "1st stage".
 std::string_view name_of(recovery_step step);
 
-/// What one online recovery does. Fixed when it begins: a reload in the midst of it changes
-/// nothing. Source: Pgpool-II, runtime-online-recovery.
+/// The parameters of one online recovery. They are fixed when it begins, so a reload has no effect
+/// on it. Source: Pgpool-II, runtime-online-recovery.
 struct recovery_plan {
     struct place {
         int node = 0;
@@ -38,42 +38,42 @@ struct recovery_plan {
         int port = 0;
         std::string data_directory;
 
-        /// As scripts are told it: they run on another host, perhaps.
+        /// Returns the host name to pass to scripts: "localhost" instead of a socket directory.
         std::string_view hostname_for_scripts() const;
     };
 
     place source;       ///< The primary.
-    place target;       ///< The server that comes back.
-    check_login login;  ///< At both.
+    place target;       ///< The server being recovered.
+    check_login login;  ///< Used for both servers.
     std::string first_stage_command;
     std::chrono::milliseconds connect_timeout{};  ///< Zero: no limit.
-    std::chrono::seconds start_limit{};           ///< For `waiting`.
+    std::chrono::seconds start_limit{};           ///< The timeout of the step `waiting`.
 };
 
-/// As whom a recovery logs in, at all servers: recovery_user.
+/// Returns the credentials of recovery_user, which apply to all servers.
 check_login login_of_recovery(const config::settings& settings);
 
-/// The plan by which `node` comes back, or why it can't be made, in Pgpool-II's words.
+/// Returns the plan for recovering `node`, or an error in Pgpool-II's wording.
 std::variant<recovery_plan, refusal> plan_recovery(const cluster_view& view,
                                                    const config::settings& settings, int node);
 
-/// What the log says when a step begins.
+/// Returns the log message for the start of a step.
 log_text announcement_of(recovery_step step, const recovery_plan& plan);
 
-// Why a recovery was not begun, or has ended, in Pgpool-II's words. `cause`: the server's, or the
-// connection's error.
+// The errors of online recovery, in Pgpool-II's wording. `cause` is the error from the server or
+// the connection.
 
-/// Another recovery is at work.
+/// Another recovery is running.
 refusal recovery_is_busy();
-/// PostgreSQL runs on the target, and the script would remove the data below it.
+/// PostgreSQL is running on the target, whose data directory the script would remove.
 refusal target_is_alive(const recovery_plan& plan);
 refusal source_is_unreachable(const recovery_plan& plan, std::string_view cause);
 refusal first_stage_failed(const recovery_plan& plan, std::string_view cause);
 refusal remote_start_failed(std::string_view cause);
 refusal target_did_not_start(const recovery_plan& plan, std::string_view cause);
-/// It runs, and takes writes of its own: clients must not see it.
+/// The target has started as a writable server, so clients must not use it.
 refusal target_is_no_standby(const recovery_plan& plan);
-/// pgtorii stops.
+/// pgtorii is shutting down.
 refusal recovery_is_cut_short();
 
 }  // namespace pgtorii::ha

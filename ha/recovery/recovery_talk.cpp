@@ -7,13 +7,14 @@ namespace pgtorii::ha {
 
 void recovery_talk::lift_limits()
 {
-    // transaction_timeout is there since PostgreSQL 17.
+    // transaction_timeout exists only in PostgreSQL 17 and later.
     begin_question().query(
         "SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings"
         " WHERE name IN ('statement_timeout', 'transaction_timeout')");
 }
 
-/// The extension may be in any schema, and the script's arguments are never part of the text.
+/// The call is unqualified because the extension may be in any schema. The arguments are bound as
+/// parameters.
 void recovery_talk::run_first_stage(const recovery_plan& plan)
 {
     const auto& source = plan.source;

@@ -10,14 +10,14 @@
 
 namespace pgtorii::ha {
 
-/// The conversation of an online recovery with the primary: calls functions of the extension
-/// pgpool_recovery, each of which returns when a script in the primary's data directory has ended.
-/// See refusal() for how a call went.
+/// The queries of an online recovery on the primary. They call functions of the extension
+/// pgpool_recovery, each of which runs a script from the primary's data directory and waits for it.
+/// refusal() has the error of the last call.
 class recovery_talk final : public server_talk {
 public:
     explicit recovery_talk(check_login login) : server_talk(std::move(login)) {}
 
-    /// A base backup may take hours: lifts the limits that the server sets for statements.
+    /// Disables the server's statement timeouts, because a base backup may take hours.
     void lift_limits();
     void run_first_stage(const recovery_plan& plan);
     void start_target(const recovery_plan& plan);

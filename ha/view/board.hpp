@@ -5,7 +5,7 @@
 
 namespace pgtorii::ha {
 
-/// Where SHOW finds the last value that a driver has told. Any thread.
+/// Holds the latest value that a driver has published, for SHOW. Thread-safe.
 template <class Value>
 class board {
 public:

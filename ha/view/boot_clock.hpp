@@ -7,7 +7,7 @@
 
 namespace pgtorii::ha {
 
-/// The clock of the consensus: it never goes back, and goes on while the machine is suspended.
+/// Reads the clock of the consensus, which is monotonic and runs while the machine is suspended.
 inline clock::time_point boot_now()
 {
     timespec time{};

@@ -8,15 +8,15 @@
 
 namespace pgtorii::ha {
 
-/// Files that outlive the process are lines of a name, a space and a value; the last line has the
-/// checksum (CRC-32C) of all the others.
+/// State files consist of lines with a name, a space and a value. The last line has this checksum
+/// (CRC-32C) of all the others.
 std::uint32_t checksum_of(std::string_view text);
 
-/// Takes the next line off `rest` and returns what stands behind `name` and a space. Returns
-/// nullopt, and takes nothing, if the line has another name or no end.
+/// Consumes the next line of `rest`, and returns the text after `name` and a space. Returns
+/// nullopt, and consumes nothing, if the line has another name or no newline.
 std::optional<std::string_view> take_text_line(std::string_view& rest, std::string_view name);
 
-/// The same for a line with one number.
+/// Like take_text_line(), for a line whose value is a number.
 template <class Number>
 std::optional<Number> take_line(std::string_view& rest, std::string_view name, int base = 10)
 {
@@ -24,7 +24,7 @@ std::optional<Number> take_line(std::string_view& rest, std::string_view name, i
     return value ? number_from<Number>(*value, base) : std::nullopt;
 }
 
-/// Takes the next word and the space behind it off `rest`; the last word is all that is left.
+/// Consumes and returns the next word of `rest`. A space after the word is consumed too.
 std::string_view take_word(std::string_view& rest);
 
 }  // namespace pgtorii::ha

@@ -11,21 +11,21 @@
 
 namespace pgtorii::ha {
 
-/// The present, on the steady clock and on the wall clock.
+/// A point in time, on both the steady clock and the wall clock.
 struct moment {
     clock::time_point now;
     std::chrono::system_clock::time_point wall;
 };
 
-/// What successive probes of one server show together. The time of a probe is its start, and the
-/// clock's epoch stands for never.
+/// Facts that are derived from successive probes of one server. The time of a probe is its start,
+/// and a zero time means never.
 struct server_progress {
     clock::time_point answered_at{};
     clock::time_point answer_ended{};
     clock::time_point standby_at{};      ///< The last probe that found it in recovery.
     clock::time_point writable_since{};  ///< The end of the first probe that found it writable.
-    clock::time_point failing_since{};   ///< It has been absent or closed since this probe.
-    clock::time_point returned_at{};     ///< The end of the first probe after such a time.
+    clock::time_point failing_since{};   ///< The first probe of the current outage.
+    clock::time_point returned_at{};     ///< The end of the first probe after an outage.
     clock::time_point replayed_at{};     ///< The first probe that showed its replay position.
     bool has_received = false;           ///< It received WAL between its last two answers.
     bool keeps_up = false;         ///< It has replayed all that it had at the previous answer.
@@ -37,7 +37,7 @@ struct server_progress {
     clock::time_point alive_at{};
 };
 
-/// What the probes show of one server. Evidence decides nothing: see cluster_record.
+/// The probe results of one server. The decisions that follow from them are in cluster_record.
 struct server_evidence {
     node_config config;
     server_facts facts{};  ///< From the last answer.
@@ -49,7 +49,8 @@ struct server_evidence {
     bool is_refusing = false;    ///< The last probe was refused.
     bool is_unverified = false;  ///< It may serve clients, but does not answer probes.
     bool is_closed = false;      ///< It is starting up or shutting down.
-    /// It has been closed for longer than a restart or the health check's retries take.
+    /// It has been starting up or shutting down for longer than a restart or the health check's
+    /// retries take.
     bool stays_closed = false;
     /// Its health check has failed, retries included; also with DISALLOW_TO_FAILOVER.
     bool has_failed = false;
@@ -57,8 +58,8 @@ struct server_evidence {
     bool is_detached = false;
     std::string cause{};          ///< Why the last failed probe failed.
     std::string write_failure{};  ///< Why it answers but cannot commit; empty if it can.
-    std::optional<login_rejection> rejection{};         ///< Of the last replication check.
-    std::optional<login_rejection> health_rejection{};  ///< Of the last health check.
+    std::optional<login_rejection> rejection{};         ///< From the last replication check.
+    std::optional<login_rejection> health_rejection{};  ///< From the last health check.
 
     int id() const { return config.id; }
     bool was_probed() const { return looked_at != clock::time_point{}; }
@@ -66,7 +67,7 @@ struct server_evidence {
     bool is_writable() const { return answers && !facts.in_recovery; }
 };
 
-/// What Patroni's REST API reports.
+/// The cluster state according to Patroni's REST API.
 struct manager_report {
     bool has_leader = false;
     int leader = -1;                      ///< Node id; -1 also if the leader is no backend.
@@ -81,8 +82,9 @@ struct cluster_evidence {
     clock::time_point started{};           ///< When this process started.
     /// Every server was probed since the start, or the wait for that is over.
     bool is_complete = true;
-    bool had_primary = true;                  ///< This process has sent writes to some server.
-    std::optional<manager_report> manager{};  ///< Nullopt: none is configured, or none answers.
+    bool had_primary = true;  ///< This process has sent writes to some server.
+    /// Nullopt if Patroni is not used or does not respond.
+    std::optional<manager_report> manager{};
 
     /// Returns null if no such server is configured.
     const server_evidence* find(int node) const

@@ -16,7 +16,7 @@
 
 namespace pgtorii::ha {
 
-/// One failover, switchover, or loss of a standby, as it went.
+/// The history of one event, such as a failover, a switchover, or the loss of a standby.
 struct failover_record {
     struct phase {
         std::string name;
@@ -28,7 +28,7 @@ struct failover_record {
     /// The phase from the last response of a failed server until `started`.
     static constexpr std::string_view detecting = "detecting";
 
-    std::uint64_t epoch = 0;  ///< Zero: no server was named.
+    std::uint64_t epoch = 0;  ///< Zero if no new primary was chosen.
     std::string kind{};       ///< "failover", "switchover" and others: see docs/failover.md.
     int node = -1;            ///< The old primary, or the server that was lost.
     int new_primary = -1;
@@ -40,14 +40,14 @@ struct failover_record {
     std::string hint{};     ///< What an administrator can do.
     std::uint64_t lost_bytes = 0;  ///< WAL that the new primary is known to lack.
     bool was_forced = false;       ///< An administrator accepted a possible loss.
-    std::uint64_t number = 0;      ///< Among the events of the cluster.
+    std::uint64_t number = 0;      ///< The sequence number of the event in the cluster.
 
     bool is_open() const { return outcome == in_progress || outcome == blocked; }
     bool is_open_pause() const { return kind == "pause" && is_open(); }
     friend bool operator==(const failover_record&, const failover_record&) = default;
 };
 
-/// All that failover_record::kind can be.
+/// All values of failover_record::kind.
 inline constexpr std::string_view failover_kinds[] = {
     "failover",         "switchover",    "primary lost", "standby lost", "standby detached",
     "standby diverged", "false primary", "new timeline", "no primary",   "no quorum",
@@ -60,16 +60,16 @@ inline bool is_failover_paused(const std::vector<failover_record>& events)
     return std::ranges::any_of(events, &failover_record::is_open_pause);
 }
 
-/// The same of all since the start, summed up.
+/// Cumulative statistics of the events since this process started.
 struct failover_totals {
-    /// By kind, and whether it was done.
+    /// The number of events, by kind and success.
     std::map<std::pair<std::string, bool>, std::uint64_t> counts;
     std::map<std::string, duration_counts> steps;
     std::uint64_t lost_bytes = 0;
-    int synchronous_count = 0;  ///< At present: the standbys that each commit is known to be on.
+    int synchronous_count = 0;  ///< How many standbys each commit is now known to reach.
 };
 
-/// Where SHOW finds what has happened. Any thread.
+/// Holds the recent events for SHOW. Thread-safe.
 class failover_board {
 public:
     static constexpr std::size_t count_max = 100;
@@ -96,7 +96,7 @@ public:
                           [](const auto& each) { return std::pair{each.started, each.number}; });
         while (records_.size() > count_max) records_.pop_front();
     }
-    /// The oldest first.
+    /// Returns the events, oldest first.
     std::vector<failover_record> all() const
     {
         const std::lock_guard guard{mutex_};

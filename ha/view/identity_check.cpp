@@ -11,7 +11,7 @@ identity_check::identity_check(const node_view& node)
     if (node.system_identifier != 0)
         clauses_.push_back(fmt::format("FROM pg_control_system() WHERE system_identifier = {}",
                                        static_cast<std::int64_t>(node.system_identifier)));
-    // Before version 12, PostgreSQL prints only five decimals of it.
+    // Before version 12, PostgreSQL prints only five decimals of the start time.
     if (node.start_time > 0)
         clauses_.push_back(fmt::format(
             "WHERE abs(date_part('epoch', pg_postmaster_start_time()) - {:.6f}) < 0.00001",

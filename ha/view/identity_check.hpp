@@ -14,7 +14,7 @@ namespace pgtorii::ha {
 /// former. Without I/O.
 class identity_check {
 public:
-    /// Has no query, like the check of a configured node.
+    /// Creates a check without a query, as for a configured node.
     identity_check() = default;
     explicit identity_check(const node_view& node);
 

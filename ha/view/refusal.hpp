@@ -9,12 +9,12 @@
 
 namespace pgtorii::ha {
 
-/// Why a command of an administrator was not carried out, in Pgpool-II's words: scripts look for
-/// them. A message begins with a lower-case letter, since the pcp_* programs cut others.
+/// The error of an administrative command, in Pgpool-II's wording because scripts search for it. A
+/// message begins with a lower-case letter, since the pcp_* programs truncate others.
 struct refusal {
     std::string message;
-    std::string detail = {};  ///< Empty: none.
-    bool is_fatal = false;    ///< PCP closes the connection behind it, as Pgpool-II does.
+    std::string detail = {};  ///< Optional.
+    bool is_fatal = false;    ///< PCP closes the connection afterwards, as Pgpool-II does.
 };
 
 /// The outcome of a command: nullopt when it was carried out.

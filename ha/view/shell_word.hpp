@@ -5,7 +5,7 @@
 
 namespace pgtorii::ha {
 
-/// A value for a command line. What the shell would read as anything but a word is quoted.
+/// Returns `text` as a single shell word, quoted if necessary.
 std::string shell_word(std::string_view text);
 
 }  // namespace pgtorii::ha

@@ -18,7 +18,7 @@ bool begins_with(std::string_view line, std::string_view word)
     return equals_ignoring_case(line.substr(0, word.size()), word);
 }
 
-/// Nothing: none of Pgpool-II's words.
+/// Returns nullopt if the line has no known status.
 std::optional<remembered_status> status_of(std::string_view line)
 {
     if (begins_with(line, "up") || begins_with(line, "unused")) return remembered_status::usable;
@@ -29,7 +29,8 @@ std::optional<remembered_status> status_of(std::string_view line)
     return std::nullopt;
 }
 
-/// Pgpool-II's numbers: 0 unused, 1 waiting, 2 up, 3 down. Nothing: it is not that form.
+/// Parses Pgpool-II's binary format: 0 unused, 1 waiting, 2 up, 3 down. Returns nullopt for any
+/// other format.
 std::optional<status_file> read_old_form(std::string_view bytes)
 {
     if (bytes.size() < old_form_bytes || bytes.substr(0, old_form_bytes).find('\0') == bytes.npos)
@@ -49,7 +50,7 @@ std::string_view line_of(const node_view& node)
 {
     if (node.status == node_status::unused) return "unused\n";
     if (node.is_valid()) return "up\n";
-    if (node.is_discovered) return "unused\n";  // after a restart, its ID is that of another server
+    if (node.is_discovered) return "unused\n";  // another server may get its ID after a restart
     switch (node.why_down) {
     case down_reason::unreachable: return "down u\n";
     case down_reason::administrator: return "down a\n";

@@ -22,7 +22,7 @@ namespace {
 using config::message_level;
 
 constexpr std::chrono::seconds finish_limit{2};
-/// How soon a writer that hangs is seen to be given up.
+/// How often the wait for a hung write checks the shutdown deadline.
 constexpr std::chrono::seconds look_period{1};
 
 void log_of_status(message_level level, const std::string& message, const std::string& detail,
@@ -39,7 +39,7 @@ bool is_trusted(const struct stat& file, const std::string& path)
     return ::stat(parent.c_str(), &directory) == 0 && directory.st_uid == file.st_uid;
 }
 
-/// Its bytes, or why it can't be used. Neither: there is none.
+/// The contents of a file, or the reason why it is unusable. Both are empty for a missing file.
 struct file_content {
     std::string bytes;
     std::string problem;
@@ -157,7 +157,7 @@ runtime::awaitable<void> status_keeper::write()
     }
 }
 
-/// Never two at a time: the older text must not come last.
+/// Writes must not overlap, or an older text could replace a newer one.
 runtime::awaitable<void> status_keeper::write_now(std::string text)
 {
     using outcome = std::optional<config::problem>;

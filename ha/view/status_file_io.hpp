@@ -12,32 +12,32 @@
 
 namespace pgtorii::ha {
 
-/// The absolute path of a file in work_dir. A relative work_dir counts from the present directory:
-/// to be called before the process leaves it.
+/// Returns the absolute path of a file in work_dir. A relative work_dir is resolved against the
+/// current directory, so call this before the process changes that.
 std::string work_file(const config::settings& settings, std::string_view name);
 
-/// The bytes of a small file in work_dir. Empty where there is none, or none that can be used: the
-/// log has been told why. The directory may be open to all, so that it must be an ordinary file of
-/// this user, of root or of the directory's owner.
+/// Reads a small file in work_dir. Returns an empty string if the file is missing or unusable, and
+/// logs the latter. The directory may be world-writable, so the file must be a regular file that is
+/// owned by this user, by root or by the directory's owner.
 std::string read_work_file(const std::string& path, std::size_t bytes_max = status_file::bytes_max);
 
-/// What the status file says of each server, by node id. Empty where there is none, or one that
-/// can't be used; the log has been told why. Blocks: for the start.
+/// Returns the stored status of each server, by node ID. The result is empty if the file is missing
+/// or unusable; the latter is logged. It blocks, so call it only at startup.
 std::vector<remembered_status> load_status_file(const std::string& path);
 
 /// Removes the status file, so that all servers start afresh (the option -D).
 void discard_status_file(const std::string& path);
 
-/// Keeps the status file as the views are: writes on another thread, one after the other, and of
-/// what comes meanwhile only the last. Belongs to the control thread.
+/// Keeps the status file up to date. Writes run one at a time on another thread, and only the
+/// latest pending text is written. Control thread only.
 class status_keeper {
 public:
     status_keeper(runtime::executor home, std::string path);
 
     void start();
-    /// What the file is to say from now on. Empty: as before.
+    /// Schedules a write of `text`. An empty text leaves the file unchanged.
     void keep(std::string text);
-    /// Returns when all of it is written, or after two seconds with a disk that hangs.
+    /// Waits for pending writes, but only for two seconds if the disk hangs.
     runtime::awaitable<void> finish();
 
 private:
@@ -48,7 +48,7 @@ private:
     std::string path_;
     std::string wanted_;
     std::string written_;
-    bool has_failed_ = false;  // and the log has been told
+    bool has_failed_ = false;  // the failure has been logged
     clock::time_point give_up_ = clock::time_point::max();
     runtime::timer wake_;
     runtime::task_group tasks_;

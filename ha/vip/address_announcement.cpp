@@ -23,14 +23,14 @@ octets arp_frame(const config::ip_address& address, const mac_address& owner,
                  std::uint8_t operation, const mac_address& target)
 {
     const octets head{0x08, 0x06,  // ARP
-                      0,    1,     // between Ethernet addresses
-                      0x08, 0x00,  // and those of IPv4,
-                      6,    4,     // by their lengths
+                      0,    1,     // hardware type: Ethernet
+                      0x08, 0x00,  // protocol type: IPv4
+                      6,    4,     // address lengths
                       0,    operation};
     return joined({everybody, owner, head, owner, address.bytes(), target, address.bytes()});
 }
 
-/// Of the Internet protocols: the ones' complement of the sum of all 16-bit words.
+/// Returns the Internet checksum: the ones' complement of the sum of all 16-bit words.
 std::uint16_t checksum_of(const octets& text)
 {
     std::uint32_t sum = 0;
@@ -46,8 +46,8 @@ octets neighbour_advertisement(const config::ip_address& address, const mac_addr
 {
     constexpr std::uint8_t icmpv6 = 58;
     constexpr std::uint8_t length = 32;
-    const octets head{136,  0, 0, 0,   // a neighbour advertisement, its checksum still zero,
-                      0x20, 0, 0, 0};  // that overrides what is known
+    const octets head{136,  0, 0, 0,   // neighbor advertisement; the checksum is set below
+                      0x20, 0, 0, 0};  // the Override flag
     const octets option{2, 1};         // the target's link-layer address, in 8 bytes
     auto message = joined({head, address.bytes(), option, owner});
     const octets pseudo_header_end{0, 0, 0, length, 0, 0, 0, icmpv6};
@@ -57,7 +57,7 @@ octets neighbour_advertisement(const config::ip_address& address, const mac_addr
     message[3] = static_cast<std::uint8_t>(sum);
     const octets ip{0x86, 0xdd,                  // IPv6
                     0x60, 0,      0,      0,     // version, class and flow
-                    0,    length, icmpv6, 255};  // 255 hops: no router has passed it on
+                    0,    length, icmpv6, 255};  // hop limit 255 proves that it was not routed
     return joined({all_ipv6_nodes, owner, ip, address.bytes(), all_nodes_address, message});
 }
 
@@ -68,7 +68,7 @@ std::vector<octets> announcement_of(const config::ip_address& address, const mac
     if (!address.is_ipv4()) return {neighbour_advertisement(address, owner)};
     constexpr std::uint8_t request = 1;
     constexpr std::uint8_t reply = 2;
-    // Linux takes a reply for gratuitous only when it is addressed to its own sender.
+    // Linux treats a reply as gratuitous only if it is addressed to its own sender.
     return {arp_frame(address, owner, request, {}), arp_frame(address, owner, reply, owner)};
 }
 

@@ -11,9 +11,9 @@ namespace pgtorii::ha {
 
 using mac_address = std::array<std::uint8_t, 6>;
 
-/// Ethernet frames after which the neighbours send what is for `address` to `owner`. Of IPv4: a
-/// gratuitous ARP in both of its forms, as some devices heed only one. Of IPv6: an unsolicited
-/// neighbour advertisement. Source: RFC 826, RFC 5227 section 3, RFC 4861 section 7.2.6.
+/// Returns Ethernet frames that map `address` to `owner` in the caches of other hosts. For IPv4
+/// these are both forms of gratuitous ARP, because some devices accept only one. For IPv6 it is an
+/// unsolicited neighbor advertisement. Source: RFC 826, RFC 5227 section 3, RFC 4861 section 7.2.6.
 std::vector<octets> announcement_of(const config::ip_address& address, const mac_address& owner);
 
 }  // namespace pgtorii::ha

@@ -44,7 +44,7 @@ std::string replaced(std::string_view text, std::string_view mark, std::string_v
 
 std::string_view name_of_program(std::string_view path)
 {
-    return path.substr(path.rfind('/') + 1);  // npos + 1: all of it
+    return path.substr(path.rfind('/') + 1);  // npos + 1 is 0
 }
 
 bool is_one_of(std::string_view word, std::initializer_list<std::string_view> words)
@@ -52,7 +52,7 @@ bool is_one_of(std::string_view word, std::initializer_list<std::string_view> wo
     return std::ranges::find(words, word) != words.end();
 }
 
-/// The command without sudo and those of its options that change nothing for us.
+/// Strips a leading sudo and its harmless options.
 std::span<const std::string_view> without_sudo(std::span<const std::string_view> words)
 {
     if (words.empty() || name_of_program(words.front()) != "sudo") return words;
@@ -62,7 +62,7 @@ std::span<const std::string_view> without_sudo(std::span<const std::string_view>
     return words;
 }
 
-/// The rest of the command after `ip addr add`; nullopt: it is another one.
+/// Returns the arguments after `ip addr add` or `ip addr del`, or nullopt for any other command.
 std::optional<std::span<const std::string_view>>
 operands_of(std::span<const std::string_view> words)
 {
@@ -75,7 +75,7 @@ operands_of(std::span<const std::string_view> words)
     return words.subspan(2);
 }
 
-/// Reads "$_IP_$/24", or the address in place of the mark.
+/// Returns the prefix length in "$_IP_$/24". The address may also be written literally.
 std::optional<int> prefix_from(std::string_view word, const config::ip_address& address)
 {
     const auto slash = word.find('/');
@@ -87,7 +87,7 @@ std::optional<int> prefix_from(std::string_view word, const config::ip_address& 
     return bits && *bits >= 0 && *bits <= most ? bits : std::nullopt;
 }
 
-/// Executed as Pgpool-II does it: split at blanks, and no shell looks at the words.
+/// Quotes a command so that it runs as in Pgpool-II: split at white space, without shell expansion.
 std::string shell_text(std::string_view command, std::string_view directory,
                        std::string_view address)
 {
@@ -167,7 +167,7 @@ address_config address_config_of(const config::settings& settings)
     found.is_arping = !arping.empty() && name_of_program(arping.front()) == "arping";
     if (!found.address) return found;
     found.place = place_from(settings.if_up_cmd, *found.address);
-    // A command of the user's own that takes the address down may do more than that.
+    // A custom if_down_cmd may do more than remove the address, so the commands must be run.
     const auto taken_from = place_from(settings.if_down_cmd, *found.address);
     if (!found.down_command.empty() &&
         (!taken_from || !found.place || taken_from->device != found.place->device))

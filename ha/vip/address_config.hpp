@@ -11,18 +11,18 @@
 
 namespace pgtorii::ha {
 
-/// The parameters of the virtual IP address and of the commands around it. Commands are ready for a
-/// shell; an empty one is not run.
+/// The settings of the virtual IP and its commands. Commands are ready to pass to a shell; an empty
+/// one is not run.
 struct address_config {
-    std::string text;  ///< delegate_ip. Empty: there is no such address.
+    std::string text;  ///< delegate_ip; empty if there is no virtual IP.
     std::optional<config::ip_address> address{};
-    /// pgtorii itself adds the address there; nullopt: up_command does it.
+    /// The interface on which pgtorii itself adds the address; nullopt if up_command adds it.
     std::optional<interface_place> place{};
 
     std::string up_command{};  ///< May hold $_LFT_$: see with_lifetime().
     std::string down_command{};
     std::string announce_command{};
-    /// announce_command is arping: pgtorii can do the same, and do it again.
+    /// announce_command is arping, so pgtorii may replace it or repeat it.
     bool is_arping = false;
     std::string test_command{};
 
@@ -30,15 +30,15 @@ struct address_config {
     std::string escalation_command{};
     std::string de_escalation_command{};
 
-    /// up_command gives the address a lifetime, and so has to be run again before its end.
+    /// Returns true if up_command sets a lifetime, and so must be rerun before that expires.
     bool has_lifetime() const;
 };
 
 address_config address_config_of(const config::settings& settings);
 
-/// Returns the place to which if_up_cmd adds the address, or from which if_down_cmd removes it.
-/// Returns nullopt if the command is not simply `ip addr add` or `ip addr del`, with or without
-/// sudo. In `command` the address stands as `$_IP_$` or as itself.
+/// Returns the interface that if_up_cmd or if_down_cmd names. Returns nullopt unless the command is
+/// a plain `ip addr add` or `ip addr del`, with or without sudo. The address may be written
+/// literally or as `$_IP_$`.
 std::optional<interface_place> place_from(std::string_view command,
                                           const config::ip_address& address);
 

@@ -74,7 +74,7 @@ address_report virtual_address::report() const
             .has_failed_to_set = plan_.has_failed_to_set()};
 }
 
-/// Wakes the plan when it wants to be woken.
+/// Runs the timers of the plan.
 awaitable<void> virtual_address::work()
 {
     for (;;) {
@@ -86,7 +86,7 @@ awaitable<void> virtual_address::work()
     }
 }
 
-/// What the kernel does at once is told to the plan at once, and may bring new orders.
+/// Executes pending orders. Kernel requests complete synchronously, and may produce further orders.
 void virtual_address::obey()
 {
     for (auto orders = plan_.take_orders(); !orders.empty(); orders = plan_.take_orders())

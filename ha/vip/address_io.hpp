@@ -12,19 +12,19 @@
 
 namespace pgtorii::ha {
 
-/// The state of the virtual address, for users.
+/// The status of the virtual IP, for display.
 struct address_report {
     address_step step = address_step::resting;
     bool is_escalated = false;  ///< This host leads, and the commands of the escalation were run.
-    std::string failure{};      ///< Why the address is not there; empty: all is well.
+    std::string failure{};      ///< The last error of the virtual IP, if any.
     bool has_failed_to_set = false;  ///< See address_plan::has_failed_to_set().
 };
 
-/// Carries out what address_plan orders: the virtual IP address (delegate_ip) and the commands
-/// around it belong to the leader's lease. Control thread only.
+/// Executes the orders of address_plan, which ties the virtual IP (delegate_ip) and its commands to
+/// the leader lease. Control thread only.
 class virtual_address {
 public:
-    /// Forgets all cached results of queries.
+    /// Invalidates the whole query cache.
     using cache_clearer = std::function<void()>;
 
     virtual_address(boost::asio::io_context& control, const config::settings& settings,
@@ -34,18 +34,18 @@ public:
     {
         plan_.reconfigure(address_config_of(settings));
     }
-    /// Before the first lease.
+    /// Call it before the first on_lease().
     void start();
-    /// Ends commands that run. An address that is still there goes with its lifetime: call
-    /// release() first.
+    /// Kills running commands. Call release() first, or the address stays until its lifetime
+    /// expires.
     void stop() { tasks_.stop(); }
     runtime::awaitable<void> join() { return tasks_.join(); }
 
-    /// The lease is valid, or renewed, until then. Cheap: to be called with each renewal.
+    /// Reports the new end of the lease. This is cheap, so call it at each renewal.
     void on_lease(clock::time_point until);
-    /// Ends the lease now. The address is gone when it returns, unless if_down_cmd has to do that.
+    /// Ends the lease now. The address is removed synchronously, unless if_down_cmd has to do that.
     void give_up();
-    /// The same; returns when the commands of the de-escalation have ended, too, or at `until`.
+    /// Like give_up(), but also waits for the de-escalation commands, until `until` at the latest.
     runtime::awaitable<void> release(clock::time_point until);
 
     address_report report() const;

@@ -11,17 +11,17 @@ using namespace std::chrono_literals;
 using config::message_level;
 using std::chrono::seconds;
 
-/// A lease that is not renewed so long before its end counts as lost: time for the removal.
+/// The address is released at least this long before the lease ends, to leave time for the removal.
 constexpr clock::duration margin_least = 600ms;
-/// sudo, a shell and their command take longer than a message to the kernel.
+/// The time allowed for sudo, a shell and the command, which are slower than a netlink request.
 constexpr clock::duration command_time = 1s;
 /// The kernel removes an address up to 0.25 s after its lifetime, or 0.75 s when another address
-/// has changed within the last second (measured with Linux 6.18). The reserve that the lease itself
-/// has covers the rest.
+/// has changed within the last second (measured with Linux 6.18). The safety margin of the lease
+/// covers the excess.
 constexpr clock::duration kernel_delay = 400ms;
-/// How long one command is waited for before what comes after it begins all the same.
+/// The next step begins after this time, even if a command is still running.
 constexpr clock::duration patience = 5s;
-/// A command that has not ended by then hangs, and is killed.
+/// A command that runs for longer is killed.
 constexpr std::chrono::milliseconds command_limit = 60s;
 constexpr clock::duration retry_pause = 1s;
 constexpr clock::duration look_pause = 2s;
@@ -83,7 +83,7 @@ clock::duration address_plan::margin() const
     return std::clamp(lease_length_ / 3, margin_least, margin_least + command_time);
 }
 
-/// For the kernel, in whole seconds: rounded down, so that the address goes before the lease ends.
+/// Returns the lifetime of the address, rounded down so that it expires before the lease does.
 seconds address_plan::lifetime_of(clock::duration lease) const
 {
     const auto left = lease - (is_by_command_ ? command_time : kernel_delay);
@@ -140,7 +140,7 @@ bool address_plan::raise()
 void address_plan::order_address()
 {
     const auto lifetime = lifetime_left();
-    if (lifetime < 1s) return;  // the next renewal gives more
+    if (lifetime < 1s) return;  // wait for the next renewal of the lease
     may_be_up_ = true;
     up_until_ = now_ + lifetime;
     if (is_by_command_)
@@ -158,14 +158,16 @@ void address_plan::hold()
     watch();
 }
 
-/// Not with each renewal of the lease: programs hear of every change of an address.
+/// Extends the lifetime of the address. This skips some lease renewals, because the kernel notifies
+/// other programs of each change.
 void address_plan::renew()
 {
     if (is_by_command_ && !config_.has_lifetime()) return;
     if (is_running(errand::raise) || is_early(raise_at_)) return;
     const clock::duration usual_gain = is_by_command_ ? 2s : 1s;
     const clock::duration whole = lifetime_of(lease_length_);
-    // A short one is renewed with the lease, or it would end before there is a second to gain.
+    // A short lifetime is renewed with the lease, or it would expire before a renewal gains a
+    // second.
     const auto gain = whole > 1s ? std::min(usual_gain, whole - 1s) : 250ms;
     if (now_ + lifetime_left() >= up_until_ + gain) order_address();
 }
@@ -181,7 +183,7 @@ void address_plan::announce()
         order(errand::announce, {.what = address_order::kind::announce});
 }
 
-/// The kernel answers for its own addresses: its list of them tells as much as a ping.
+/// The kernel answers pings to its own addresses, so listing them is as good as a ping.
 void address_plan::test()
 {
     if (test_left_ == 0 || is_running(errand::test) || is_running(errand::ping)) return;
@@ -191,7 +193,8 @@ void address_plan::test()
     order(errand::test, {.what = address_order::kind::look});
 }
 
-/// Another program may remove an address that a command has added, and no renewal brings it back.
+/// Checks that the address from if_up_cmd is still present. Another program may remove it, and no
+/// renewal would restore it.
 void address_plan::watch()
 {
     if (!is_by_command_ || is_running(errand::look) || is_early(look_at_)) return;
@@ -211,7 +214,7 @@ void address_plan::begin_release()
             is_by_command_ ? "Another host may have had the virtual IP at the same time."
                            : "The kernel removed the virtual IP in time.");
     }
-    // A new lease counts, this one doesn't any more.
+    // Only a new on_lease() may start another escalation.
     has_lease_ = false;
     lower_at_ = now_;
     lower_count_ = 0;
@@ -231,7 +234,7 @@ void address_plan::take_down()
 {
     if (!may_be_up_ || is_running(errand::lower) || is_early(lower_at_)) return;
     if (is_by_command_ && config_.down_command.empty())
-        may_be_up_ = false;  // some clouds take it from us when another host asks for it
+        may_be_up_ = false;  // some clouds move it when another host claims it
     else if (is_by_command_)
         run(errand::lower, config_.down_command);
     else
@@ -271,7 +274,8 @@ void address_plan::on_result(std::uint64_t id, const address_result& how, clock:
     case errand::announce: on_announced(how); break;
     case errand::announce_aside: break;
     case errand::test:
-        // In a cloud the address may belong to no interface of ours, and lead here all the same.
+        // In a cloud, the address may be routed to this host without being on any of its
+        // interfaces.
         if (is_by_command_ && !how.is_there)
             run(errand::ping, config_.test_command);
         else
@@ -285,8 +289,8 @@ void address_plan::on_result(std::uint64_t id, const address_result& how, clock:
     step(now);
 }
 
-/// An address without a lifetime stays when its process dies. Only the label tells that it is not
-/// the host's own.
+/// An address without a lifetime outlives the process that added it. Only the label distinguishes
+/// it from the host's own addresses.
 void address_plan::on_first_look(const address_result& how)
 {
     if (!how.is_there || !how.is_permanent || step_ != address_step::resting) return;
@@ -317,7 +321,8 @@ void address_plan::on_escalation(std::string_view name, const address_result& ho
 void address_plan::on_raised(const address_result& how)
 {
     if (!is_active() || is_running(errand::lower)) {
-        // Given up while the command ran, which may have added it before or after its removal.
+        // The lease ended while if_up_cmd was running, which may have added the address after its
+        // removal.
         may_be_up_ = true;
         lower_at_ = now_;
         was_raised_late_ = is_running(errand::lower);
@@ -341,7 +346,7 @@ void address_plan::on_raised(const address_result& how)
         up_until_ = clock::time_point::min();
         raise_at_ = now_ + retry_pause;
         say_once("watchdog escalation failed to acquire delegate IP", how.cause);
-        // `ip addr add` fails, too, when the address is there.
+        // `ip addr add` also fails if the address is already present.
         if (is_by_command_) order(errand::look, {.what = address_order::kind::look});
     }
 }
@@ -399,7 +404,7 @@ void address_plan::on_looked(const address_result& how)
 
 void address_plan::on_lowered(const address_result& how)
 {
-    if (is_running(errand::raise)) {  // its end brings us here again
+    if (is_running(errand::raise)) {  // the removal is repeated when that ends
         lower_at_ = clock::time_point::max();
     } else if (std::exchange(was_raised_late_, false)) {
         lower_at_ = now_;
@@ -440,7 +445,7 @@ void address_plan::order(errand why, address_order what)
     orders_.push_back(std::move(what));
 }
 
-/// An empty command is none, and is not waited for.
+/// Orders a shell command, unless it is empty.
 void address_plan::run(errand why, std::string command)
 {
     if (command.empty()) return;
@@ -455,7 +460,7 @@ bool address_plan::is_running(errand why) const
            running_.end();
 }
 
-/// Before `due`, and then it is looked at again.
+/// Returns true if `due` is in the future, and schedules a wake-up for that time.
 bool address_plan::is_early(clock::time_point due)
 {
     if (now_ >= due) return false;

@@ -13,15 +13,15 @@
 
 namespace pgtorii::ha {
 
-/// Something to be done on this host. Its end is told to on_result().
+/// An action for the driver, which reports the outcome to address_plan::on_result().
 struct address_order {
     enum class kind : std::uint8_t {
-        clear_cache,  ///< Forget all cached results of queries.
+        clear_cache,  ///< Invalidate the whole query cache.
         command,      ///< Run `text` in a shell, for `limit` at most.
         set,          ///< Add the address, or renew it, for `lifetime`.
         remove,       ///< Remove the address.
-        announce,     ///< Tell the neighbours who has the address.
-        look,         ///< Is the address on an interface of this host?
+        announce,     ///< Send a gratuitous ARP or a neighbor advertisement.
+        look,         ///< Check whether an interface of this host has the address.
     };
     kind what;
     std::uint64_t id = 0;
@@ -32,14 +32,14 @@ struct address_order {
 
 struct address_result {
     bool is_done = false;
-    std::string cause{};        ///< When not.
+    std::string cause{};        ///< The error, if the action failed.
     bool is_forbidden = false;  ///< pgtorii lacks the capability for it.
-    bool is_there = false;      ///< Of `look`; of `set`: it was there before.
-    bool is_permanent = false;  ///< Of `look`: the kernel will not remove the address by itself.
-    std::string label{};        ///< Of `look`: the address's.
+    bool is_there = false;      ///< The address is present; for `set`, it was already present.
+    bool is_permanent = false;  ///< For `check`: the address has no lifetime.
+    std::string label{};        ///< For `check`: the label of the address.
 };
 
-/// How far the virtual address is.
+/// The stages of acquiring and releasing the virtual IP.
 enum class address_step : std::uint8_t {
     resting,        ///< Not the leader.
     escalating,     ///< wd_escalation_command runs.
@@ -49,22 +49,22 @@ enum class address_step : std::uint8_t {
     de_escalating,  ///< wd_de_escalation_command runs.
 };
 
-/// A word for operators, as "holding".
+/// Returns the name for display, such as "holding".
 std::string_view name_of(address_step step);
 
-/// Decides when this host has the virtual IP address, and what runs before and after. It
-/// knows no socket, timer or clock: the driver tells it of the lease and does what it orders.
+/// Decides when this host holds the virtual IP, and which commands run before and after. It uses no
+/// socket, timer or clock: the driver reports the lease and executes the orders.
 ///
-/// The address belongs to the leader's lease. The kernel gets it for what is left of the lease and
-/// removes it by itself; a renewed lease renews it. When the lease is not renewed in time, or is
-/// given up, the address goes first and wd_de_escalation_command runs after that. Without the
-/// capability for it, or when if_up_cmd is a program of the user's own, the commands do the work.
-/// No failure ends anything: it is shown, and tried again.
+/// The address is added with the remaining lease as its lifetime, so the kernel removes it unless
+/// the lease is renewed. When the lease is not renewed in time or is given up, the address is
+/// removed before wd_de_escalation_command runs. If pgtorii lacks the capability, or if_up_cmd is a
+/// custom program, the configured commands do the work. Failures are reported and retried, and are
+/// never fatal.
 class address_plan {
 public:
     explicit address_plan(address_config config) : config_(std::move(config)) {}
 
-    /// Takes what a reload may change: the work around the address, not the address.
+    /// Applies the reloadable settings. The address itself cannot change.
     void reconfigure(const address_config& fresh)
     {
         config_.clears_cache = fresh.clears_cache;
@@ -72,15 +72,14 @@ public:
         config_.de_escalation_command = fresh.de_escalation_command;
     }
 
-    /// To be called first: an address that an earlier run has left here is removed, if its label
-    /// is ours.
+    /// Call this first. It removes an address that an earlier run has left, if that has our label.
     void start(clock::time_point now);
-    /// The leader's lease is valid, or renewed, until then.
+    /// Reports the new end of the leader lease.
     void on_lease(clock::time_point until, clock::time_point now);
-    /// Ends the lease before its time.
+    /// Ends the lease early.
     void give_up(clock::time_point now);
     void on_result(std::uint64_t order, const address_result& how, clock::time_point now);
-    /// To be called at wake_at().
+    /// Runs the timers. Call it at wake_at().
     void step(clock::time_point now);
 
     std::vector<address_order> take_orders() { return std::exchange(orders_, {}); }
@@ -88,14 +87,14 @@ public:
     clock::time_point wake_at() const { return wake_at_; }
 
     address_step at() const { return step_; }
-    /// The escalation is over, apart perhaps from an address that can't be added.
+    /// Returns true after the escalation command, even if the address could not be added.
     bool is_escalated() const
     {
         return step_ == address_step::raising || step_ == address_step::holding;
     }
-    /// Nothing of the last lease is left: no address, no command.
+    /// Returns true if the address is released and the de-escalation has finished.
     bool is_at_rest() const { return step_ == address_step::resting && !may_be_up_; }
-    /// Why the address is not there, or doesn't answer; empty: all is well.
+    /// Returns why the address is missing or does not respond, or an empty string.
     const std::string& failure() const { return failure_; }
     /// The last attempt to add or renew the address in this escalation has failed. An address that
     /// only ignores ping doesn't count: a firewall may be the cause.
@@ -160,7 +159,7 @@ private:
     void say_once(std::string message, std::string detail = {}, std::string hint = {});
 
     address_config config_;
-    bool has_address_ = false;  // to be added and removed
+    bool has_address_ = false;  // a virtual IP is configured
     clock::time_point now_ = clock::time_point::min();
     address_step step_ = address_step::resting;
     clock::time_point step_begun_{};
@@ -169,14 +168,14 @@ private:
     clock::time_point lease_until_{};
     clock::duration lease_length_{};
 
-    bool is_by_command_ = false;  // the address comes and goes by if_up_cmd and if_down_cmd
+    bool is_by_command_ = false;  // if_up_cmd and if_down_cmd add and remove the address
     bool announces_by_command_ = false;
-    bool may_be_up_ = false;        // to be removed when there is no lease
-    clock::time_point up_until_{};  // the kernel removes it then
-    clock::time_point raise_at_{};  // not before; after a failure
+    bool may_be_up_ = false;        // the address must be removed when the lease ends
+    clock::time_point up_until_{};  // when the kernel removes the address
+    clock::time_point raise_at_{};  // the earliest next attempt to add it
     clock::time_point lower_at_{};
-    int lower_count_ = 0;           // in vain
-    bool was_raised_late_ = false;  // while a command removed it
+    int lower_count_ = 0;           // failed attempts to remove it
+    bool was_raised_late_ = false;  // it was added while if_down_cmd was running
     bool is_de_escalated_ = false;  // wd_de_escalation_command was begun
 
     int announce_left_ = 0;
@@ -184,10 +183,10 @@ private:
     int test_left_ = 0;
     clock::time_point test_at_{};
     clock::time_point look_at_{};
-    bool was_seen_ = false;  // on an interface of this host, added by the command
+    bool was_seen_ = false;  // the last check found the address that if_up_cmd added
     bool has_failed_to_set_ = false;
     std::string failure_;
-    std::string said_;  // by say_once
+    std::string said_;  // the last message of say_once()
 
     std::uint64_t last_id_ = 0;
     std::vector<std::pair<std::uint64_t, errand>> running_;

@@ -29,7 +29,7 @@ std::uint8_t family_of(const config::ip_address& address)
     return address.is_ipv4() ? AF_INET : AF_INET6;
 }
 
-/// A message that grows: its header first, then attributes. All numbers are in the host's order.
+/// Builds a netlink message: a header, then attributes, all in host byte order.
 class request {
 public:
     template <class Body>
@@ -93,14 +93,15 @@ octets broadcast_of(const config::ip_address& address, int prefix_bits)
     return found;
 }
 
-/// Takes headers and values from the front of what is left; false where too little is left.
+/// Consumes netlink headers and values. Its functions return false if the input is truncated.
 class netlink_reader {
 public:
     explicit netlink_reader(std::span<const std::uint8_t> bytes) : left_(bytes) {}
 
     bool is_empty() const { return left_.empty(); }
 
-    /// The next entry, whose header begins with its length (Length::*length counts the header).
+    /// Reads the next entry. `length` is the header's length field, which includes the header
+    /// itself.
     template <class Header, class Length>
     bool next(Header& header, Length Header::* length, std::span<const std::uint8_t>& value)
     {
@@ -139,7 +140,7 @@ std::optional<held_address> read_address(std::span<const std::uint8_t> message)
     ifaddrmsg body{};
     if (!netlink_reader::copy(message, body)) return std::nullopt;
     std::optional<config::ip_address> address;
-    std::optional<config::ip_address> local;  // of both: our end of a point-to-point link
+    std::optional<config::ip_address> local;  // preferred: our end of a point-to-point link
     std::uint32_t flags = body.ifa_flags;
     std::uint32_t valid_seconds = forever;
     std::string label;
@@ -176,7 +177,8 @@ octets request_to_set(const config::ip_address& address, const interface_place& 
 {
     always_assert(lifetime.count() > 0 && lifetime.count() < forever);
     auto body = body_for(address, place, device_index);
-    // The lease says that no other host has it: the kernel need not ask around for a second.
+    // The lease guarantees that the address is unique, so skip the second of duplicate address
+    // detection.
     if (!address.is_ipv4()) body.ifa_flags = IFA_F_NODAD;
     request message{RTM_NEWADDR, NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE, sequence, body};
     message.add(IFA_LOCAL, address.bytes());
@@ -223,7 +225,7 @@ kernel_answer read_answer(std::span<const std::uint8_t> datagram, std::uint32_t 
             break;
         }
         if (header.nlmsg_seq != sequence) continue;
-        std::int32_t error = 0;  // begins the message of an error, and of the end of a list
+        std::int32_t error = 0;  // the first field of NLMSG_ERROR and NLMSG_DONE
         if (header.nlmsg_type == NLMSG_ERROR || header.nlmsg_type == NLMSG_DONE) {
             fail(netlink_reader::copy(message, error) ? -error : EBADMSG);
         } else if (header.nlmsg_type == RTM_NEWADDR) {

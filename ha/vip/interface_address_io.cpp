@@ -22,12 +22,12 @@ namespace {
 using runtime::descriptor;
 using runtime::last_error;
 
-/// The kernel never sends more in one datagram to who takes this much.
+/// The kernel sends no larger datagram to a reader whose buffer has this size.
 constexpr std::size_t datagram_bytes_max = 32 * 1024;
-/// A request has a socket of its own, so that no other answer can come.
+/// Each request has its own socket, so one sequence number is enough.
 constexpr std::uint32_t sequence = 1;
 
-/// The kernel has made its answer before send() returns: nothing is waited for.
+/// The kernel queues its reply before send() returns, so this never waits.
 result<std::vector<held_address>> ask_kernel(const octets& request)
 {
     const descriptor socket{

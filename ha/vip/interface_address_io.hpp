@@ -7,20 +7,19 @@
 #include <chrono>
 #include <vector>
 
-/// Addresses of this host's interfaces, by sockets to the kernel: each call is answered at once.
-/// Changes need CAP_NET_ADMIN, announcements CAP_NET_RAW: without it they fail with
-/// operation_not_permitted.
+/// Manages the addresses of this host's interfaces. No call blocks. Changes need CAP_NET_ADMIN and
+/// announcements need CAP_NET_RAW; otherwise they fail with operation_not_permitted.
 namespace pgtorii::ha {
 
 /// Adds the address for a time, or renews it.
 [[nodiscard]] error_code set_address(const config::ip_address& address,
                                      const interface_place& place, std::chrono::seconds lifetime);
-/// Removes the address. One that isn't there is no error.
+/// Removes the address. A missing address is not an error.
 [[nodiscard]] error_code remove_address(const config::ip_address& address,
                                         const interface_place& place);
-/// All addresses of all interfaces. Any user may ask.
+/// Returns the addresses of all interfaces. This needs no privileges.
 [[nodiscard]] result<std::vector<held_address>> list_addresses();
-/// Tells the neighbours on this interface that this host has the address.
+/// Sends a gratuitous ARP or a neighbor advertisement for the address on this interface.
 [[nodiscard]] error_code announce_address(const config::ip_address& address,
                                           const std::string& device);
 

@@ -8,17 +8,17 @@
 
 namespace pgtorii::ha {
 
-/// Whether the clients of each member get an answer (wd_lifecheck_method = query): members ask at
-/// each other's client ports, and tell each other. A member gives way to one that serves its
-/// clients. Pure: the time is an argument.
+/// Tracks whether each watchdog node responds on its client port (wd_lifecheck_method = query). The
+/// nodes query each other's ports and exchange the results. A node that fails this check is
+/// ineligible as leader. No I/O.
 ///
-/// Two things must not leave the watchdog without a leader. Servers that are gone silence all
-/// ports: so a member says nothing of another one while it gets no answer from itself. And ports
-/// that are closed between the hosts silence all others: so a member gives way only if it knows one
-/// that answers.
+/// Two situations must not leave the watchdog without a leader. If the servers are down, all ports
+/// fail; so a node counts no failures while its own port fails too. If a firewall blocks the ports
+/// between the hosts, all peers fail; so a node steps down only if it knows a peer that responds.
 class client_port_votes {
 public:
-    /// `failure_count_max`: so many failures in a row count. A verdict is forgotten after `memory`.
+    /// A peer fails the check after `failure_count_max` consecutive failures. A result from a peer
+    /// expires after `memory`.
     client_port_votes(int failure_count_max, clock::duration memory)
         : failure_count_max_(failure_count_max),
           memory_(memory)
@@ -26,14 +26,14 @@ public:
     }
 
     void on_answer(int member) { failures_[member] = 0; }
-    /// Only when this member's own port has answered the same question since.
+    /// Counts a failure. Call it only if this node's own port has answered the same query since.
     void on_silence(int member) { ++failures_[member]; }
-    /// What to tell `member`: whether it answers. Nullopt: nobody can say yet.
+    /// Returns whether the port of `member` responds, or nullopt if that is undecided.
     std::optional<bool> verdict_on(int member) const;
 
-    /// Another member has said why it gets no answer here; empty: it does.
+    /// Records a peer's result for this node's port. `cause` is the error, or empty on success.
     void on_verdict(int from, std::string cause, clock::time_point now);
-    /// Why this member should not lead; empty: it may.
+    /// Returns why this node must not lead, or an empty string.
     std::string flaw(clock::time_point now) const;
 
 private:
@@ -44,7 +44,7 @@ private:
 
     int failure_count_max_;
     clock::duration memory_;
-    std::map<int, int> failures_;  // in a row, of members that were asked
+    std::map<int, int> failures_;  // consecutive failures, by node ID
     std::map<int, verdict> verdicts_;
 };
 

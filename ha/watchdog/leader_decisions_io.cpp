@@ -13,9 +13,9 @@ using namespace std::chrono_literals;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-/// How often a decision looks for its votes.
+/// How often to check whether a majority has stored a decision.
 constexpr clock::duration vote_pause = 5ms;
-/// What a client has sent before it was cut off may still be on its way to the server.
+/// Allows for statements that were still in transit to the server when writes were forbidden.
 constexpr clock::duration closing_pause = 300ms;
 
 }  // namespace
@@ -40,7 +40,7 @@ bool leader_decisions::can_decide() const
     return members_.can_decide(boot_now());
 }
 
-/// False: this member leads no more.
+/// Waits for `length`. Returns false if this node no longer leads in `term`.
 awaitable<bool> leader_decisions::pause(clock::duration length, std::uint64_t term)
 {
     runtime::timer timer{home_, clock::now() + length};

@@ -9,13 +9,13 @@
 
 namespace pgtorii::ha {
 
-/// What the leader of a watchdog decides, and when all members go by it. Control thread only.
+/// Replicates the leader's decisions, and waits until they are in effect. Control thread only.
 class leader_decisions {
 public:
     /// `obey` runs after each call to `members`, which must outlive this object.
     leader_decisions(runtime::executor home, consensus& members, std::function<void()> obey);
 
-    /// In which this member leads; 0: it doesn't.
+    /// Returns the term in which this node leads, or 0 if it is not the leader.
     std::uint64_t leading_term() const;
     bool can_decide() const;
 

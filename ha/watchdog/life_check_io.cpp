@@ -21,7 +21,7 @@ using config::message_level;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-/// Words to a member: why its client port does not answer, or nothing behind it.
+/// Prefixes the result of a port check that is sent to a peer. The error follows, if there is one.
 constexpr std::string_view port_words = "port ";
 constexpr std::size_t port_cause_bytes_max = 300;
 constexpr std::chrono::seconds interface_period = 1s;
@@ -36,13 +36,13 @@ std::chrono::seconds round_length(const config::settings& settings)
     return std::max<std::chrono::seconds>(settings.wd_interval, 1s);
 }
 
-/// Pgpool-II's limit.
+/// Returns the timeout of one check, which is the same as in Pgpool-II.
 std::chrono::milliseconds answer_limit(const config::settings& settings)
 {
     return round_length(settings) / 2 + 1s;
 }
 
-/// What others say comes into the log.
+/// Sanitizes an error text from a peer, because it will be logged.
 std::string port_cause_from(std::string_view words)
 {
     std::string cause{words.substr(0, port_cause_bytes_max)};
@@ -50,11 +50,11 @@ std::string port_cause_from(std::string_view words)
     return cause;
 }
 
-/// Whether one of these interfaces has a link; "any" stands for all but the loopback one.
+/// Returns true if one of these interfaces is up; "any" matches all except the loopback interface.
 bool is_one_up(const config::string_list& names)
 {
     ifaddrs* all = nullptr;
-    if (::getifaddrs(&all) != 0) return true;  // nothing is known against it
+    if (::getifaddrs(&all) != 0) return true;  // assume that they are up
     constexpr unsigned working = IFF_UP | IFF_RUNNING;
     bool is_up = false;
     for (const auto* each = all; each && !is_up; each = each->ifa_next) {
@@ -128,7 +128,7 @@ awaitable<void> life_check::ask_ports()
     }
 }
 
-/// All at once; the answers are in causes_.
+/// Checks the ports concurrently, and stores the results in causes_.
 awaitable<void> life_check::ask_each(std::vector<const watchdog_place*> places)
 {
     asked_count_ = places.size();
@@ -182,7 +182,7 @@ void life_check::tell_others()
         else if (own_cause_.empty())
             votes_.on_silence(member);
         const auto verdict = votes_.verdict_on(member);
-        // Of one that is not there at all the log has other lines.
+        // A disconnected peer is logged elsewhere.
         if (!verdict || !network_.trouble_with(member).empty()) continue;
         network_.say(member, fmt::format("{}{}", port_words, *verdict ? "" : cause));
         if (!*verdict && before != verdict) {

@@ -17,25 +17,25 @@
 
 namespace pgtorii::ha {
 
-/// What keeps a member from leading although the others hear it: its clients get no answer
-/// (wd_lifecheck_method = query), or its interfaces are down (wd_monitoring_interfaces_list).
-/// Control thread only.
+/// Detects that a node is ineligible as leader although its peers reach it: its client port does
+/// not respond (wd_lifecheck_method = query), or its interfaces are down
+/// (wd_monitoring_interfaces_list). Control thread only.
 class life_check {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
-    /// Why this member should not lead; empty: it may.
+    /// Receives the reason why this node must not lead, or an empty string.
     using listener = std::function<void(const std::string& flaw)>;
 
-    /// `config` and `network` must outlive it.
+    /// `config` and `network` must outlive this object.
     life_check(runtime::executor home, settings_ptr settings, const watchdog_config& config,
                member_network& network, listener tell);
 
     void start();
     void stop() { tasks_.stop(); }
     runtime::awaitable<void> join() { return tasks_.join(); }
-    /// After a reload: for the next round.
+    /// Applies reloaded settings from the next round on.
     void reconfigure(settings_ptr settings) { settings_ = std::move(settings); }
-    /// For client ports that have it.
+    /// Sets the TLS context for connections to client ports.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
 
 private:
@@ -53,12 +53,12 @@ private:
     listener tell_;
     runtime::tls_context_ptr tls_;
     client_port_votes votes_;
-    std::map<int, std::string> causes_;  // why no answer came in this round; empty: one did
-    std::size_t asked_count_ = 0;        // who has not answered yet
-    std::string own_cause_;              // why this member gets no answer from itself
+    std::map<int, std::string> causes_;  // this round's error by node ID; empty on success
+    std::size_t asked_count_ = 0;        // checks that are still running
+    std::string own_cause_;              // the error of this node's own port
     std::map<int, bool> needs_proxy_header_;
     std::string interface_flaw_;
-    std::string flaw_;  // that was told
+    std::string flaw_;  // as last passed to the listener
     runtime::timer wake_;
     runtime::task_group tasks_;
 };

@@ -17,37 +17,39 @@ namespace pgtorii::ha {
 /// also the message of the combined outcome if no node has failed.
 inline constexpr const char* restart_required_mark = "restart required";
 
-/// The orders of administrators to all members (`-s cluster`), at both ends: a member repeats one
-/// until it is answered, and the others obey it once. Knows no socket and no clock.
+/// Tracks cluster-wide commands (`-s cluster`) at both ends: the sender repeats a command until it
+/// is answered, and each receiver executes it once. No I/O.
 class member_orders {
 public:
     using order = member_talk::order;
     using order_answer = member_talk::order_answer;
 
-    /// `first_number`: random, so that a restarted member's orders are not taken for old ones.
+    /// `first_number` must be random, so that commands after a restart do not look like duplicates.
     explicit member_orders(std::uint64_t first_number) : last_number_(first_number) {}
 
-    /// Begins to tell `others`. Returns the order's number.
+    /// Registers a command for the nodes in `others`, and returns its number.
     std::uint64_t give(member_order what, const std::vector<int>& others);
-    /// Ends it, answered or not.
+    /// Stops tracking a command, whether or not it was answered.
     void forget(std::uint64_t number) { given_.erase(number); }
-    /// What is still to be said, and to whom. Messages get lost: to be sent again and again.
+    /// Returns the unanswered commands with their receivers. Messages can be lost, so the caller
+    /// resends these periodically.
     std::vector<std::pair<int, order>> unanswered() const;
     void on_answer(int member, const order_answer& what);
     bool is_unanswered(std::uint64_t number, int member) const;
-    /// Members that have refused this order, with the reason.
+    /// Returns the error of each node on which this command has failed.
     std::map<int, std::string> refusals(std::uint64_t number) const;
 
-    /// The answer to an order that has come before. Returns nullopt if it is new: then it is to be
-    /// carried out, and obeyed() told.
+    /// Returns the earlier answer to a duplicate command. If it returns nullopt, the caller
+    /// executes the command and calls obeyed().
     std::optional<order_answer> known_answer(int member, const order& what) const;
-    /// `refusal`: empty if it is done. Returns the answer to be sent.
+    /// Records the outcome of a command and returns the answer to send. `refusal` is empty on
+    /// success.
     order_answer obeyed(int member, const order& what, std::string refusal);
 
 private:
     struct given {
         member_order what;
-        std::map<int, std::optional<std::string>> refusals;  // by member; nullopt: no answer yet
+        std::map<int, std::optional<std::string>> refusals;  // by node; nullopt until it answers
     };
     struct taken {
         int member;

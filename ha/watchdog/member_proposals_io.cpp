@@ -13,7 +13,7 @@ using namespace std::chrono_literals;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-/// How often a proposal looks for its answer.
+/// How often to check whether a proposal has been answered.
 constexpr clock::duration answer_pause = 5ms;
 
 }  // namespace

@@ -13,22 +13,22 @@
 
 namespace pgtorii::ha {
 
-/// What administrators want of the servers, whichever member they ask: this member asks the leader,
-/// and as the leader it answers. Control thread only.
+/// Forwards administrators' requests about servers to the leader, and answers such requests when
+/// this node is the leader. Control thread only.
 class member_proposals {
 public:
     /// `obey` runs after each call to `members`, which must outlive this object.
     member_proposals(runtime::executor home, consensus& members, std::function<void()> obey);
 
     using decider = std::function<runtime::awaitable<outcome>(proposal wanted)>;
-    /// Before the first answer().
+    /// Sets the handler of proposals. Call it before the first answer().
     void serve(decider decide) { decide_ = std::move(decide); }
 
-    /// Returns when it is done everywhere but at members that are away, or why not.
+    /// Waits until the leader has carried out the proposal, or returns the error.
     runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit);
-    /// For the event `answered`.
+    /// Handles the event `proposal_ended`.
     void end(const consensus_event& answered);
-    /// For the event `asked`. Being asked again after a change of leader does no harm.
+    /// Handles the event `proposal_received`. A duplicate after a change of leader is harmless.
     runtime::awaitable<void> answer(consensus_event asked);
 
 private:
@@ -36,7 +36,7 @@ private:
     consensus& members_;
     std::function<void()> obey_;
     decider decide_;
-    /// By the number of the proposal; gone with the task that waits.
+    /// The pending results by proposal number. The waiting task owns each of them.
     std::map<std::uint64_t, std::weak_ptr<std::optional<std::string>>> waiting_;
 };
 

@@ -20,7 +20,7 @@ using runtime::awaitable;
 using runtime::tuple_token;
 
 constexpr clock::duration obedience_pause = 5ms;
-/// A member that is there answers at once.
+/// A live peer answers well within this time.
 constexpr clock::duration obedience_limit = 5s;
 constexpr clock::duration repeat_period = 250ms;
 constexpr clock::duration rest_period = 100ms;
@@ -54,12 +54,12 @@ awaitable<outcome> order_broadcast::tell(member_order what)
         static_cast<void>(passed);
     }
     auto failures = failures_of(number);
-    // One that comes back while the others stop is told, too.
+    // A stop command stays pending, so that it reaches a peer that reconnects during the shutdown.
     if (!is_stop(what)) orders_.forget(number);
     co_return failures;
 }
 
-/// Whether a member that is there has not answered.
+/// Returns true if a live peer has not answered yet.
 bool order_broadcast::is_awaited(std::uint64_t order) const
 {
     return std::ranges::any_of(members_.peers(), [&](const peer_sight& each) {

@@ -13,9 +13,9 @@
 
 namespace pgtorii::ha {
 
-/// What an administrator wants of all members, each for itself: this member tells the others, and
-/// obeys them. Also the stop of all, in which nobody leaves before the last client has gone: a
-/// member alone could not let its clients write. Control thread only.
+/// Sends cluster-wide commands to the peers, and executes those that it receives. In a cluster-wide
+/// shutdown no node exits before the last client has disconnected, because a node without a quorum
+/// could not let its clients write. Control thread only.
 class order_broadcast {
 public:
     using sender = std::function<void(const member_message&)>;
@@ -25,23 +25,23 @@ public:
     /// `obey_members` runs after each call to `members`. Both references must outlive this object.
     order_broadcast(runtime::executor home, consensus& members, const watchdog_config& config,
                     sender send, std::function<void()> obey_members);
-    /// `obey` carries out what this member is told. Before the first message.
+    /// Sets the handler of received commands. Call it before the first message.
     void serve(servant obey) { obey_ = std::move(obey); }
 
-    /// Tells all others. Returns when those that are there have obeyed, or which have not.
+    /// Sends a command to all peers and waits for the live ones. An error names those that failed.
     runtime::awaitable<outcome> tell(member_order what);
-    /// Takes what is an order, or answers one.
+    /// Handles commands and their answers, and ignores other messages.
     void on_message(const member_message& message);
-    /// Says again what was not answered, for messages get lost. To be called several times a
-    /// second.
+    /// Resends unanswered commands, because messages can be lost. Call it several times a second.
     void repeat();
 
-    /// All members have been told to stop.
+    /// Returns true during a cluster-wide shutdown.
     bool is_common_stop() const { return stop_ != stop::own; }
-    /// This member has no clients left. In a common stop it returns when the others have none
-    /// either; and where the administrator has asked, when they have gone.
+    /// Call it when this node has no clients left. In a cluster-wide shutdown it waits until the
+    /// peers have none either; on the node that the administrator contacted, until they have
+    /// exited.
     runtime::awaitable<void> wait_for_others();
-    /// This member is to stop whatever the others do.
+    /// Lets this node stop without waiting for its peers.
     void stop_alone() { stop_ = stop::own; }
 
 private:

@@ -8,7 +8,7 @@
 
 namespace pgtorii::ha {
 
-/// Decides what a leader does that reaches the primary while most nodes do not. The primary counts
+/// Handles the case that the leader reaches the primary while most nodes do not. The primary counts
 /// as failed only if it can be replaced, since it still serves the leader's clients. No I/O.
 class outvoted_leader {
 public:
@@ -21,8 +21,8 @@ public:
     std::optional<log_text> step(const cluster_evidence& seen, const consensus& self,
                                  bool may_fail_over, clock::time_point now);
 
-    /// Marks the primary as failed if that is the decision. The standbys that most nodes have
-    /// `missed` are then no candidates.
+    /// Marks the primary as failed if that is the decision. The standbys in `missed` are then
+    /// excluded as candidates.
     void apply(cluster_evidence& seen, const server_set& missed) const;
 
 private:

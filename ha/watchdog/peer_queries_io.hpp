@@ -23,7 +23,7 @@ public:
     using handler = std::function<runtime::awaitable<std::string>(std::string request)>;
 
     struct topic {
-        std::string_view prefix;  ///< Of its messages; a literal.
+        std::string_view prefix;  ///< Begins each message; must be a string literal.
         bool is_idempotent;       ///< A request is then repeated until it is answered.
     };
 

@@ -8,12 +8,12 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// Servers that are lost are looked at so often, whatever their health check says.
+/// A down server is probed at this interval, regardless of health_check_period.
 constexpr clock::duration pause_of_lost = 1s;
-/// Members report with each heartbeat.
+/// The maximum age of a current report. Peers report with each heartbeat.
 constexpr clock::duration report_delay = 2s;
 
-/// The longest time from the begin of one look at a server that hangs to the end of the next.
+/// Returns the longest time from the start of one probe of a hung server to the end of the next.
 clock::duration report_age_max(const node_config& node)
 {
     // A server that hangs may still accept the TCP connection.
@@ -81,7 +81,7 @@ bool misses_primary_alone(const cluster_evidence& seen, int primary, const conse
     const auto& server = seen.servers[id];
     if (!server.is_lost || server.is_detached) return false;
     std::size_t reaching = 0;
-    std::size_t voting = 0;  // for one of them
+    std::size_t voting = 0;  // peers that would vote for a node that reaches it
     for (const auto& peer : self.peers()) {
         if (!self.is_there(peer, now)) continue;
         const auto found = std::ranges::find(peer.reports, primary, &server_report::node);
@@ -91,7 +91,7 @@ bool misses_primary_alone(const cluster_evidence& seen, int primary, const conse
         if (reaches) ++reaching;
         if (reaches || peer.is_witness) ++voting;
     }
-    // They can elect one of themselves.
+    // Stepping down helps only if those peers can elect one of themselves.
     return reaching > 0 && voting >= self.votes_needed();
 }
 

@@ -10,20 +10,20 @@
 
 namespace pgtorii::ha {
 
-/// What this member tells the others of its servers. `now` is of the clock of `seen`.
+/// Builds this node's server reports for the leader. `now` uses the same clock as `seen`.
 std::vector<server_report> reports_of(const cluster_evidence& seen, clock::time_point now);
 
-/// Standbys that so many members can't reach that nobody is to use them, whatever the leader sees.
-/// `now` is of the clock of the consensus.
+/// Returns the standbys that are down by vote. No node uses them, even if the leader reaches them.
+/// `now` uses the clock of the consensus.
 server_set missed_standbys(const cluster_evidence& seen, const consensus& leader, down_rules rules,
                            clock::time_point now);
 
-/// The servers as the members see them together: one that this member can't reach is lost only when
-/// enough others say so, too. Until then the leader does nothing about it.
+/// Combines the leader's probe results with the peers' votes. A server that the leader cannot reach
+/// counts as down only when enough peers confirm that.
 cluster_evidence judged_sight(cluster_evidence seen, const consensus& leader, down_rules rules,
                               clock::time_point now);
 
-/// Whether others reach the primary, and this member does not: then it should not lead.
+/// Returns true if enough peers reach the primary while this node does not, so it should step down.
 bool misses_primary_alone(const cluster_evidence& seen, int primary, const consensus& self,
                           clock::time_point now);
 

@@ -5,7 +5,8 @@
 namespace pgtorii::ha {
 namespace {
 
-/// How many rounds of checks in a row have found nobody; 0: it is there, or nothing new is known.
+/// Returns the number of consecutive failed checks; 0 if the server responds or the report is
+/// stale.
 std::uint32_t failures_of(int node, const std::vector<server_report>& reports,
                           clock::duration since_report, clock::duration age_max)
 {
@@ -41,7 +42,7 @@ down_verdict judge_server(int node, const consensus& leader, const down_rules& r
         if (do_others_count)
             add(failures_of(node, each.reports, now - each.reported_at, rules.age_max));
     }
-    // A witness sees no servers: the one that is left of two others must be able to decide.
+    // Witnesses check no servers. With two nodes and a witness, one surviving node must be enough.
     verdict.needed = is_one_enough ? 1 : std::min(seeing / 2 + 1, seeing_there);
     verdict.votes = std::min(verdict.votes, verdict.needed);
     verdict.is_down = verdict.votes == verdict.needed;

@@ -7,12 +7,13 @@
 
 namespace pgtorii::ha {
 
-/// What the leader needs before it takes a server for lost. The names are those of Pgpool-II.
+/// The conditions for the leader to declare a server down. The names are Pgpool-II's parameters.
 struct down_rules {
-    bool failover_when_quorum_exists = true;  ///< Off: one member is enough.
-    bool failover_require_consensus = true;   ///< Off: the leader alone knows.
+    bool failover_when_quorum_exists = true;  ///< If off, one node's report is enough.
+    bool failover_require_consensus = true;   ///< If off, only the leader's report counts.
     bool allow_multiple_failover_requests_from_node = false;
-    /// Older reports say nothing: the longest time from one health check to the end of the next.
+    /// Older reports are ignored. This is the longest time from one health check to the end of the
+    /// next.
     clock::duration age_max{};
 };
 
@@ -22,10 +23,10 @@ struct down_verdict {
     std::size_t needed = 0;
 };
 
-/// Whether the members together hold this server for lost: more than half of those that see servers
-/// can't reach it. Witnesses see none; and where too few others are there, all of them must agree.
-/// A server that refuses is alive; and one that only a minority can't reach is not used by those,
-/// and else nothing happens.
+/// Counts the votes on a server. It is down if a majority of the nodes, not counting witnesses,
+/// cannot reach it; if fewer nodes are alive, all of them must agree. A server that rejects
+/// connections is alive. If only a minority cannot reach a server, those nodes merely stop using
+/// it.
 down_verdict judge_server(int node, const consensus& leader, const down_rules& rules,
                           clock::time_point now);
 

@@ -13,12 +13,12 @@
 
 namespace pgtorii::ha {
 
-/// The hosts that stand for a working network (trusted_servers): asks each of them by
-/// trusted_server_command, every wd_interval. Control thread only.
+/// Checks the network by running trusted_server_command for each host in trusted_servers, every
+/// wd_interval. Control thread only.
 class trusted_servers {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
-    /// How many have answered, and how many were asked: never zero.
+    /// Receives the number of hosts that responded, and the number checked, which is never zero.
     using listener = std::function<void(std::size_t answer_count, std::size_t count)>;
 
     trusted_servers(runtime::executor home, settings_ptr settings, listener tell)
@@ -30,11 +30,11 @@ public:
     {
     }
 
-    /// Does nothing if no server is named.
+    /// Does nothing if trusted_servers is empty.
     void start();
     void stop() { tasks_.stop(); }
     runtime::awaitable<void> join() { return tasks_.join(); }
-    /// After a reload: for the next round.
+    /// Applies reloaded settings from the next round on.
     void reconfigure(settings_ptr settings) { settings_ = std::move(settings); }
 
 private:
@@ -45,13 +45,13 @@ private:
     settings_ptr settings_;
     listener tell_;
     runtime::timer wake_;
-    std::size_t asked_count_ = 0;  // who has not answered yet in this round
+    std::size_t asked_count_ = 0;  // commands of this round that are still running
     std::size_t answer_count_ = 0;
     runtime::task_group tasks_;
 };
 
-/// trusted_server_command for one host: %h is its name, %% a percent sign, and any other escape is
-/// dropped.
+/// Expands trusted_server_command for one host: %h is its name, %% a percent sign, and any other
+/// escape is dropped.
 std::string trusted_server_command_for(std::string_view command, std::string_view host);
 
 }  // namespace pgtorii::ha

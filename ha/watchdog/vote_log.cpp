@@ -14,7 +14,7 @@ server_opinion opinion_on(int node, const consensus& self, clock::time_point now
     if (self.leader() < 0) return lacks_voters(self, now) ? no_quorum : undecided;
     const auto id = static_cast<std::size_t>(node);
     if (self.missed()[id]) return down;
-    // The leader's list never has the primary.
+    // The leader's set never includes the primary, so count the peers' reports.
     std::size_t checking = 1;
     std::size_t missing = 1;
     for (const auto& each : self.peers()) {

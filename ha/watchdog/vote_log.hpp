@@ -11,7 +11,7 @@
 
 namespace pgtorii::ha {
 
-/// What the watchdog makes of a server that this node can't reach.
+/// The watchdog's conclusion about a server that this node cannot reach.
 enum class server_opinion : std::uint8_t {
     undecided,    ///< A leader is being elected.
     down,         ///< The leader or a majority has found it down.
@@ -21,17 +21,17 @@ enum class server_opinion : std::uint8_t {
 
 server_opinion opinion_on(int node, const consensus& self, clock::time_point now);
 
-/// What the log tells of servers that some members can't reach, in Pgpool-II's words: scripts read
-/// them.
+/// Produces the log messages about votes on unreachable servers. They use Pgpool-II's wording,
+/// because scripts search for it.
 class vote_log {
 public:
-    /// `patience`: so long it may take until the others have noticed.
+    /// `patience` is the time that the peers get to notice the same failure.
     explicit vote_log(clock::duration patience) : patience_(patience) {}
 
-    /// `missed`: by this member.
+    /// Records whether this node cannot reach the server `node`.
     std::vector<log_text> on_own(int node, bool missed, server_opinion opinion,
                                  clock::time_point now);
-    /// To the leader, `member` says whether it misses the server.
+    /// Records on the leader whether the peer `member` cannot reach the server `node`.
     std::vector<log_text> on_vote(int member, int node, bool missed, bool is_down);
 
 private:
@@ -42,7 +42,7 @@ private:
 
     clock::duration patience_;
     std::map<int, own_vote> own_;          // by node
-    std::set<std::pair<int, int>> votes_;  // members and nodes that were told of
+    std::set<std::pair<int, int>> votes_;  // the (peer, server) pairs that were logged
 };
 
 }  // namespace pgtorii::ha

@@ -11,13 +11,13 @@ namespace {
 
 using namespace std::chrono_literals;
 
-/// Pgpool-II's default. It is no wish for elections that take half a minute: what is heard each
-/// half second is missed much earlier.
+/// Pgpool-II's default for wd_heartbeat_deadtime. It is treated as unset: with two heartbeats a
+/// second, a failed leader can be detected much sooner.
 constexpr std::chrono::seconds usual_deadtime = 30s;
 
 constexpr std::string_view blanks = " \t\r\n\v\f";
 
-/// As Pgpool-II reads it: a number, and blanks around it.
+/// Parses pgpool_node_id as Pgpool-II does: a number with optional white space around it.
 int node_id_from(std::string_view text, const std::string& path)
 {
     const auto begin = std::min(text.find_first_not_of(blanks), text.size());
@@ -61,7 +61,7 @@ consensus_times times_of(const config::settings& settings)
     consensus_times times;
     if (settings.wd_heartbeat_deadtime != usual_deadtime)
         times.election = settings.wd_heartbeat_deadtime;
-    // Some may get lost before the others call this leader gone.
+    // Several heartbeats may be lost before the followers time out.
     times.heartbeat = std::min<clock::duration>(times.heartbeat, times.election / 5);
     return times;
 }

@@ -26,14 +26,14 @@ using runtime::tuple_token;
 
 constexpr std::string_view node_id_file = "pgpool_node_id";
 constexpr std::size_t node_id_bytes_max = 100;
-/// The timer's clock stands still while the machine is suspended: soon after it the consensus must
-/// hear how late it is.
+/// Timers stop while the machine is suspended. This bounds the delay until the consensus learns the
+/// time after a resume.
 constexpr clock::duration tick_period = 250ms;
-/// A disk that takes longer keeps a member from voting; a leader gives way.
+/// If a write of the state file takes longer, the node does not vote, and a leader steps down.
 constexpr std::chrono::seconds disk_patience = 5s;
-/// For the last messages to leave.
+/// The time allowed for sending the last messages at shutdown.
 constexpr clock::duration goodbye_pause = 50ms;
-/// So long a member without a way to the primary leaves it to others to lead.
+/// A leader that steps down because it cannot reach the primary is ineligible for up to this long.
 constexpr clock::duration flaw_length = 60s;
 
 void log_of_watchdog(message_level level, const std::string& message, const std::string& detail,
@@ -42,7 +42,7 @@ void log_of_watchdog(message_level level, const std::string& message, const std:
     runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
 
-/// A file that is there and can't be used must not look like none.
+/// Loads the state file. An unreadable file is treated as corrupt, not as missing.
 consensus_memory load_memory(const std::string& path)
 {
     auto text = read_work_file(path, agreed_state::total_bytes_max * 2);
@@ -184,21 +184,21 @@ awaitable<void> watchdog::join()
     co_await tasks_.join();
 }
 
-/// Of the address. The lease may still be renewed meanwhile: that must not bring it back.
+/// Releases the virtual IP. A lease renewal in the meantime must not add it again.
 awaitable<void> watchdog::let_go()
 {
     lets_go_ = true;
     co_await address_.release(clock::now() + config_.consensus.times.election);
 }
 
-/// Gives up what this member leads with, so that another one needn't wait until it is missed.
+/// Releases the virtual IP and the leadership, so that the successor need not wait for a timeout.
 awaitable<void> watchdog::hand_over(std::string why)
 {
     co_await let_go();
     consensus_.leave(boot_now(), std::move(why), !is_stopping_);
     react();
     runtime::timer pause{home_};
-    // The consensus itself bounds that.
+    // The consensus limits the duration of the handover.
     while (consensus_.leaves()) {
         pause.expires_after(goodbye_pause / 5);
         const auto passed = co_await pause.async_wait(tuple_token);
@@ -206,13 +206,13 @@ awaitable<void> watchdog::hand_over(std::string why)
     }
 }
 
-/// As hand_over(), and doesn't lead again while it has sight_flaw_.
+/// Like hand_over(), for a node that keeps running. It is ineligible while sight_flaw_ is set.
 awaitable<void> watchdog::give_way(std::string why)
 {
     co_await hand_over(std::move(why));
     set_flaw();
     gives_way_ = false;
-    lets_go_ = is_stopping_;  // it may lead again later
+    lets_go_ = is_stopping_;  // this node may lead again later
 }
 
 void watchdog::set_availability(availability state)
@@ -239,8 +239,8 @@ awaitable<bool> watchdog::step_aside(std::string why)
     co_return is_following();
 }
 
-/// A leader that can't set the virtual IP lets another node try. That is no flaw: if no node can
-/// set it, one must lead all the same.
+/// A leader that cannot set the virtual IP lets another node try. It stays eligible, because a
+/// leader is needed even if no node can set the address.
 void watchdog::watch_address()
 {
     if (lets_go_ || !can_decide()) return;
@@ -274,7 +274,7 @@ void watchdog::log_missing_quorum()
 awaitable<void> watchdog::leave()
 {
     is_stopping_ = true;
-    // Where all stop, nobody is to take over.
+    // A cluster-wide shutdown needs no successor.
     if (orders_.is_common_stop())
         co_await let_go();
     else
@@ -306,8 +306,8 @@ awaitable<void> watchdog::work()
     }
 }
 
-/// Reports what this member sees of the servers. A leader that is the only one without a way to the
-/// primary gives way for a while.
+/// Passes this node's probe results to the consensus. A leader that cannot reach the primary while
+/// its peers can steps down for a while.
 void watchdog::look_around()
 {
     const auto seen = household_.look();
@@ -334,7 +334,7 @@ void watchdog::look_around()
         alone_since_.reset();
         return;
     }
-    // The others may just not have noticed yet.
+    // Wait, because the peers may not have noticed the failure yet.
     if (!alone_since_) alone_since_ = now;
     if (now < *alone_since_ + 2 * config_.consensus.times.election) return;
     sight_flaw_ =
@@ -343,14 +343,14 @@ void watchdog::look_around()
     if (!std::exchange(gives_way_, true)) tasks_.spawn([this] { return give_way(sight_flaw_); });
 }
 
-/// After each event but those of work(): the consensus may want to be woken at another time.
+/// Follows each event outside work(), because the consensus may have a new wake-up time.
 void watchdog::react()
 {
     obey();
     wake_.cancel();
 }
 
-/// Of servers that some members can't reach.
+/// Logs the votes on servers that some nodes cannot reach.
 void watchdog::tell_votes(clock::time_point now)
 {
     std::vector<log_text> texts;
@@ -376,13 +376,14 @@ void watchdog::tell_votes(clock::time_point now)
     for (const auto& each : texts) log_of_watchdog(each.level, each.message, each.detail);
 }
 
-/// What the consensus wants to be done.
+/// Processes the pending events, writes and messages of the consensus.
 void watchdog::obey()
 {
     for (const auto& each : consensus_.take_events()) on_event(each);
     follow_lease();
     follow_quorum();
-    // Before any message says that this member's clients don't write.
+    // Apply the permission before any message reports that this node's clients have stopped
+    // writing.
     if (const auto now = present_permission(); now != permission_) {
         permission_ = now;
         household_.on_permission();
@@ -425,7 +426,7 @@ void watchdog::follow_lease()
         log_of_watchdog(message_level::log,
                         "I am the cluster leader node. Starting escalation process", {});
     }
-    // One without other members leads for ever.
+    // The lease of a single-node watchdog never ends, so limit the lifetime of the address.
     const auto length = std::min(until - now, config_.consensus.times.election);
     address_.on_lease(clock::now() + length);
 }
@@ -471,7 +472,7 @@ write_permission watchdog::present_permission() const
     const auto& state = agreed.id.number > 0 ? agreed : consensus_.newest();
     const auto until = consensus_.grant_until();
     const bool is_leaving = state.plan.what == agreed_plan::kind::switchover;
-    // A renewal is late.
+    // New transactions also wait if the renewal of the grant is late.
     const bool is_ending = is_leaving || until <= now + config_.consensus.times.lease() / 4;
     return {.is = until <= now ? closed
                   : is_ending  ? ending
@@ -517,7 +518,7 @@ void watchdog::report()
     board_.set(std::move(made));
 }
 
-/// One that answers proves that the network works.
+/// One responding host is enough to show that the network works.
 void watchdog::on_trusted(std::size_t answer_count, std::size_t count)
 {
     consensus_.on_trusted(answer_count == count);
@@ -556,7 +557,7 @@ awaitable<void> watchdog::write()
     }
 }
 
-/// Never two at a time: the older text must not come last.
+/// Writes must not overlap, or an older text could replace a newer one.
 awaitable<void> watchdog::write_now(std::string text)
 {
     using written = std::optional<config::problem>;

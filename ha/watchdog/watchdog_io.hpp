@@ -34,53 +34,53 @@
 
 namespace pgtorii::ha {
 
-/// What the file pgpool_node_id beside pgpool.conf makes of these settings. Throws
-/// watchdog_refusal. Blocks: for the start.
+/// Builds the configuration from `settings` and the file pgpool_node_id beside pgpool.conf. Throws
+/// watchdog_refusal. It blocks, so call it only at startup.
 watchdog_config read_watchdog_config(const config::settings& settings,
                                      const std::string& config_file);
 
-/// This process as a member of the watchdog: carries the messages of the consensus, keeps its file,
-/// and lets the virtual IP address follow the lease. Control thread only.
+/// Drives the consensus for this watchdog node: carries its messages, writes its state file, and
+/// holds the virtual IP during the leader lease. Control thread only.
 ///
-/// The consensus counts by a clock that goes on while the machine is suspended; all that others see
-/// of it is on the clock of deadlines.
+/// The consensus uses boot_now(), which keeps running while the machine is suspended. All times
+/// that this class exposes are converted to clock::now().
 class watchdog {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
 
-    /// Reads the file of before. `board` gets each new report.
+    /// Loads the state file. Each new report is published on `board`.
     watchdog(boost::asio::io_context& control, settings_ptr settings, watchdog_config config,
              watchdog_board& board, virtual_address::cache_clearer clear_cache);
 
     /// Throws what member_network::start() throws.
     void start();
-    /// Gives up what this member leads with, and says goodbye. Returns when another one may lead,
-    /// or after a few seconds. Before stop().
+    /// Releases the virtual IP and the leadership, and announces the shutdown. Returns when another
+    /// node may lead, or after a few seconds. Call it before stop().
     runtime::awaitable<void> leave();
     void stop();
     runtime::awaitable<void> join();
-    /// A connection to wd_port.
+    /// Takes over a connection that was accepted on wd_port.
     void take_in(runtime::descriptor socket) { network_.take_in(std::move(socket)); }
 
-    /// What the members agree on concerns these.
+    /// The watchdog's calls into the rest of the process.
     struct household {
-        std::function<cluster_evidence()> look;  ///< The servers as this member sees them.
-        /// permission() has changed.
+        std::function<cluster_evidence()> look;  ///< Returns this node's probe results.
+        /// Called when permission() has changed.
         std::function<void()> on_permission;
         std::function<void(const agreed_state&)> on_agreed;
-        /// As the leader, for a member whose administrator has asked.
+        /// Carries out a proposal when this node is the leader.
         member_proposals::decider decide;
-        /// Carries out what an administrator wants of all members.
+        /// Executes a cluster-wide command on this node.
         order_broadcast::servant obey;
     };
-    /// Before start().
+    /// Sets the callbacks. Call it before start().
     void serve(household what);
 
-    /// What this member's clients may do at the primary.
+    /// Returns whether this node's clients may write to the primary.
     const write_permission& permission() const { return permission_; }
     /// Lets this node's clients write to the present primary until there is a leader again.
     outcome serve_alone();
-    /// Of all that is decided.
+    /// See consensus::newest() and consensus::agreed().
     const agreed_state& newest() const { return consensus_.newest(); }
     const agreed_state& agreed() const { return consensus_.agreed(); }
     bool has_leader() const { return consensus_.leader() >= 0; }
@@ -94,7 +94,7 @@ public:
     /// Returns false if no other node leads within the election timeout.
     runtime::awaitable<bool> step_aside(std::string why);
 
-    /// As the leader: see leader_decisions.
+    /// The leader's operations: see leader_decisions.
     std::uint64_t leading_term() const { return decisions_.leading_term(); }
     bool can_decide() const { return decisions_.can_decide(); }
     runtime::awaitable<bool> agree(cluster_record next)
@@ -104,13 +104,13 @@ public:
     /// See judged_sight().
     cluster_evidence judged(cluster_evidence seen) const;
 
-    /// Asks the leader for what an administrator wants: see member_proposals.
+    /// Forwards an administrator's request to the leader: see member_proposals.
     runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit)
     {
         return proposals_.propose(wanted, limit);
     }
 
-    /// Orders of administrators to all members: see order_broadcast.
+    /// Cluster-wide commands: see order_broadcast.
     runtime::awaitable<outcome> tell_members(member_order what) { return orders_.tell(what); }
     runtime::awaitable<void> wait_for_others() { return orders_.wait_for_others(); }
     void stop_alone() { orders_.stop_alone(); }
@@ -120,9 +120,9 @@ public:
     peer_queries& queries() { return queries_; }
     peer_queries& cancel_requests() { return cancel_requests_; }
 
-    /// After a reload.
+    /// Applies reloaded settings.
     void reconfigure(const settings_ptr& settings);
-    /// Before start(), and after a reload.
+    /// Sets the TLS contexts. Call it before start() and after a reload.
     void use_tls(const runtime::tls_contexts& tls);
 
 private:
@@ -162,7 +162,7 @@ private:
     household household_;
     vote_log talk_;
     const down_rules rules_;
-    bool promotes_;  // by the configuration
+    bool promotes_;  // automatic failover is configured
     outvoted_leader outvoted_{2 * config_.consensus.times.election};
     std::optional<clock::time_point> no_quorum_since_;
     int lone_primary_ = -1;  // see serve_alone()
@@ -170,21 +170,21 @@ private:
     trusted_servers trusted_;
     life_check life_;
     std::string network_flaw_;  // trusted_servers don't answer
-    std::string disk_flaw_;     // it doesn't answer
+    std::string disk_flaw_;     // a write of the state file hangs
     std::string life_flaw_;     // see life_check
-    std::string sight_flaw_;    // others reach the primary, and this member doesn't
+    std::string sight_flaw_;    // peers reach the primary, but this node does not
     clock::time_point sight_flaw_until_{};
-    std::optional<clock::time_point> alone_since_;  // the others have reached it since
-    bool lets_go_ = false;                          // of the address, whatever the lease says
-    bool gives_way_ = false;                        // to another leader
+    std::optional<clock::time_point> alone_since_;  // since when only peers reach the primary
+    bool lets_go_ = false;    // the virtual IP stays released even during a lease
+    bool gives_way_ = false;  // a leader handover is in progress
     bool is_stopping_ = false;
-    bool has_had_leader_ = false;  // since the start
-    bool has_led_ = false;         // with a lease, since the last election
+    bool has_had_leader_ = false;  // since this process started
+    bool has_led_ = false;         // this node has used its lease since the last election
     std::optional<watchdog_state> told_state_;
     std::string told_trouble_;  // why too few nodes vote
     std::optional<clock::time_point> trouble_since_;
-    std::optional<std::string> text_;  // to be written
-    bool write_has_failed_ = false;    // and the log has been told
+    std::optional<std::string> text_;  // the next contents of the state file
+    bool write_has_failed_ = false;    // the failure has been logged
     runtime::timer wake_;
     runtime::timer write_wake_;
     runtime::task_group tasks_;

@@ -13,7 +13,8 @@ using config::message_level;
 
 constexpr auto unnamed_member = "Not_Set";  // Pgpool-II's word
 
-/// Pgpool-II's names have a host's own one at the end, which other members don't tell here.
+/// Pgpool-II's node names end in the name from uname(). Peers do not send theirs, so their
+/// configured host name is used.
 std::string name_of_member(const watchdog_place& place, bool is_self)
 {
     utsname system{};

@@ -18,49 +18,49 @@
 
 namespace pgtorii::ha {
 
-/// One member of the watchdog, as this one sees it.
+/// The status of one watchdog node, as seen by this node.
 struct watchdog_member {
     int id = 0;
-    std::string name;  ///< "host:port Linux host", or Not_Set if it was never heard of.
+    std::string name;  ///< "host:port Linux host", or Not_Set if it has never sent a message.
     std::string hostname;
     int pgpool_port = 0;
     int wd_port = 0;
     int priority = 1;
     watchdog_state state = watchdog_state::dead;
     bool is_witness = false;  ///< It only votes.
-    std::string trouble{};    ///< Why it takes no part; empty: it does.
+    std::string trouble{};    ///< Why it cannot vote or lead; empty if it can.
     /// Why a peer is not connected. It shows a crash before the heartbeats have timed out.
     std::string connection_failure{};
-    bool has_address_failed = false;  ///< Of a peer: its last attempt to set the virtual IP failed.
+    bool has_address_failed = false;  ///< The peer's last attempt to set the virtual IP failed.
 };
 
-/// The watchdog for users. Times are of the clock of deadlines.
+/// The status of the watchdog, for display. Times are comparable with clock::now().
 struct watchdog_report {
-    bool is_on = false;  ///< The rest is set only then.
+    bool is_on = false;  ///< The other fields are set only if the watchdog is enabled.
     int self = -1;
     int leader = -1;  ///< -1: none is known.
     std::uint64_t term = 0;
-    std::uint64_t epoch = 0;  ///< Of the last failover that the members agree on.
+    std::uint64_t epoch = 0;  ///< The failover epoch in the replicated state.
     watchdog_quorum quorum = watchdog_quorum::no_leader;
     std::size_t votes_needed = 0;
-    std::size_t there_count = 0;      ///< Members that are there, this one included.
-    clock::time_point lease_until{};  ///< This member leads until then, if nothing renews that.
-    bool may_write = false;           ///< Its clients can write to the primary.
+    std::size_t there_count = 0;      ///< The number of live nodes, including this one.
+    clock::time_point lease_until{};  ///< The end of this node's leader lease.
+    bool may_write = false;           ///< This node's clients may write to the primary.
     std::string why_leaderless{};     ///< Empty: there is a leader.
     std::string delegate_ip{};
-    std::string address_step{};     ///< A word: "holding".
-    std::string address_failure{};  ///< Why the address is not there; empty: all is well.
+    std::string address_step{};     ///< The state of the virtual IP, such as "holding".
+    std::string address_failure{};  ///< The last error of the virtual IP, if any.
     bool is_escalated = false;
-    std::vector<watchdog_member> members{};  ///< This one first, then the others by id.
+    std::vector<watchdog_member> members{};  ///< This node first, then its peers by ID.
 
-    /// Null: there is no such member.
+    /// Returns null if there is no such node.
     const watchdog_member* find(int id) const;
-    /// What is left of this member's lease; zero: it doesn't lead.
+    /// Returns the remaining time of this node's lease, or zero if it is not the leader.
     std::chrono::milliseconds lease_left(clock::time_point now) const;
 };
 
-/// `trouble_with` tells why a member is not connected. `now` and the consensus share a clock; the
-/// lease and the address are left to the caller.
+/// `trouble_with` returns why a peer is not connected. `now` uses the clock of the consensus. The
+/// caller fills in the lease and the virtual IP.
 watchdog_report report_of(const consensus& self, const watchdog_config& config,
                           const std::function<std::string(int)>& trouble_with,
                           clock::time_point now);
@@ -69,10 +69,10 @@ watchdog_report report_of(const consensus& self, const watchdog_config& config,
 /// empty text if too few are running, or enough of them can vote.
 std::string why_too_few_vote(const consensus& self, clock::time_point now);
 
-/// The log lines of an event, in Pgpool-II's words where scripts read them.
+/// Returns the log messages for an event, in Pgpool-II's wording where scripts depend on it.
 std::vector<log_text> text_of(const consensus_event& event, const watchdog_config& config);
 
-/// The last report.
+/// Shares the latest report between threads.
 using watchdog_board = board<watchdog_report>;
 
 }  // namespace pgtorii::ha

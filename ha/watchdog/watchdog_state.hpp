@@ -26,7 +26,7 @@ enum class watchdog_state : std::uint8_t {
 };
 std::string_view name_of(watchdog_state state);
 
-/// The same for the quorum.
+/// Pgpool-II's quorum states, with its codes.
 enum class watchdog_quorum : std::int8_t { no_leader = -2, absent = -1, on_edge = 0, exists = 1 };
 std::string_view name_of(watchdog_quorum quorum);
 
