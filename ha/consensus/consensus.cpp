@@ -110,8 +110,8 @@ void consensus::on_message(const member_message& message, clock::time_point now)
     const bool has_same_list = message.members == list_;
     if (std::exchange(sight.has_same_list, has_same_list) && !has_same_list)
         tell(consensus_event::kind::list_differs, message.from);
-    const auto* const asked = std::get_if<question>(&message.content);
-    const bool is_look = asked && asked->what == question::kind::look;
+    const auto* const query = std::get_if<question>(&message.content);
+    const bool is_look = query && query->what == question::kind::look;
     if (!has_same_list && !is_look) return;
     std::visit([&](const auto& body) { on(message, body); }, message.content);
     finish();

@@ -45,7 +45,7 @@ struct peer_sight {
     clock::time_point heard_at{};  ///< When its last message arrived; zero if none has.
     int priority = 1;
     bool is_witness = false;
-    recall memory = recall::whole;
+    recall memory = recall::whole;  ///< The condition of its state file.
     bool has_same_list = true;
     bool has_left = false;          ///< It has announced its shutdown.
     clock::time_point rested_at{};  ///< When it last announced that it has no clients left.
@@ -189,12 +189,13 @@ public:
 private:
     struct peer {
         peer_sight sight;
-        bool has_told = false;         // it has answered a state query since this node began asking
-        bool is_founder = false;       // its term was still 0 in that answer
-        bool has_granted = false;      // it has voted for this node in this round
-        bool is_lost = false;          // it timed out as the leader, and has sent nothing since
-        clock::time_point answered{};  // send time of the last heartbeat it acknowledged as a voter
-        clock::time_point replied{};   // send time of the last heartbeat it answered at all
+        bool has_told = false;     // it has answered a state query since this node began asking
+        bool is_founder = false;   // its term was still 0 in that answer
+        bool has_granted = false;  // it has voted for this node in this round
+        bool is_lost = false;      // it timed out as the leader, and has sent nothing since
+        clock::time_point
+            acknowledged_at{};  // send time of the last heartbeat it acknowledged as a voter
+        clock::time_point replied_at{};  // send time of the last heartbeat it answered at all
         state_id on_disk{};
         state_id confirmed{};                // like on_disk, but reported as a voter
         clock::time_point grant_asked_at{};  // on the peer's clock
@@ -251,12 +252,12 @@ private:
     std::string doubt() const;
     void forget();
     bool votes(std::uint64_t released = 0) const;
-    bool is_foreign(const member_message& from) const;
+    bool is_foreign(const member_message& message) const;
 
     // Elections: consensus_election.cpp.
-    void on(const member_message& from, const question& what);
-    void on(const member_message& from, const member_message::answer& what);
-    bool would_vote(const member_message& from, const question& what) const;
+    void on(const member_message& message, const question& body);
+    void on(const member_message& message, const member_message::answer& body);
+    bool would_vote(const member_message& message, const question& body) const;
     bool is_promised(std::uint64_t released) const;
     bool may_stand(std::uint64_t released = 0) const;
     bool is_first_choice() const;
@@ -269,8 +270,8 @@ private:
     void count_votes();
 
     // Leading and following: consensus_leading.cpp.
-    void on(const member_message& from, const member_message::heartbeat& what);
-    void on(const member_message& from, const member_message::heartbeat_answer& what);
+    void on(const member_message& message, const member_message::heartbeat& body);
+    void on(const member_message& message, const member_message::heartbeat_answer& body);
     void lead();
     void step_down(const std::string& why);
     void follow(int leader);
@@ -279,7 +280,7 @@ private:
     void send_heartbeat(peer& to);
     void check_leadership();
     void answer_heartbeat();
-    void take_grant(const member_message::heartbeat& from);
+    void take_grant(const member_message::heartbeat& beat);
     bool uses_grants() const { return config_.members.size() > 2 && !config_.takes_half_votes; }
     bool gives_grants() const;
     clock::time_point answered_by_majority() const;
@@ -288,9 +289,9 @@ private:
     void agree();
 
     // Handing over: consensus_handover.cpp.
-    void on(const member_message& from, const member_message::handover& what);
-    void on(const member_message& from, const member_message::succession& what);
-    void on(const member_message& from, const member_message::status& what);
+    void on(const member_message& message, const member_message::handover& body);
+    void on(const member_message& message, const member_message::succession& body);
+    void on(const member_message& message, const member_message::status& body);
     void send_status();
     bool is_revoking() const { return departure_ && departure_->at == departure::step::revoking; }
     bool can_succeed(const peer& other) const;
@@ -300,15 +301,15 @@ private:
     void send_succession(int to);
 
     // Proposals: consensus_proposals.cpp.
-    void on(const member_message& from, const member_message::proposal_request& what);
-    void on(const member_message& from, const member_message::proposal_answer& what);
-    void on(const member_message& from, const member_message::farewell& what);
-    void on(const member_message& from, const member_message::rest& what);
+    void on(const member_message& message, const member_message::proposal_request& body);
+    void on(const member_message& message, const member_message::proposal_answer& body);
+    void on(const member_message& message, const member_message::farewell& body);
+    void on(const member_message& message, const member_message::rest& body);
     /// member_orders handles these messages.
     void on(const member_message&, const member_message::order&) {}
     void on(const member_message&, const member_message::order_answer&) {}
     void pass_on_requests();
-    void take_proposal(int member, const member_message::proposal_request& what);
+    void take_proposal(int member, const member_message::proposal_request& body);
     void send_answer(const ticket& about);
     void end_request(std::uint64_t number, const std::string& refusal);
 

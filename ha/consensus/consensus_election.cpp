@@ -14,55 +14,56 @@ bool consensus::is_promised(std::uint64_t released) const
     return now_ < promised_until_ && !is_released;
 }
 
-bool consensus::would_vote(const member_message& from, const question& asked) const
+bool consensus::would_vote(const member_message& message, const question& query) const
 {
-    if (!votes(asked.released) || is_foreign(from) || is_promised(asked.released)) return false;
-    if (asked.newest < memory_.state.id) return false;
-    if (asked.what == question::kind::pre_vote) return from.term >= memory_.term;
-    const bool is_free = memory_.vote < 0 || memory_.vote == from.from;
-    return from.term > memory_.term || (from.term == memory_.term && is_free);
+    if (!votes(query.released) || is_foreign(message) || is_promised(query.released)) return false;
+    if (query.newest < memory_.state.id) return false;
+    if (query.what == question::kind::pre_vote) return message.term >= memory_.term;
+    const bool is_free = memory_.vote < 0 || memory_.vote == message.from;
+    return message.term > memory_.term || (message.term == memory_.term && is_free);
 }
 
-void consensus::on(const member_message& from, const question& asked)
+void consensus::on(const member_message& message, const question& query)
 {
-    const bool is_granted = asked.what != question::kind::look && would_vote(from, asked);
-    if (is_granted && asked.what == question::kind::vote) {
-        if (from.term > memory_.term) raise_term(from.term);
-        if (std::exchange(memory_.vote, from.from) != from.from) note_change();
-        vote_owed_ = from.from;
-        vote_asked_at_ = asked.asked_at;
+    const bool is_granted = query.what != question::kind::look && would_vote(message, query);
+    if (is_granted && query.what == question::kind::vote) {
+        if (message.term > memory_.term) raise_term(message.term);
+        if (std::exchange(memory_.vote, message.from) != message.from) note_change();
+        vote_owed_ = message.from;
+        vote_asked_at_ = query.asked_at;
         return stand_later();
     }
     // Two nodes with simultaneous pre-votes would both become candidates and split the vote, so the
     // lower-ranked one abandons its round.
-    const bool is_outranked =
-        from.priority != config_.priority ? from.priority > config_.priority : from.from < self();
+    const bool is_outranked = message.priority != config_.priority
+                                  ? message.priority > config_.priority
+                                  : message.from < self();
     if (is_granted && role_ == role::asking && is_outranked) role_ = role::follower;
     member_message::answer answer{
-        .to = asked.what, .asked_at = asked.asked_at, .is_granted = is_granted};
+        .to = query.what, .asked_at = query.asked_at, .is_granted = is_granted};
     // Send the newer state along: without it, the peer could not win even as the only candidate.
-    const bool may_have_state = from.members == list_ && !is_foreign(from);
-    if (may_have_state && asked.newest < memory_.state.id) answer.state = memory_.state;
-    send(from.from, std::move(answer));
+    const bool may_have_state = message.members == list_ && !is_foreign(message);
+    if (may_have_state && query.newest < memory_.state.id) answer.state = memory_.state;
+    send(message.from, std::move(answer));
 }
 
-void consensus::on(const member_message& from, const member_message::answer& what)
+void consensus::on(const member_message& message, const member_message::answer& body)
 {
-    if (is_foreign(from)) return;
-    if (what.state) adopt(*what.state);
-    if (what.to == question::kind::look) {
-        auto& peer = *find(from.from);
-        if (what.asked_at < looks_since_ || what.asked_at > now_ || is_certain()) return;
+    if (is_foreign(message)) return;
+    if (body.state) adopt(*body.state);
+    if (body.to == question::kind::look) {
+        auto& peer = *find(message.from);
+        if (body.asked_at < looks_since_ || body.asked_at > now_ || is_certain()) return;
         peer.has_told = true;
-        peer.is_founder = from.term == 0;
-        if (from.term > memory_.term) raise_term(from.term);
+        peer.is_founder = message.term == 0;
+        if (message.term > memory_.term) raise_term(message.term);
         return settle();
     }
-    if (from.term > memory_.term) return raise_term(from.term);
-    const auto asking = what.to == question::kind::vote ? role::candidate : role::asking;
+    if (message.term > memory_.term) return raise_term(message.term);
+    const auto expected_role = body.to == question::kind::vote ? role::candidate : role::asking;
     const bool is_late = role_ == role::asking && now_ >= stand_at_;
-    if (!what.is_granted || role_ != asking || what.asked_at != asked_at_ || is_late) return;
-    find(from.from)->has_granted = true;
+    if (!body.is_granted || role_ != expected_role || body.asked_at != asked_at_ || is_late) return;
+    find(message.from)->has_granted = true;
     count_votes();
 }
 

@@ -14,7 +14,7 @@ namespace pgtorii::ha {
 /// The state that a watchdog node keeps on disk. Without it, the node might vote twice in a term,
 /// or for a leader that lacks the latest decisions.
 struct consensus_memory {
-    recall memory = recall::fresh;
+    recall memory = recall::fresh;  ///< Whether the other fields can be trusted.
     int self = -1;           ///< The node that wrote it; -1 if it was written without a watchdog.
     member_list members{};   ///< The voting nodes; empty before the first start.
     bool is_settled = true;  ///< All of those nodes are known to have had this list.

@@ -44,7 +44,7 @@ bool consensus::has_successor(clock::time_point now) const
     const auto worst =
         accepts_clients(availability_) ? availability::serving : availability::draining;
     return std::ranges::any_of(peers_, [&](const peer& each) {
-        return now < each.answered + 2 * config_.times.heartbeat &&
+        return now < each.acknowledged_at + 2 * config_.times.heartbeat &&
                is_eligible_leader(each.sight) && each.sight.state() <= worst &&
                !has_recent_vip_failure(each.sight, now);
     });
@@ -63,11 +63,11 @@ void consensus::send_status()
     for (const auto& each : peers_) send(each.sight.id, own);
 }
 
-void consensus::on(const member_message& from, const member_message::status& what)
+void consensus::on(const member_message& message, const member_message::status& body)
 {
-    auto& sight = find(from.from)->sight;
+    auto& sight = find(message.from)->sight;
     if (!sight.status) sent_status_.reset();  // a node that has just started lacks ours
-    sight.status = what;
+    sight.status = body;
     sight.status_at = now_;
 }
 
@@ -82,7 +82,7 @@ bool consensus::should_leave_for_vip(clock::time_point now) const
     if (!can_decide(now) || !vip_failing_since_ || now < *vip_failing_since_ + vip_patience)
         return false;
     return std::ranges::any_of(peers_, [&](const peer& each) {
-        const bool answers = now < each.answered + 2 * config_.times.heartbeat;
+        const bool answers = now < each.acknowledged_at + 2 * config_.times.heartbeat;
         return answers && each.sight.status && can_succeed(each) &&
                accepts_clients(each.sight.state()) &&
                !has_recent_vip_failure(each.sight, *vip_failing_since_);
@@ -130,7 +130,7 @@ const consensus::peer* consensus::best_successor() const
     };
     const peer* best = nullptr;
     for (const auto& each : peers_) {
-        if (!can_succeed(each) || each.answered < departure_->polled_at) continue;
+        if (!can_succeed(each) || each.acknowledged_at < departure_->polled_at) continue;
         if (!best || rank(each.sight) < rank(best->sight)) best = &each;
     }
     return best;
@@ -141,8 +141,8 @@ void consensus::hand_over()
     using step = departure::step;
     const auto plan = *departure_;
     const auto is_awaited = [&](const peer& each) {
-        const bool runs = plan.at == step::polling || each.replied >= plan.begun;
-        return runs && is_there(each.sight, now_) && each.replied < plan.polled_at;
+        const bool runs = plan.at == step::polling || each.replied_at >= plan.begun;
+        return runs && is_there(each.sight, now_) && each.replied_at < plan.polled_at;
     };
     if (now_ < plan.polled_at + config_.times.heartbeat && std::ranges::any_of(peers_, is_awaited))
         return;
@@ -169,29 +169,29 @@ void consensus::hand_over()
 
 void consensus::send_succession(int to)
 {
-    member_message::succession what;
+    member_message::succession body;
     const auto add = [&](int holder, clock::time_point until) {
         if (until <= now_) return;
-        what.holders.set(static_cast<std::size_t>(holder));
-        what.grant_length = std::max(what.grant_length, until - now_);
+        body.holders.set(static_cast<std::size_t>(holder));
+        body.grant_length = std::max(body.grant_length, until - now_);
     };
     for (const auto& each : peers_) add(each.sight.id, each.grant_until);
     add(config_.self, grant_until_);
-    send(to, what);
+    send(to, body);
 }
 
-void consensus::on(const member_message& from, const member_message::handover&)
+void consensus::on(const member_message& message, const member_message::handover&)
 {
-    on(from, member_message::succession{});
+    on(message, member_message::succession{});
 }
 
-void consensus::on(const member_message& from, const member_message::succession& what)
+void consensus::on(const member_message& message, const member_message::succession& body)
 {
-    if (from.term != memory_.term || from.from != leader_ || !may_stand(from.term)) return;
+    if (message.term != memory_.term || message.from != leader_ || !may_stand(message.term)) return;
     const auto& times = config_.times;
-    inherited_holders_ = what.holders;
-    inherited_until_ = now_ + times.outlasting(std::min(what.grant_length, times.election));
-    stand(from.term);
+    inherited_holders_ = body.holders;
+    inherited_until_ = now_ + times.outlasting(std::min(body.grant_length, times.election));
+    stand(message.term);
 }
 
 }  // namespace pgtorii::ha

@@ -21,7 +21,7 @@ void consensus::lead()
     lease_until_ = never;
     is_ready_ = false;
     for (auto& each : peers_) {
-        each.answered = each.replied = each.grant_asked_at = each.grant_sent_at = {};
+        each.acknowledged_at = each.replied_at = each.grant_asked_at = each.grant_sent_at = {};
         each.on_disk = each.confirmed = {};
         const bool inherits =
             rules_.inherits_grants && inherited_holders_[static_cast<std::size_t>(each.sight.id)];
@@ -65,7 +65,7 @@ clock::time_point consensus::answered_by_majority() const
 {
     std::vector<clock::time_point> times{now_};
     times.reserve(peers_.size() + 1);
-    for (const auto& each : peers_) times.push_back(each.answered);
+    for (const auto& each : peers_) times.push_back(each.acknowledged_at);
     const auto last = times.begin() + static_cast<std::ptrdiff_t>(votes_needed() - 1);
     std::nth_element(times.begin(), last, times.end(), std::greater<>{});
     return *last;
@@ -158,26 +158,27 @@ void consensus::send_heartbeat(peer& to)
     send(to.sight.id, std::move(beat));
 }
 
-void consensus::on(const member_message& from, const member_message::heartbeat_answer& what)
+void consensus::on(const member_message& message, const member_message::heartbeat_answer& body)
 {
-    if (from.term > memory_.term) return raise_term(from.term);
-    const bool is_mine = role_ == role::leader && from.term == memory_.term &&
-                         what.sent_at >= led_since_ && what.sent_at <= sent_at_;
+    if (message.term > memory_.term) return raise_term(message.term);
+    const bool is_mine = role_ == role::leader && message.term == memory_.term &&
+                         body.sent_at >= led_since_ && body.sent_at <= sent_at_;
     if (!is_mine) return;
-    auto& peer = *find(from.from);
-    peer.on_disk = std::max(peer.on_disk, what.on_disk);
-    peer.replied = std::max(peer.replied, what.sent_at);
-    if (what.counts) {
-        peer.answered = std::max(peer.answered, rules_.leases_from_sending ? what.sent_at : now_);
-        peer.confirmed = std::max(peer.confirmed, what.on_disk);
+    auto& peer = *find(message.from);
+    peer.on_disk = std::max(peer.on_disk, body.on_disk);
+    peer.replied_at = std::max(peer.replied_at, body.sent_at);
+    if (body.counts) {
+        peer.acknowledged_at =
+            std::max(peer.answered, rules_.leases_from_sending ? body.sent_at : now_);
+        peer.confirmed = std::max(peer.confirmed, body.on_disk);
     }
     // The peer has no grant, and ignores one that arrives late in an older heartbeat.
-    if (!what.has_grant && what.sent_at >= peer.grant_sent_at) peer.grant_until = never;
+    if (!body.has_grant && body.sent_at >= peer.grant_sent_at) peer.grant_until = never;
     // The latest answer counts, not the latest time: the peer's clock restarts with its host.
-    if (what.sent_at == peer.replied) peer.grant_asked_at = what.grant_asked_at;
-    if (what.sent_at >= peer.sight.reported_at) {
-        peer.sight.reports = what.reports;
-        peer.sight.reported_at = what.sent_at;
+    if (body.sent_at == peer.replied_at) peer.grant_asked_at = body.grant_asked_at;
+    if (body.sent_at >= peer.sight.reported_at) {
+        peer.sight.reports = body.reports;
+        peer.sight.reported_at = body.sent_at;
     }
 }
 
@@ -201,28 +202,28 @@ void consensus::say_rest(clock::time_point now)
     for (const auto& each : peers_) send(each.sight.id, member_message::rest{});
 }
 
-void consensus::on(const member_message& from, const member_message::heartbeat& what)
+void consensus::on(const member_message& message, const member_message::heartbeat& body)
 {
-    if (is_foreign(from)) forget();
-    if (from.term < memory_.term) {
+    if (is_foreign(message)) forget();
+    if (message.term < memory_.term) {
         // The reply carries the current term, which makes the stale leader step down.
-        return send(from.from, member_message::heartbeat_answer{.sent_at = what.sent_at});
+        return send(message.from, member_message::heartbeat_answer{.sent_at = body.sent_at});
     }
-    if (from.term > memory_.term) raise_term(from.term);
+    if (message.term > memory_.term) raise_term(message.term);
     if (role_ == role::leader) return raise_term(memory_.term + 1);  // split brain by half votes
-    if (leader_ != from.from)
-        follow(from.from);
-    else if (what.sent_at <= beat_heard_)
+    if (leader_ != message.from)
+        follow(message.from);
+    else if (body.sent_at <= beat_heard_)
         return;
-    beat_heard_ = what.sent_at;
+    beat_heard_ = body.sent_at;
     heard_at_ = now_;
     promised_until_ = std::max(promised_until_, now_ + config_.times.election);
     promised_term_ = memory_.term;
     stand_later();
-    if (what.state) adopt(*what.state);
-    if (what.agreed == memory_.state.id && what.agreed != agreed_.id) agree();
-    missed_ = what.missed;
-    take_grant(what);
+    if (body.state) adopt(*body.state);
+    if (body.agreed == memory_.state.id && body.agreed != agreed_.id) agree();
+    missed_ = body.missed;
+    take_grant(body);
     send_status();  // the answer can make the leader choose its successor
     answer_heartbeat();
 }
@@ -241,16 +242,16 @@ void consensus::lose_leader()
     tell(consensus_event::kind::leader_lost, std::exchange(leader_, -1));
 }
 
-void consensus::take_grant(const member_message::heartbeat& from)
+void consensus::take_grant(const member_message::heartbeat& beat)
 {
-    if (from.is_closed) grant_until_ = never;
-    const bool is_mine = from.grant_asked_at >= started_ && from.grant_asked_at <= now_;
-    if (from.grant_length <= clock::duration{} || !is_mine) return;
-    const auto begun = rules_.grants_inside_lease ? from.grant_asked_at : now_;
-    const auto until = begun + from.grant_length;
-    const bool is_same = grant_epoch_ == from.grant_epoch;
+    if (beat.is_closed) grant_until_ = never;
+    const bool is_mine = beat.grant_asked_at >= started_ && beat.grant_asked_at <= now_;
+    if (beat.grant_length <= clock::duration{} || !is_mine) return;
+    const auto begun = rules_.grants_inside_lease ? beat.grant_asked_at : now_;
+    const auto until = begun + beat.grant_length;
+    const bool is_same = grant_epoch_ == beat.grant_epoch;
     grant_until_ = is_same ? std::max(grant_until_, until) : until;
-    grant_epoch_ = from.grant_epoch;
+    grant_epoch_ = beat.grant_epoch;
 }
 
 void consensus::answer_heartbeat()

@@ -114,22 +114,22 @@ bool consensus::votes(std::uint64_t released) const
     return is_certain() && has_disk_ && (now_ >= votes_from_ || is_released);
 }
 
-bool consensus::is_foreign(const member_message& from) const
+bool consensus::is_foreign(const member_message& message) const
 {
     const auto own = memory_.state.cluster;
-    return own != 0 && from.cluster != 0 && from.cluster != own;
+    return own != 0 && message.cluster != 0 && message.cluster != own;
 }
 
 std::string consensus::mute_reason(clock::time_point now) const
 {
     if (!has_disk_) return "it could not write its state file";
     if (!is_certain()) {
-        const auto* const what = memory_.memory == recall::lost
-                                     ? "its state file was corrupt or belonged to another node"
-                                 : memory_.memory == recall::fresh
-                                     ? "it has no state file"
-                                     : "the list of watchdog nodes has changed";
-        return fmt::format("{}: {}", what, doubt());
+        const auto* const cause = memory_.memory == recall::lost
+                                      ? "its state file was corrupt or belonged to another node"
+                                  : memory_.memory == recall::fresh
+                                      ? "it has no state file"
+                                      : "the list of watchdog nodes has changed";
+        return fmt::format("{}: {}", cause, doubt());
     }
     if (now < votes_from_) return "it has just started";
     return {};

@@ -52,10 +52,10 @@ void consensus::pass_on_requests()
     }
 }
 
-void consensus::take_proposal(int member, const member_message::proposal_request& what)
+void consensus::take_proposal(int member, const member_message::proposal_request& body)
 {
     const auto is_it = [&](const ticket& each) {
-        return each.member == member && each.number == what.number;
+        return each.member == member && each.number == body.number;
     };
     const auto known = std::find_if(tickets_.begin(), tickets_.end(), is_it);
     if (known != tickets_.end()) {
@@ -69,11 +69,11 @@ void consensus::take_proposal(int member, const member_message::proposal_request
         if (oldest == tickets_.end()) return;
         tickets_.erase(oldest);
     }
-    tickets_.push_back({.member = member, .number = what.number});
+    tickets_.push_back({.member = member, .number = body.number});
     events_.push_back({.what = consensus_event::kind::asked,
                        .member = member,
-                       .number = what.number,
-                       .wanted = what.wanted});
+                       .number = body.number,
+                       .wanted = body.wanted});
 }
 
 void consensus::answer(int member, std::uint64_t number, const std::string& refusal,
@@ -97,26 +97,26 @@ void consensus::send_answer(const ticket& about)
          member_message::proposal_answer{.number = about.number, .refusal = about.refusal});
 }
 
-void consensus::on(const member_message& from, const member_message::proposal_request& what)
+void consensus::on(const member_message& message, const member_message::proposal_request& body)
 {
-    if (role_ == role::leader && from.term <= memory_.term) take_proposal(from.from, what);
+    if (role_ == role::leader && message.term <= memory_.term) take_proposal(message.from, body);
 }
 
-void consensus::on(const member_message& from, const member_message::proposal_answer& what)
+void consensus::on(const member_message& message, const member_message::proposal_answer& body)
 {
-    if (from.from == leader_) end_request(what.number, what.refusal);
+    if (message.from == leader_) end_request(body.number, body.refusal);
 }
 
-void consensus::on(const member_message& from, const member_message::farewell&)
+void consensus::on(const member_message& message, const member_message::farewell&)
 {
-    find(from.from)->sight.status.reset();
-    if (!std::exchange(find(from.from)->sight.has_left, true))
-        tell(consensus_event::kind::left, from.from);
+    find(message.from)->sight.status.reset();
+    if (!std::exchange(find(message.from)->sight.has_left, true))
+        tell(consensus_event::kind::left, message.from);
 }
 
-void consensus::on(const member_message& from, const member_message::rest&)
+void consensus::on(const member_message& message, const member_message::rest&)
 {
-    find(from.from)->sight.rested_at = now_;
+    find(message.from)->sight.rested_at = now_;
 }
 
 }  // namespace pgtorii::ha

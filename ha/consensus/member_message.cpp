@@ -163,82 +163,82 @@ server_set take_set(reader& in, std::string_view name)
 
 // Each message type has a put() and a take(), which must handle the same fields in the same order.
 
-void put(writer& out, const message::question& asked)
+void put(writer& out, const message::question& body)
 {
-    out.put(asked.what);
-    out.put(asked.asked_at);
-    out.put(asked.newest);
-    out.put(asked.released);
+    out.put(body.what);
+    out.put(body.asked_at);
+    out.put(body.newest);
+    out.put(body.released);
 }
-void take(reader& in, message::question& asked)
+void take(reader& in, message::question& body)
 {
-    asked.what = in.choice(bad_question, message::question::kind::vote);
-    asked.asked_at = in.time(bad_question);
-    asked.newest = in.id(bad_question);
-    asked.released = in.number<std::uint64_t>(bad_question);
-}
-
-void put(writer& out, const message::answer& what)
-{
-    out.put(what.to);
-    out.put(what.asked_at);
-    out.put(what.is_granted);
-    out.put(what.state);
-}
-void take(reader& in, message::answer& what)
-{
-    what.to = in.choice(bad_answer, message::question::kind::vote);
-    what.asked_at = in.time(bad_answer);
-    what.is_granted = in.flag(bad_answer);
-    what.state = in.state();
+    body.what = in.choice(bad_question, message::question::kind::vote);
+    body.asked_at = in.time(bad_question);
+    body.newest = in.id(bad_question);
+    body.released = in.number<std::uint64_t>(bad_question);
 }
 
-void put(writer& out, const message::heartbeat& what)
+void put(writer& out, const message::answer& body)
 {
-    out.put(what.sent_at);
-    out.put(what.agreed);
-    out.put(what.grant_length);
-    out.put(what.grant_asked_at);
-    out.put(what.grant_epoch);
-    out.put(what.is_closed);
-    put_set(out, what.missed);
-    out.put(what.state);
+    out.put(body.to);
+    out.put(body.asked_at);
+    out.put(body.is_granted);
+    out.put(body.state);
 }
-void take(reader& in, message::heartbeat& what)
+void take(reader& in, message::answer& body)
 {
-    what.sent_at = in.time(bad_heartbeat);
-    what.agreed = in.id(bad_heartbeat);
-    what.grant_length = in.length(bad_heartbeat);
-    what.grant_asked_at = in.time(bad_heartbeat);
-    what.grant_epoch = in.number<std::uint64_t>(bad_heartbeat);
-    what.is_closed = in.flag(bad_heartbeat);
-    what.missed = take_set(in, bad_heartbeat);
-    what.state = in.state();
+    body.to = in.choice(bad_answer, message::question::kind::vote);
+    body.asked_at = in.time(bad_answer);
+    body.is_granted = in.flag(bad_answer);
+    body.state = in.state();
 }
 
-void put(writer& out, const message::heartbeat_answer& what)
+void put(writer& out, const message::heartbeat& body)
 {
-    out.put(what.sent_at);
-    out.put(what.on_disk);
-    out.put(what.counts);
-    out.put(what.has_grant);
-    out.put(what.grant_asked_at);
-    always_assert(what.reports.size() <= report_count_max);
-    out.put(static_cast<std::uint32_t>(what.reports.size()));
-    for (const auto& each : what.reports) {
+    out.put(body.sent_at);
+    out.put(body.agreed);
+    out.put(body.grant_length);
+    out.put(body.grant_asked_at);
+    out.put(body.grant_epoch);
+    out.put(body.is_closed);
+    put_set(out, body.missed);
+    out.put(body.state);
+}
+void take(reader& in, message::heartbeat& body)
+{
+    body.sent_at = in.time(bad_heartbeat);
+    body.agreed = in.id(bad_heartbeat);
+    body.grant_length = in.length(bad_heartbeat);
+    body.grant_asked_at = in.time(bad_heartbeat);
+    body.grant_epoch = in.number<std::uint64_t>(bad_heartbeat);
+    body.is_closed = in.flag(bad_heartbeat);
+    body.missed = take_set(in, bad_heartbeat);
+    body.state = in.state();
+}
+
+void put(writer& out, const message::heartbeat_answer& body)
+{
+    out.put(body.sent_at);
+    out.put(body.on_disk);
+    out.put(body.counts);
+    out.put(body.has_grant);
+    out.put(body.grant_asked_at);
+    always_assert(body.reports.size() <= report_count_max);
+    out.put(static_cast<std::uint32_t>(body.reports.size()));
+    for (const auto& each : body.reports) {
         out.put(static_cast<std::int32_t>(each.node));
         out.put(each.found);
         out.put(each.failure_count);
         out.put(clock::duration{each.age});
     }
 }
-void take(reader& in, message::heartbeat_answer& what)
+void take(reader& in, message::heartbeat_answer& body)
 {
-    what.sent_at = in.time(bad_answer);
-    what.on_disk = in.id(bad_answer);
-    what.counts = in.flag(bad_answer);
-    what.has_grant = in.flag(bad_answer);
-    what.grant_asked_at = in.time(bad_answer);
+    body.sent_at = in.time(bad_answer);
+    body.on_disk = in.id(bad_answer);
+    body.counts = in.flag(bad_answer);
+    body.has_grant = in.flag(bad_answer);
+    body.grant_asked_at = in.time(bad_answer);
     const auto count = in.number<std::uint32_t>(bad_report);
     if (count > report_count_max) return in.fail(bad_report);
     for (std::uint32_t i = 0; i < count && in.cause().empty(); ++i) {
@@ -247,96 +247,96 @@ void take(reader& in, message::heartbeat_answer& what)
         each.found = in.choice(bad_report, server_report::finding::unreachable);
         each.failure_count = in.number<std::uint32_t>(bad_report);
         each.age = std::chrono::duration_cast<std::chrono::milliseconds>(in.length(bad_report));
-        what.reports.push_back(each);
+        body.reports.push_back(each);
     }
 }
 
 void put(writer&, const message::handover&) {}
 void take(reader&, message::handover&) {}
 
-void put(writer& out, const message::proposal_request& what)
+void put(writer& out, const message::proposal_request& body)
 {
-    out.put(what.number);
-    out.put(what.wanted.what);
-    out.put(static_cast<std::int32_t>(what.wanted.node));
-    out.put(what.wanted.is_forced);
+    out.put(body.number);
+    out.put(body.wanted.what);
+    out.put(static_cast<std::int32_t>(body.wanted.node));
+    out.put(body.wanted.is_forced);
 }
-void take(reader& in, message::proposal_request& what)
+void take(reader& in, message::proposal_request& body)
 {
-    what.number = in.number<std::uint64_t>(bad_proposal);
-    what.wanted.what = in.choice(bad_proposal, proposal::kind::adopt_slot);
-    what.wanted.node = in.small(bad_proposal, -1, report_count_max - 1);
-    what.wanted.is_forced = in.flag(bad_proposal);
+    body.number = in.number<std::uint64_t>(bad_proposal);
+    body.wanted.what = in.choice(bad_proposal, proposal::kind::adopt_slot);
+    body.wanted.node = in.small(bad_proposal, -1, report_count_max - 1);
+    body.wanted.is_forced = in.flag(bad_proposal);
 }
 
-void put(writer& out, const message::proposal_answer& what)
+void put(writer& out, const message::proposal_answer& body)
 {
-    out.put(what.number);
-    out.put(std::string_view{what.refusal}.substr(0, message::refusal_bytes_max));
+    out.put(body.number);
+    out.put(std::string_view{body.refusal}.substr(0, message::refusal_bytes_max));
 }
-void take(reader& in, message::proposal_answer& what)
+void take(reader& in, message::proposal_answer& body)
 {
-    what.number = in.number<std::uint64_t>(bad_proposal);
-    what.refusal = in.text(bad_proposal, message::refusal_bytes_max);
+    body.number = in.number<std::uint64_t>(bad_proposal);
+    body.refusal = in.text(bad_proposal, message::refusal_bytes_max);
 }
 
 void put(writer&, const message::farewell&) {}
 void take(reader&, message::farewell&) {}
 
-void put(writer& out, const message::order& asked)
+void put(writer& out, const message::order& body)
 {
-    out.put(asked.number);
-    out.put(asked.what);
+    out.put(body.number);
+    out.put(body.what);
 }
-void take(reader& in, message::order& asked)
+void take(reader& in, message::order& body)
 {
-    asked.number = in.number<std::uint64_t>(bad_order);
-    asked.what = in.choice(bad_order, member_order::stop_immediate);
+    body.number = in.number<std::uint64_t>(bad_order);
+    body.what = in.choice(bad_order, member_order::stop_immediate);
 }
 
-void put(writer& out, const message::order_answer& what)
+void put(writer& out, const message::order_answer& body)
 {
-    out.put(what.number);
-    out.put(std::string_view{what.refusal}.substr(0, message::refusal_bytes_max));
+    out.put(body.number);
+    out.put(std::string_view{body.refusal}.substr(0, message::refusal_bytes_max));
 }
-void take(reader& in, message::order_answer& what)
+void take(reader& in, message::order_answer& body)
 {
-    what.number = in.number<std::uint64_t>(bad_order);
-    what.refusal = in.text(bad_order, message::refusal_bytes_max);
+    body.number = in.number<std::uint64_t>(bad_order);
+    body.refusal = in.text(bad_order, message::refusal_bytes_max);
 }
 
 void put(writer&, const message::rest&) {}
 void take(reader&, message::rest&) {}
 
-void put(writer& out, const message::status& what)
+void put(writer& out, const message::status& body)
 {
-    out.put(what.can_vote);
-    out.put(what.can_lead);
-    put_set(out, what.unreachable);
-    out.put(what.vip_failure_age.has_value());
-    if (what.vip_failure_age) out.put(*what.vip_failure_age);
-    if (what.state != availability::serving) out.put(what.state);
+    out.put(body.can_vote);
+    out.put(body.can_lead);
+    put_set(out, body.unreachable);
+    out.put(body.vip_failure_age.has_value());
+    if (body.vip_failure_age) out.put(*body.vip_failure_age);
+    if (body.state != availability::serving) out.put(body.state);
 }
-void take(reader& in, message::status& what)
+void take(reader& in, message::status& body)
 {
-    what.can_vote = in.flag(bad_status);
-    what.can_lead = in.flag(bad_status);
-    what.unreachable = take_set(in, bad_status);
-    if (in.flag(bad_status)) what.vip_failure_age = in.length(bad_status);
+    body.can_vote = in.flag(bad_status);
+    body.can_lead = in.flag(bad_status);
+    body.unreachable = take_set(in, bad_status);
+    if (in.flag(bad_status)) body.vip_failure_age = in.length(bad_status);
     if (in.left() == 0) return;
-    what.state = in.choice(bad_status, availability::stopping);
-    if (what.state == availability::serving) in.fail("unexpected data after end of message");
+    body.state = in.choice(bad_status, availability::stopping);
+    if (body.state == availability::serving) in.fail("unexpected data after end of message");
 }
 
-void put(writer& out, const message::succession& what)
+void put(writer& out, const message::succession& body)
 {
-    put_set(out, what.holders);
-    out.put(what.grant_length);
+    put_set(out, body.holders);
+    out.put(body.grant_length);
 }
-void take(reader& in, message::succession& what)
+void take(reader& in, message::succession& body)
 {
-    what.holders = take_set(in, bad_succession);
-    what.grant_length = in.length(bad_succession);
+    body.holders = take_set(in, bad_succession);
+    body.grant_length = in.length(bad_succession);
 }
 
 /// Reads the alternative of the body that has this index in the variant.

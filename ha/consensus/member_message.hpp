@@ -220,7 +220,7 @@ struct member_message {
     std::uint64_t members = 0;  ///< fingerprint_of() the sender's configured nodes.
     std::uint64_t term = 0;
     int priority = 1;
-    recall memory = recall::whole;
+    recall memory = recall::whole;  ///< The condition of the sender's state file.
     bool is_witness = false;
     body content{};
     friend bool operator==(const member_message&, const member_message&) = default;

@@ -36,15 +36,15 @@ outcome cluster_state::refuses_detach(int node) const
 {
     if (node < 0 || static_cast<std::size_t>(node) >= records_.size())
         return out_of_range("degenerate backend", node, records_.size());
-    const auto* const at = find(node);
-    if (!at || is_duplicate(*at)) return not_detachable(node, node_status::unused);
-    if (at->config.disallow_failover) {
+    const auto* const entry = find(node);
+    if (!entry || is_duplicate(*entry)) return not_detachable(node, node_status::unused);
+    if (entry->config.disallow_failover) {
         return refusal{.message = fmt::format("degenerate backend request for node_id: {} from pid "
                                               "[{}] is canceled because failover is disallowed on "
                                               "the node",
                                               node, ::getpid())};
     }
-    if (is_detached(*at)) return not_detachable(node, node_status::down);
+    if (is_detached(*entry)) return not_detachable(node, node_status::down);
     return std::nullopt;
 }
 
@@ -52,25 +52,25 @@ outcome cluster_state::refuses_attach(int node) const
 {
     if (node < 0 || static_cast<std::size_t>(node) >= records_.size())
         return out_of_range("failback", node, records_.size());
-    const auto* const at = find(node);
-    if (!at || is_duplicate(*at)) return not_attachable(node, node_status::unused);
-    const auto status = status_of(*at);
-    if (is_raw() && status != node_status::down && at->restriction == local_restriction::none)
+    const auto* const entry = find(node);
+    if (!entry || is_duplicate(*entry)) return not_attachable(node, node_status::unused);
+    const auto status = status_of(*entry);
+    if (is_raw() && status != node_status::down && entry->restriction == local_restriction::none)
         return not_attachable(node, status);
     return std::nullopt;
 }
 
 cluster_view_ptr cluster_state::restrict(int node, local_restriction how, moment when)
 {
-    if (auto* const at = find(node)) at->restriction = how;
+    if (auto* const entry = find(node)) entry->restriction = how;
     settle(when);
     return publish_if_changed(when.wall);
 }
 
 local_restriction cluster_state::restriction_of(int node) const
 {
-    const auto* const at = find(node);
-    return at ? at->restriction : local_restriction::none;
+    const auto* const entry = find(node);
+    return entry ? entry->restriction : local_restriction::none;
 }
 
 }  // namespace pgtorii::ha

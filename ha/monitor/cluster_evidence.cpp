@@ -23,12 +23,13 @@ void cluster_state::note_start(record& node)
 {
     constexpr std::size_t remembered_max = 16;
     auto& known = node.start_times;
-    const auto& told = node.facts.start_time;
-    if (told.empty() || node.is_several || (!known.empty() && known.back() == told)) return;
-    node.is_several = std::ranges::find(known, told) != known.end();
+    const auto& start_time = node.facts.start_time;
+    if (start_time.empty() || node.is_several || (!known.empty() && known.back() == start_time))
+        return;
+    node.is_several = std::ranges::find(known, start_time) != known.end();
     if (node.is_several) tell(cluster_event::kind::several_found, node);
     if (known.size() == remembered_max) known.erase(known.begin());
-    known.push_back(told);
+    known.push_back(start_time);
 }
 
 void cluster_state::note_addresses(record& node, const observation& seen)
@@ -154,10 +155,10 @@ cluster_evidence cluster_state::evidence() const
         out.is_refusing = node.look.found == verdict::refused;
         out.is_unverified = is_unverified(node);
         out.is_closed = lets_nobody_in(node);
-        const auto patience = std::max<clock::duration>(
+        const auto grace_period = std::max<clock::duration>(
             restart_time, node.config.retry_delay * node.config.failure_count_max);
         out.stays_closed =
-            out.is_closed && node.closed_since && now_ >= *node.closed_since + patience;
+            out.is_closed && node.closed_since && now_ >= *node.closed_since + grace_period;
         out.has_failed = has_failed(node);
         out.is_detached = decided_.node(node.config.id).state == node_state::detached;
         out.is_lost = node.is_down || out.is_detached;

@@ -78,7 +78,7 @@ down_reason cluster_state::flaw_of(const record& node) const
 down_reason cluster_state::unfitness_of(const record& node) const
 {
     if (is_detached(node)) return down_reason::administrator;
-    if (const auto flaw = flaw_of(node); flaw != down_reason::none) return flaw;
+    if (const auto reason = flaw_of(node); reason != down_reason::none) return reason;
     if (node.config.is_discovered && !node.discovered.is_admitted && !node.is_down) {
         const auto objection = node.discovered.objection;
         return objection == down_reason::none ? down_reason::unverified : objection;

@@ -18,19 +18,19 @@ constexpr std::chrono::seconds verification_grace{5};
 
 cluster_view_ptr cluster_state::on_disconnected(int node, moment when)
 {
-    auto* const at = find(node);
-    if (!at || !at->config.is_discovered) return nullptr;
-    at->discovered.may_be_replaced = true;
+    auto* const entry = find(node);
+    if (!entry || !entry->config.is_discovered) return nullptr;
+    entry->discovered.may_be_replaced = true;
     return publish_if_changed(when.wall);
 }
 
 cluster_view_ptr cluster_state::on_lags(const lag_reports& lags, moment when)
 {
     for (const auto& [node, lag] : lags) {
-        auto* const at = find(node);
-        if (!at) continue;
-        at->discovered.lag = lag;
-        at->discovered.lag_reported_at = when.now;
+        auto* const entry = find(node);
+        if (!entry) continue;
+        entry->discovered.lag = lag;
+        entry->discovered.lag_reported_at = when.now;
     }
     settle(when);
     return publish_if_changed(when.wall);
@@ -39,20 +39,20 @@ cluster_view_ptr cluster_state::on_lags(const lag_reports& lags, moment when)
 /// Processes a probe of a discovered server. `node` still has the facts of the previous probe.
 void cluster_state::note_discovered(record& node, const observation& seen)
 {
-    auto& own = node.discovered;
+    auto& discovered = node.discovered;
     if (seen.verdict != verdict::answered) {
-        own.may_be_replaced =
-            own.may_be_replaced || seen.verdict == verdict::absent || node.has_moved;
+        discovered.may_be_replaced =
+            discovered.may_be_replaced || seen.verdict == verdict::absent || node.has_moved;
         return;
     }
-    own.may_be_replaced = false;
+    discovered.may_be_replaced = false;
     if (node.has_facts && seen.facts.start_time != node.facts.start_time) {
-        own.is_admitted = false;
-        own.standby_name.clear();
+        discovered.is_admitted = false;
+        discovered.standby_name.clear();
         node.generation_min = node.generation = ++node.generation_max;
     }
     if (!seen.facts.standby_name.empty() && seen.facts.standby_name != "walreceiver")
-        own.standby_name = seen.facts.standby_name;
+        discovered.standby_name = seen.facts.standby_name;
 }
 
 /// Returns the node that leads to the same server as a discovered one, and takes precedence; or -1.
@@ -105,17 +105,19 @@ down_reason cluster_state::objection_to(const record& node) const
 
 void cluster_state::verify(record& node)
 {
-    auto& own = node.discovered;
-    if (own.objection == down_reason::none) own.objected_at = now_;
-    own.objection = objection_to(node);
+    auto& discovered = node.discovered;
+    if (discovered.objection == down_reason::none) discovered.objected_at = now_;
+    discovered.objection = objection_to(node);
     // Where pgtorii follows the roles, a second address of the primary would look like a split
     // brain.
-    const bool has_grace = own.objection != down_reason::foreign_system &&
-                           (own.objection != down_reason::duplicate || !compares_histories());
-    if (own.objection == down_reason::none) {
-        own.is_admitted = !node.is_down && (own.is_admitted || !own.may_be_replaced);
-    } else if (!has_grace || now_ >= own.objected_at + verification_grace) {
-        own.is_admitted = false;
+    const bool has_grace =
+        discovered.objection != down_reason::foreign_system &&
+        (discovered.objection != down_reason::duplicate || !compares_histories());
+    if (discovered.objection == down_reason::none) {
+        discovered.is_admitted =
+            !node.is_down && (discovered.is_admitted || !discovered.may_be_replaced);
+    } else if (!has_grace || now_ >= discovered.objected_at + verification_grace) {
+        discovered.is_admitted = false;
     }
 }
 
@@ -129,9 +131,9 @@ bool cluster_state::is_duplicate(const record& node)
 bool cluster_state::helps_verification(const record& node) const
 {
     const auto is_pending = [](const record& each) {
-        const auto& own = each.discovered;
-        return each.look.found == verdict::answered && own.objection != down_reason::none &&
-               (own.is_admitted || own.objection == down_reason::unverified);
+        const auto& discovered = each.discovered;
+        return each.look.found == verdict::answered && discovered.objection != down_reason::none &&
+               (discovered.is_admitted || discovered.objection == down_reason::unverified);
     };
     return node.config.always_primary ? std::ranges::any_of(records_, is_pending)
                                       : is_pending(node);
@@ -155,28 +157,30 @@ bool cluster_state::is_excluded(const record& node) const
 
 int cluster_state::visible_id(int node) const
 {
-    const auto* const at = find(node);
-    return at && is_duplicate(*at) ? original_of(*at) : node;
+    const auto* const entry = find(node);
+    return entry && is_duplicate(*entry) ? original_of(*entry) : node;
 }
 
 void cluster_state::describe_discovered(node_view& out, const record& node) const
 {
-    const auto& own = node.discovered;
+    const auto& discovered = node.discovered;
     out.is_discovered = true;
     out.start_time = std::max(0.0, fraction_from(node.facts.start_time).value_or(0));
     out.system_identifier = node.facts.system_identifier;
     out.ssl_name = node.config.ssl_name;
-    if (out.application_name.empty()) out.application_name = own.standby_name;
-    out.is_closed = out.is_closed || own.may_be_replaced;
+    if (out.application_name.empty()) out.application_name = discovered.standby_name;
+    out.is_closed = out.is_closed || discovered.may_be_replaced;
     if (out.id == primary_) return;
-    const bool is_in_doubt = own.may_be_replaced || own.objection != down_reason::none ||
+    const bool is_in_doubt = discovered.may_be_replaced ||
+                             discovered.objection != down_reason::none ||
                              node.look.found != verdict::answered;
     out.is_astray = out.is_astray || is_in_doubt;
     out.is_closed = out.is_closed || is_in_doubt || node.config.is_draining;
-    if (!own.lag || !config_.delay.by_time) return;
+    if (!discovered.lag || !config_.delay.by_time) return;
     // If the reports have stopped, assume that replay has made no progress since the last one.
-    const auto age = std::chrono::floor<std::chrono::microseconds>(now_ - own.lag_reported_at);
-    const auto lag = age > 2 * config_.discovery_period ? *own.lag + age : *own.lag;
+    const auto age =
+        std::chrono::floor<std::chrono::microseconds>(now_ - discovered.lag_reported_at);
+    const auto lag = age > 2 * config_.discovery_period ? *discovered.lag + age : *discovered.lag;
     out.replication_delay_time = std::max(out.replication_delay_time, lag);
 }
 

@@ -40,7 +40,7 @@ void keep_alive(int socket)
 
 /// A running recovery, shared between its task and the caller that waits for it.
 struct recovery::errand {
-    errand(runtime::executor home, recovery_plan what) : plan(std::move(what)), ended(home) {}
+    errand(runtime::executor home, recovery_plan planned) : plan(std::move(planned)), ended(home) {}
 
     const recovery_plan plan;
     runtime::timer ended;  // never expires: cancelled at the end
@@ -98,30 +98,30 @@ runtime::awaitable<outcome> recovery::recover(cluster_view_ptr view, settings_pt
 }
 
 /// stop() may end this task at any co_await, so a guard object notifies the waiting caller.
-runtime::awaitable<void> recovery::carry_out(errand_ptr what)
+runtime::awaitable<void> recovery::carry_out(errand_ptr task)
 {
     struct closing {
         recovery& owner;
         errand& of;
         ~closing() { owner.finish(of); }
     };
-    const closing at_end(*this, *what);
-    auto how = co_await bring_back(what->plan);
-    if (!tasks_.is_stopped()) what->how = std::move(how);
+    const closing at_end(*this, *task);
+    auto how = co_await bring_back(task->plan);
+    if (!tasks_.is_stopped()) task->how = std::move(how);
 }
 
-void recovery::finish(errand& what)
+void recovery::finish(errand& task)
 {
-    const auto& how = what.how;
+    const auto& how = task.how;
     if (!how)
-        enter(recovery_step::done, what.plan);
+        enter(recovery_step::done, task.plan);
     else if (how->detail.empty())
-        enter(recovery_step::failed, what.plan, how->message);
+        enter(recovery_step::failed, task.plan, how->message);
     else
-        enter(recovery_step::failed, what.plan, fmt::format("{}: {}", how->message, how->detail));
+        enter(recovery_step::failed, task.plan, fmt::format("{}: {}", how->message, how->detail));
     is_busy_ = false;
-    what.is_over = true;
-    what.ended.cancel();
+    task.is_over = true;
+    task.ended.cancel();
 }
 
 runtime::awaitable<outcome> recovery::bring_back(const recovery_plan& plan)
@@ -218,13 +218,13 @@ void recovery::enter(recovery_step step, const recovery_plan& plan, std::string 
     if (!failure.empty()) text.detail = failure;
     runtime::log::write(text.level, {},
                         {.message = text.message, .detail = text.detail, .hint = text.hint});
-    auto now = board_.get();
+    auto progress = board_.get();
     if (step == recovery_step::checking)
-        now = {.node = plan.target.node, .started = std::chrono::system_clock::now()};
-    now.step = step;
-    now.step_started = std::chrono::system_clock::now();
-    now.failure = std::move(failure);
-    board_.set(std::move(now));
+        progress = {.node = plan.target.node, .started = std::chrono::system_clock::now()};
+    progress.step = step;
+    progress.step_started = std::chrono::system_clock::now();
+    progress.failure = std::move(failure);
+    board_.set(std::move(progress));
 }
 
 }  // namespace pgtorii::ha

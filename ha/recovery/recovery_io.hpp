@@ -47,13 +47,13 @@ private:
     struct channel;
     using errand_ptr = std::shared_ptr<errand>;
 
-    runtime::awaitable<void> carry_out(errand_ptr what);
+    runtime::awaitable<void> carry_out(errand_ptr task);
     runtime::awaitable<outcome> bring_back(const recovery_plan& plan);
     runtime::awaitable<outcome> run_scripts(const recovery_plan& plan);
     runtime::awaitable<std::string> log_in(channel& at, const recovery_plan& plan);
     runtime::awaitable<outcome> wait_for_target(const recovery_plan& plan);
     runtime::awaitable<observation> look_at_target(const recovery_plan& plan);
-    void finish(errand& what);
+    void finish(errand& task);
     void enter(recovery_step step, const recovery_plan& plan, std::string failure = {});
 
     runtime::executor home_;

@@ -107,14 +107,14 @@ void virtual_address::carry_out(address_order order)
         plan_.on_result(order.id, result_of(order), clock::now());
 }
 
-awaitable<void> virtual_address::run_command(address_order what)
+awaitable<void> virtual_address::run_command(address_order order)
 {
-    const auto how =
-        co_await runtime::run_shell(home_, {.text = what.text, .time_limit = what.limit});
+    const auto exit_status =
+        co_await runtime::run_shell(home_, {.text = order.text, .time_limit = order.limit});
     if (tasks_.is_stopped()) co_return;
-    address_result result{.is_done = how.succeeded()};
-    if (!result.is_done) result.cause = how.text_of_failure();
-    plan_.on_result(what.id, result, clock::now());
+    address_result result{.is_done = exit_status.succeeded()};
+    if (!result.is_done) result.cause = exit_status.text_of_failure();
+    plan_.on_result(order.id, result, clock::now());
     obey();
 }
 

@@ -52,10 +52,10 @@ public:
 
 private:
     runtime::awaitable<void> work();
-    runtime::awaitable<void> run_command(address_order what);
+    runtime::awaitable<void> run_command(address_order order);
     void obey();
-    void carry_out(address_order what);
-    address_result result_of(const address_order& what) const;
+    void carry_out(address_order order);
+    address_result result_of(const address_order& order) const;
     address_result look() const;
 
     runtime::executor home_;

@@ -21,18 +21,18 @@ constexpr clock::duration closing_pause = 300ms;
 }  // namespace
 
 leader_decisions::leader_decisions(runtime::executor home, consensus& members,
-                                   std::function<void()> obey)
+                                   std::function<void()> flush)
     : home_(std::move(home)),
       members_(members),
-      obey_(std::move(obey))
+      obey_(std::move(flush))
 {
 }
 
 std::uint64_t leader_decisions::leading_term() const
 {
-    const bool leads = members_.present_role() == consensus::role::leader &&
-                       members_.lease_until() != clock::time_point::min();
-    return leads ? members_.term() : 0;
+    const bool is_leader = members_.present_role() == consensus::role::leader &&
+                           members_.lease_until() != clock::time_point::min();
+    return is_leader ? members_.term() : 0;
 }
 
 bool leader_decisions::can_decide() const

@@ -210,13 +210,13 @@ awaitable<void> life_check::watch_interfaces()
 
 void life_check::judge()
 {
-    auto flaw = interface_flaw_.empty() ? votes_.flaw(clock::now()) : interface_flaw_;
-    if (flaw == flaw_) return;
-    if (flaw.empty())
+    auto reason = interface_flaw_.empty() ? votes_.flaw(clock::now()) : interface_flaw_;
+    if (reason == flaw_) return;
+    if (reason.empty())
         log_of_life(message_level::log, "this node is eligible as watchdog leader again");
     else if (flaw_.empty())
-        log_of_life(message_level::warning, "this node is not eligible as watchdog leader", flaw);
-    flaw_ = std::move(flaw);
+        log_of_life(message_level::warning, "this node is not eligible as watchdog leader", reason);
+    flaw_ = std::move(reason);
     tell_(flaw_);
 }
 

@@ -24,7 +24,7 @@ class life_check {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
     /// Receives the reason why this node must not lead, or an empty string.
-    using listener = std::function<void(const std::string& flaw)>;
+    using listener = std::function<void(const std::string& reason)>;
 
     /// `config` and `network` must outlive this object.
     life_check(runtime::executor home, settings_ptr settings, const watchdog_config& config,

@@ -19,10 +19,10 @@ constexpr clock::duration answer_pause = 5ms;
 }  // namespace
 
 member_proposals::member_proposals(runtime::executor home, consensus& members,
-                                   std::function<void()> obey)
+                                   std::function<void()> flush)
     : home_(std::move(home)),
       members_(members),
-      obey_(std::move(obey))
+      obey_(std::move(flush))
 {
 }
 
@@ -42,18 +42,18 @@ awaitable<outcome> member_proposals::propose(proposal wanted, clock::duration li
     co_return refusal{.message = "watchdog cluster did not confirm the request", .detail = **told};
 }
 
-void member_proposals::end(const consensus_event& answered)
+void member_proposals::end(const consensus_event& event)
 {
-    const auto asked = waiting_.extract(answered.number);
-    if (const auto waits = asked.empty() ? nullptr : asked.mapped().lock()) *waits = answered.text;
+    const auto entry = waiting_.extract(event.number);
+    if (const auto slot = entry.empty() ? nullptr : entry.mapped().lock()) *slot = event.text;
 }
 
-awaitable<void> member_proposals::answer(consensus_event asked)
+awaitable<void> member_proposals::answer(consensus_event event)
 {
-    const auto how = co_await decide_(asked.wanted);
+    const auto how = co_await decide_(event.wanted);
     std::string refused;
     if (how) refused = how->detail.empty() ? how->message : how->detail;
-    members_.answer(asked.member, asked.number, refused, boot_now());
+    members_.answer(event.member, event.number, refused, boot_now());
     obey_();
 }
 

@@ -17,8 +17,8 @@ namespace pgtorii::ha {
 /// this node is the leader. Control thread only.
 class member_proposals {
 public:
-    /// `obey` runs after each call to `members`, which must outlive this object.
-    member_proposals(runtime::executor home, consensus& members, std::function<void()> obey);
+    /// `flush` runs after each call to `members`, which must outlive this object.
+    member_proposals(runtime::executor home, consensus& members, std::function<void()> flush);
 
     using decider = std::function<runtime::awaitable<outcome>(proposal wanted)>;
     /// Sets the handler of proposals. Call it before the first answer().
@@ -27,9 +27,9 @@ public:
     /// Waits until the leader has carried out the proposal, or returns the error.
     runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit);
     /// Handles the event `proposal_ended`.
-    void end(const consensus_event& answered);
+    void end(const consensus_event& event);
     /// Handles the event `proposal_received`. A duplicate after a change of leader is harmless.
-    runtime::awaitable<void> answer(consensus_event asked);
+    runtime::awaitable<void> answer(consensus_event event);
 
 private:
     runtime::executor home_;

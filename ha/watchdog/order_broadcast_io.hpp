@@ -26,7 +26,7 @@ public:
     order_broadcast(runtime::executor home, consensus& members, const watchdog_config& config,
                     sender send, std::function<void()> obey_members);
     /// Sets the handler of received commands. Call it before the first message.
-    void serve(servant obey) { obey_ = std::move(obey); }
+    void serve(servant handler) { obey_ = std::move(handler); }
 
     /// Sends a command to all peers and waits for the live ones. An error names those that failed.
     runtime::awaitable<outcome> tell(member_order what);

@@ -25,11 +25,11 @@ server_opinion opinion_on(int node, const consensus& self, clock::time_point now
     return missing > checking / 2 ? down : unconfirmed;
 }
 
-std::vector<log_text> vote_log::on_own(int node, bool missed, server_opinion opinion,
+std::vector<log_text> vote_log::on_own(int node, bool is_unreachable, server_opinion opinion,
                                        clock::time_point now)
 {
     const auto found = own_.find(node);
-    if (!missed) {
+    if (!is_unreachable) {
         if (found != own_.end()) own_.erase(found);
         return {};
     }
@@ -59,9 +59,9 @@ std::vector<log_text> vote_log::on_own(int node, bool missed, server_opinion opi
              fmt::format("Too few other watchdog nodes have reported node {} as down.", node)}};
 }
 
-std::vector<log_text> vote_log::on_vote(int member, int node, bool missed, bool is_down)
+std::vector<log_text> vote_log::on_vote(int member, int node, bool is_unreachable, bool is_down)
 {
-    if (!missed) {
+    if (!is_unreachable) {
         votes_.erase({member, node});
         return {};
     }

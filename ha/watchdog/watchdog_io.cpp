@@ -122,8 +122,8 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
           home_, settings,
           [this](std::size_t answer_count, std::size_t count) { on_trusted(answer_count, count); }),
       life_(home_, settings, config_, network_,
-            [this](const std::string& flaw) {
-                life_flaw_ = flaw;
+            [this](const std::string& reason) {
+                life_flaw_ = reason;
                 set_flaw();
             }),
       wake_(home_),
@@ -133,9 +133,9 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
     report();
 }
 
-void watchdog::serve(household what)
+void watchdog::serve(household handlers)
 {
-    household_ = std::move(what);
+    household_ = std::move(handlers);
     proposals_.serve(household_.decide);
     orders_.serve(household_.obey);
 }
@@ -280,7 +280,7 @@ awaitable<void> watchdog::leave()
     else
         co_await hand_over("it is shutting down");
     consensus_.say_goodbye(boot_now());
-    obey();
+    flush();
     runtime::timer pause{home_};
     pause.expires_after(goodbye_pause);
     const auto passed = co_await pause.async_wait(tuple_token);
@@ -295,7 +295,7 @@ awaitable<void> watchdog::work()
         log_missing_quorum();
         orders_.repeat();
         consensus_.tick(boot_now());
-        obey();
+        flush();
         const auto now = boot_now();
         auto length = consensus_.wake_at() - now;
         const auto granted = consensus_.grant_until();
@@ -346,7 +346,7 @@ void watchdog::look_around()
 /// Follows each event outside work(), because the consensus may have a new wake-up time.
 void watchdog::react()
 {
-    obey();
+    flush();
     wake_.cancel();
 }
 
@@ -377,7 +377,7 @@ void watchdog::tell_votes(clock::time_point now)
 }
 
 /// Processes the pending events, writes and messages of the consensus.
-void watchdog::obey()
+void watchdog::flush()
 {
     for (const auto& each : consensus_.take_events()) on_event(each);
     follow_lease();
@@ -536,11 +536,11 @@ void watchdog::on_trusted(std::size_t answer_count, std::size_t count)
 
 void watchdog::set_flaw()
 {
-    const auto& flaw = !network_flaw_.empty() ? network_flaw_
-                       : !disk_flaw_.empty()  ? disk_flaw_
-                       : !life_flaw_.empty()  ? life_flaw_
-                                              : sight_flaw_;
-    consensus_.on_flaw(flaw, boot_now());
+    const auto& reason = !network_flaw_.empty() ? network_flaw_
+                         : !disk_flaw_.empty()  ? disk_flaw_
+                         : !life_flaw_.empty()  ? life_flaw_
+                                                : sight_flaw_;
+    consensus_.on_flaw(reason, boot_now());
     react();
 }
 

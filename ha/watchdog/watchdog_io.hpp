@@ -74,7 +74,7 @@ public:
         order_broadcast::servant obey;
     };
     /// Sets the callbacks. Call it before start().
-    void serve(household what);
+    void serve(household handlers);
 
     /// Returns whether this node's clients may write to the primary.
     const write_permission& permission() const { return permission_; }
@@ -111,7 +111,10 @@ public:
     }
 
     /// Cluster-wide commands: see order_broadcast.
-    runtime::awaitable<outcome> tell_members(member_order what) { return orders_.tell(what); }
+    runtime::awaitable<outcome> tell_members(member_order handlers)
+    {
+        return orders_.tell(handlers);
+    }
     runtime::awaitable<void> wait_for_others() { return orders_.wait_for_others(); }
     void stop_alone() { orders_.stop_alone(); }
     bool is_common_stop() const { return orders_.is_common_stop(); }
@@ -129,7 +132,7 @@ private:
     runtime::awaitable<void> work();
     runtime::awaitable<void> write();
     runtime::awaitable<void> write_now(std::string text);
-    void obey();
+    void flush();
     void react();
     write_permission present_permission() const;
     void on_event(const consensus_event& event);
