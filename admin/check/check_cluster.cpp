@@ -22,7 +22,8 @@ namespace {
 using config::diagnostic;
 using config::severity;
 
-/// The highest num_init_children for which the server has connections enough; 0: there is none.
+/// Returns the highest num_init_children that fits the server's connection limit, or 0 if none
+/// does.
 int children_that_fit(config::settings values, const ha::node_view& node, int instance_count)
 {
     int fits = 0;
@@ -37,7 +38,7 @@ int children_that_fit(config::settings values, const ha::node_view& node, int in
     return fits;
 }
 
-/// Judges the servers that answer, in streaming replication.
+/// Checks the connection limits, roles and replication of the servers that respond.
 class cluster_checker {
 public:
     cluster_checker(const configuration& of, const cluster_facts& facts,
@@ -123,12 +124,12 @@ private:
             "Set hot_standby_feedback = on in its postgresql.conf, and reload it.");
     }
 
-    /// Servers of another cluster than most are.
+    /// Reports and excludes the servers whose system identifier differs from that of the majority.
     void drop_foreign()
     {
         std::map<std::uint64_t, std::size_t> counts;
         for (const auto* each : servers_) ++counts[told_by(each).system_identifier];
-        counts.erase(0);  // not told
+        counts.erase(0);  // the identifier is unknown
         if (counts.size() < 2) return;
         const auto most = std::ranges::max_element(servers_, {}, [&](server each) {
             const auto count = counts.find(told_by(each).system_identifier);
@@ -152,7 +153,7 @@ private:
         });
     }
 
-    /// One server under two ids.
+    /// Reports and excludes a server that is configured under a second node ID.
     void drop_repeated()
     {
         std::map<std::string, int> known;
@@ -180,7 +181,7 @@ private:
             std::ranges::any_of(of_.cluster.nodes, &ha::node_config::always_primary);
         if (is_fixed) return;
         for (const auto& each : extra) say(each);
-        // One that does not answer may be it, and has a line already.
+        // A server that does not respond may be the primary, and has already been reported.
         if (!primary_ && is_whole_) {
             say(severity::error, of_.file, "there is no primary: all servers are standbys",
                 "Run SELECT pg_promote() on the standby that should become the primary.");
@@ -216,7 +217,7 @@ private:
     {
         const auto& name = of_.node(standby.node).application_name;
         const auto& rows = told_by(primary_).receivers;
-        // It may stream from another standby.
+        // The standby may be cascading, so search the WAL receivers of all servers.
         const bool is_there = std::ranges::any_of(servers_, [&](server each) {
             return std::ranges::find(told_by(each).receivers, name,
                                      &ha::replication_row::application_name) !=
@@ -225,7 +226,7 @@ private:
         if (name.empty() || is_there || of_.node(standby.node).is_discovered) return;
         constexpr std::size_t told_max = 10;
         std::vector<std::string> there;
-        std::vector<std::string> free;  // of no node's configuration
+        std::vector<std::string> free;  // names that no node is configured with
         for (const auto& row : rows) {
             if (there.size() < told_max) there.push_back(config::in_quotes(row.application_name));
             const bool is_taken = std::ranges::any_of(of_.cluster.nodes, [&](const auto& node) {
@@ -248,8 +249,8 @@ private:
     const configuration& of_;
     const ha::cluster_record& record_;
     ha::cluster_evidence seen_;
-    std::vector<server> servers_;  // that answer
-    bool is_whole_ = true;         // All do.
+    std::vector<server> servers_;  // the servers that respond
+    bool is_whole_ = true;
     server primary_ = nullptr;
     std::vector<diagnostic> found_;
 };

@@ -27,7 +27,7 @@ namespace {
 using config::severity;
 namespace fs = std::filesystem;
 
-/// Words that no file stands behind.
+/// Shell builtins and keywords, which need no executable file.
 constexpr std::array<std::string_view, 36> shell_words{
     "!",    "(",      ".",    ":",      "[",      "alias",  "break", "case", "cd",
     "do",   "echo",   "eval", "exec",   "exit",   "export", "false", "for",  "if",
@@ -52,7 +52,7 @@ struct shell_text {
     std::size_t size = 0;
 };
 
-/// Nothing: the shell would put something in its place.
+/// Returns the first word without its quotes, or nullopt if the shell would expand it.
 std::optional<shell_text> first_word(std::string_view text)
 {
     shell_text read;
@@ -76,12 +76,14 @@ std::optional<shell_text> first_word(std::string_view text)
     return read;
 }
 
-/// Whether the user has this right, R_OK or X_OK. These equal the mode bits for other users.
+/// Returns true if the user has the permission R_OK or X_OK. These constants equal the mode bits
+/// for "others".
 bool may(const fs::path& path, const runner& who, int right)
 {
     if (who.is_self) return ::faccessat(AT_FDCWD, path.c_str(), right, AT_EACCESS) == 0;
     struct stat found{};
-    if (::stat(path.c_str(), &found) != 0) return true;  // whoever asks may not know
+    // This process cannot check, so assume access.
+    if (::stat(path.c_str(), &found) != 0) return true;
     if (who.user == 0)
         return right == R_OK || S_ISDIR(found.st_mode) || (found.st_mode & 0111) != 0;
     const auto bit = static_cast<mode_t>(right);
@@ -92,7 +94,7 @@ bool may(const fs::path& path, const runner& who, int right)
 
 program_facts look_at_first_line(const fs::path& path)
 {
-    constexpr std::size_t line_max = 256;  // the kernel reads no more
+    constexpr std::size_t line_max = 256;  // the kernel's limit for a #! line
     std::string line(line_max, '\0');
     std::ifstream file{path, std::ios::binary};
     file.read(line.data(), static_cast<std::streamsize>(line.size()));
@@ -121,14 +123,15 @@ program_facts look_at_path(const fs::path& path, const runner& who)
     if (what == fs::file_type::not_found) return {program_fault::absent, path};
     if (what == fs::file_type::directory) return {program_fault::directory, path};
     if (!may(path, who, X_OK)) return {program_fault::not_executable, path};
-    // A setuid program is no script, and RHEL's sudo is not readable.
+    // A setuid program is not a script and need not be readable; sudo on RHEL is not.
     const bool is_setuid =
         (fs::status(path, failure).permissions() & fs::perms::set_uid) != fs::perms::none;
     if (!is_setuid && !may(path, who, R_OK)) return {program_fault::not_readable, path};
     return look_at_first_line(path);
 }
 
-/// What a line "Uid:\t0\t0\t0\t0" of /proc/PID/status says: real, effective and so on.
+/// Returns the numbers in a line of /proc/PID/status, such as "Uid:\t0\t0\t0\t0" (real, effective,
+/// saved and file system ID).
 std::vector<unsigned> numbers_of(const std::string& status, std::string_view name)
 {
     const auto begin = status.find(fmt::format("\n{}:", name));

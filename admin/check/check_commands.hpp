@@ -11,20 +11,20 @@
 #include <sys/types.h>
 #include <vector>
 
-/// Whether the commands of pgpool.conf can be run.
+/// Checks whether the shell commands in pgpool.conf can be run.
 namespace pgtorii::admin::check {
 
-/// A command of the configuration. Views into the settings.
+/// A shell command in the configuration. `text` points into the settings.
 struct command {
     std::string_view parameter;
     std::string_view text;
 };
 
-/// All that pgtorii runs itself and that are set.
+/// Returns the configured commands that pgtorii runs itself, except those of the watchdog.
 std::vector<command> commands_of(const config::settings& values);
 
-/// The program that a shell would run first. Nullopt: it is the shell's own word, or only the shell
-/// knows.
+/// Returns the first program that a shell would run for `text`. Returns nullopt for a shell builtin
+/// or keyword, and for a word that the shell would expand.
 std::optional<std::string> program_of(std::string_view text);
 
 /// Whether this shell text starts PostgreSQL on this host, with pg_ctl or pg_ctlcluster.
@@ -32,48 +32,51 @@ bool starts_local_server(std::string_view text);
 
 enum class program_fault : std::uint8_t {
     none,
-    unknown,         ///< No directory of PATH has it.
-    absent,          ///< No such file.
-    relative,        ///< It depends on the directory in which pgtorii was started.
-    directory,       ///< It is one.
-    not_executable,  ///< For this user.
-    not_readable,    ///< For this user. An interpreter must read its script.
-    unreachable,     ///< He may not enter a directory on the way: `where`.
-    no_interpreter,  ///< Its first line names `where`, which is not there.
-    windows_lines,   ///< Its first line ends with a carriage return.
+    unknown,         ///< The program was not found in PATH.
+    absent,          ///< The file does not exist.
+    relative,        ///< The path depends on pgtorii's working directory.
+    directory,       ///< The path names a directory.
+    not_executable,  ///< The user lacks execute permission.
+    not_readable,    ///< The user lacks read permission, which a script requires.
+    unreachable,     ///< The user lacks search permission on a parent directory.
+    no_interpreter,  ///< The interpreter in the #! line does not exist.
+    windows_lines,   ///< The #! line ends with a carriage return.
 };
 
 struct program_facts {
     program_fault fault = program_fault::none;
-    std::string where;  ///< What is at fault.
+    /// The path of the program, directory or interpreter that causes the fault.
+    std::string where;
 };
 
-/// What the kernel allows a process, besides access to files.
+/// The privileges of a process, other than file access.
 struct privileges {
     bool has_net_admin = false;  ///< CAP_NET_ADMIN
     bool has_net_raw = false;    ///< CAP_NET_RAW
     bool can_gain = true;   ///< False under no_new_privs: sudo and file capabilities don't work.
-    bool can_ping = false;  ///< net.ipv4.ping_group_range has one of its groups.
+    bool can_ping = false;  ///< net.ipv4.ping_group_range includes a group of the process.
 };
 
-/// The operating system's user that runs pgtorii.
+/// The operating system user that runs pgtorii.
 struct runner {
     std::string name;
     uid_t user = 0;
     std::vector<gid_t> groups;
-    bool is_self = true;  ///< Then the kernel is asked, else the modes of files.
+    /// This process runs as that user, so faccessat() can test permissions. Otherwise they are
+    /// derived from file modes.
+    bool is_self = true;
     privileges rights{};
-    bool is_running = false;  ///< The process of the pid file.
+    bool is_running = false;  ///< The process named in the PID file exists.
 };
 
-/// Whether systemd runs, and its unit is installed under the same prefix as this program.
+/// Returns true if systemd is running and pgtorii.service is installed under this program's prefix.
 bool has_service();
 
-/// That of the process whose id is in `pid_file`, else this one's. If no pgtorii is running and
-/// the service is installed, the capabilities of the service are assumed.
+/// Returns the user of the process named in `pid_file`, or else that of this process. If no pgtorii
+/// is running and the service is installed, the capabilities of the service are assumed.
 runner find_runner(const std::filesystem::path& pid_file);
 
-/// Looks at a program as program_of() gives it.
+/// Checks whether the user can run `program`, which is a result of program_of().
 program_facts look_at_program(const std::string& program, const runner& who);
 
 /// Returns the finding for a program, or nullopt if it can be run.

@@ -7,13 +7,13 @@
 
 namespace pgtorii::admin::check {
 
-/// Asks the source of backend_discovery once, and adds its servers to `of.cluster`. Returns the
-/// servers, or the failure, as a finding.
+/// Queries the source of backend_discovery once, and adds its servers to `conf.cluster`. Returns a
+/// finding that lists the servers or describes the failure.
 std::vector<config::diagnostic> discover_servers(configuration& of,
                                                  const runtime::tls_contexts& tls);
 
-/// Removes the discovered nodes that lead to the server of another node, and reports those that
-/// the node with ALWAYS_PRIMARY does not verify.
+/// Removes the discovered nodes that duplicate another node. Also removes and reports those that
+/// cannot be verified as standbys of the node with ALWAYS_PRIMARY.
 std::vector<config::diagnostic> verify_discovered(configuration& of, cluster_facts& facts);
 
 }  // namespace pgtorii::admin::check

@@ -27,29 +27,29 @@ using problems::is_candidate;
 using problems::login;
 using problems::purpose;
 
-/// An attempt to log in, and how it ended.
+/// A login attempt and its result.
 struct attempt {
     login by;
     ha::observation seen;
 };
 
-/// What sr_check_user may do at a server.
+/// The privileges of sr_check_user on a server.
 struct user_rights {
     bool is_superuser = false;
-    bool sees_statistics = false;  ///< All columns of pg_stat_replication and its like.
+    bool sees_statistics = false;  ///< The user can read all columns of pg_stat_replication.
     bool is_alter_system_off = false;
 };
 
-/// What pg_rewind needs of a server. Nothing: the server does not tell.
+/// The server settings that pg_rewind requires. A member is nullopt if it could not be read.
 struct rewind_facts {
-    std::optional<bool> logs_hints;  ///< By data checksums or wal_log_hints.
+    std::optional<bool> logs_hints;  ///< Data checksums or wal_log_hints are on.
     std::optional<bool> writes_full_pages;
-    std::optional<bool> keeps_wal;  ///< By wal_keep_size, or in an archive.
+    std::optional<bool> keeps_wal;  ///< wal_keep_size or restore_command is set.
 };
 
-/// What a failover depends on, besides the result of the replication check.
+/// The server settings that a failover depends on and the replication check does not read.
 struct replication_facts {
-    int version = 0;  ///< server_version_num. Zero: the server did not answer.
+    int version = 0;  ///< server_version_num, or 0 if the server did not respond.
     std::string synchronous_commit{};
     std::string reload_error{};                ///< See ha::reload_error_query.
     bool has_unlimited_delay = false;          ///< max_standby_streaming_delay is -1.
@@ -58,56 +58,57 @@ struct replication_facts {
     std::vector<std::string> awaited_slots{};  ///< synchronized_standby_slots
 };
 
-/// One configured server.
+/// The probe results for one configured server.
 struct server_facts {
     int node = 0;
-    attempt look;                       ///< At its role.
-    std::optional<user_rights> rights;  ///< Nothing: the server does not tell.
-    std::vector<attempt> others;        ///< With other users or databases than that of the look.
+    attempt look;                       ///< The replication check, which detects the server's role.
+    std::optional<user_rights> rights;  ///< Nullopt if the privileges could not be read.
+    std::vector<attempt> others;        ///< The logins that use another user or database.
     rewind_facts rewind{};
     replication_facts replication{};
     rehearsal_facts rehearsal{};
 };
 
-/// What an online recovery needs of the primary. Nothing: the server does not tell.
+/// The requirements of online recovery on the primary. A member is nullopt if it could not be read.
 struct recovery_facts {
     std::optional<bool> is_superuser;
     std::optional<bool> has_functions;
-    std::optional<bool> has_first_stage;   ///< The script of recovery_1st_stage_command.
-    std::optional<bool> has_remote_start;  ///< The script pgpool_remote_start.
+    std::optional<bool> has_first_stage;   ///< The script in recovery_1st_stage_command exists.
+    std::optional<bool> has_remote_start;  ///< The script pgpool_remote_start exists.
 };
 
-/// How a user's secret of pool_passwd fared at one server.
+/// The result of testing a user's entry in pool_passwd against one server.
 struct secret_facts {
     std::string user;
     core::credential::kind kind = core::credential::kind::password;
     ha::observation seen;
-    /// Of a SCRAM verifier: the server keeps the very same one. Nothing: not known.
+    /// For a SCRAM verifier, whether the server stores the identical one. Nullopt if unknown.
     std::optional<bool> is_same_verifier;
-    bool is_for_servers = false;  ///< Its entry has config::server_user_prefix.
+    bool is_for_servers = false;  ///< The name in pool_passwd has config::server_user_prefix.
 };
 
 /// An address in peer_hosts that does not respond as a client port.
 struct peer_failure {
     std::string host;
     int port = 0;
-    error_code connect_error;  ///< None: another service listens there.
+    error_code connect_error;  ///< Not set if another service listens on that port.
 };
 
 struct cluster_facts {
     std::vector<server_facts> servers;
-    // Of one server: the primary, or else the first that answers.
-    int asked_node = -1;  ///< -1: none answers.
+    // The server for the cluster-wide queries: the primary, or else the first that responds.
+    int asked_node = -1;  ///< -1 if no server responds.
     std::optional<recovery_facts> recovery;
-    std::string directory_refusal;  ///< The server's words about auth_query; empty: it has run.
-    std::string login_trigger_databases;  ///< Their names, with commas between them.
-    bool wants_passwords = false;  ///< It asks sr_check_user for one, and so probably all users.
+    std::string directory_refusal;        ///< The error of auth_query; empty if it succeeded.
+    std::string login_trigger_databases;  ///< A comma-separated list of names.
+    /// The server requires a password from sr_check_user, and so probably from all users.
+    bool wants_passwords = false;
     std::vector<secret_facts> secrets;
     std::map<std::string, ha::observation>
-        command_logins;  ///< With server_password_command, by user.
+        command_logins;  ///< The results of logins with server_password_command, by user.
     std::size_t untried_secret_count = 0;
     std::vector<std::string> patroni_failures;
-    std::string memcached_failure;  ///< Empty: it answers, or the query cache does not use one.
+    std::string memcached_failure;  ///< Empty if memcached responds or is not used.
     std::size_t watchdog_node_count = 0;
     std::vector<int> unreachable_watchdog_nodes;
     std::vector<std::string> unresolved_peers;

@@ -7,7 +7,7 @@
 
 namespace pgtorii::admin::check {
 
-/// Finds settings that would block any failover. See rehearsal.hpp for the single candidates.
+/// Finds settings that would block any failover. rehearsal.hpp checks the individual candidates.
 std::vector<config::diagnostic> check_failover(const configuration& of, const cluster_facts& facts);
 
 }  // namespace pgtorii::admin::check

@@ -23,7 +23,7 @@ std::string place_of(const ha::node_config& node)
 std::string cause_of(const ha::observation& seen)
 {
     if (!seen.message.empty()) return shortened(seen.message);
-    // Its text names the time limit of another check.
+    // The standard message of this error names the timeout of another check.
     if (seen.failure == ha::errc::check_late) return "no response within connect_timeout";
     return seen.failure.message();
 }
@@ -33,7 +33,8 @@ config::diagnostic as_finding(const configuration& of, const problems::problem& 
 {
     auto place = what.node < 0 ? file : place_of(of.node(what.node));
     const auto hint = problems::hint_for_manager(of, what.hint);
-    // A sentence precedes the hint. The error of a server continues the message.
+    // A detail that is a full sentence precedes the hint. A server error is appended to the
+    // message.
     if (what.detail.ends_with('.') && !what.detail.ends_with("..."))
         return finding(what.level, std::move(place), what.message, what.detail + ' ' + hint);
     return finding(what.level, std::move(place), what.message + ": " + what.detail, hint);

@@ -65,7 +65,7 @@ diagnostic finding_of(const configuration& of, const ha::node_config& node, cons
                       of.file);
 }
 
-/// Nothing: the secret serves, or that can't be told.
+/// Returns nullopt if the stored password works, or if the test was inconclusive.
 std::optional<diagnostic> finding_of(const configuration& of, const ha::node_config& node,
                                      const secret_facts& secret)
 {
@@ -103,7 +103,7 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
                         node.id, cause_of(seen)),
             advice);
     }
-    // Databases other than the one that was tried may be open to him.
+    // pg_hba.conf may admit the user to other databases than the one that was tried.
     if (problems::is_hba_refusal(rejection_of(seen))) return std::nullopt;
     if (seen.sqlstate == "28000") {
         return say(
@@ -113,10 +113,11 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
                 "Remove the user from pool_passwd, or run CREATE ROLE {} LOGIN on the primary.",
                 sql_name(secret.user)));
     }
-    return std::nullopt;  // He was let in, and then something else was in the way.
+    return std::nullopt;  // The password was accepted; the login failed for another reason.
 }
 
-/// Whether sr_check_user has pg_monitor and is no superuser, unlike the role of an application.
+/// Returns true if sr_check_user looks like a dedicated monitoring role: it has pg_monitor and is
+/// not a superuser.
 bool has_monitoring_role(const cluster_facts& facts)
 {
     return std::ranges::any_of(facts.servers, [](const server_facts& each) {

@@ -19,7 +19,7 @@ std::vector<config::diagnostic> check_unknown_passwords(const configuration& of,
                                                         const cluster_facts& facts,
                                                         const core::login_rules& rules);
 
-/// Reports an auth_query whose users pool_hba.conf all rejects.
+/// Warns if pool_hba.conf rejects all users that auth_query would look up.
 std::vector<config::diagnostic> check_lookup_rules(const configuration& of,
                                                    const core::login_rules& rules);
 

@@ -42,8 +42,8 @@ namespace {
 
 using runtime::awaitable;
 
-constexpr std::chrono::seconds usual_limit{10};    // where the configuration has none
-constexpr std::chrono::seconds secrets_limit{20};  // for all of them
+constexpr std::chrono::seconds usual_limit{10};    // used if connect_timeout is 0
+constexpr std::chrono::seconds secrets_limit{20};  // for all users together
 constexpr std::chrono::seconds memcached_limit{2};
 constexpr std::chrono::seconds watchdog_limit{3};
 constexpr std::size_t secret_count_max = 200;
@@ -62,7 +62,8 @@ std::optional<bool> truth_in(const ha::sql_connection& visit, std::size_t column
     return std::nullopt;
 }
 
-/// auth_query for one user, counted: his secret stays there.
+/// Returns SQL that runs auth_query for one user and only counts the rows, so that the password
+/// does not leave the server.
 std::string directory_question(std::string_view query, std::string_view user)
 {
     auto text = std::string{config::trimmed(query)};
@@ -201,7 +202,7 @@ private:
                           [&](const auto& each) { return each.id == watchdog.consensus.self; });
             return std::move(watchdog.places);
         } catch (const ha::watchdog_refusal&) {
-            return {};  // check_start() reports it
+            return {};  // check_start() reports the error
         }
     }
 
@@ -279,7 +280,7 @@ private:
         co_return failure ? failure.message() : std::string{};
     }
 
-    /// The configured server, with a limit to everything.
+    /// Returns the node's configuration with the given login, and with nonzero timeouts.
     ha::node_config node_of(int id, const ha::check_login& as) const
     {
         auto node = of_.node(id);
@@ -322,7 +323,7 @@ private:
     {
         const auto node = node_of(server.node, server.look.by.as);
         ha::sql_connection visit(home_, node, tls_, node.check_timeout);
-        // pg_read_all_stats is there since PostgreSQL 10.
+        // pg_read_all_stats exists since PostgreSQL 10.
         const std::string question =
             "SELECT u.rolsuper, u.rolsuper OR EXISTS (SELECT 1 FROM pg_catalog.pg_roles r WHERE"
             " r.rolname = 'pg_read_all_stats' AND pg_catalog.pg_has_role(r.oid, 'USAGE'))"
@@ -390,7 +391,7 @@ private:
     {
         const auto node = node_of(facts_.asked_node, asked_server().look.by.as);
         ha::sql_connection visit(home_, node, tls_, node.check_timeout);
-        // The column is there since PostgreSQL 17.
+        // The column dathasloginevt exists only since PostgreSQL 17.
         const std::string question =
             "SELECT pg_catalog.string_agg(pg_catalog.quote_ident(datname), ', ' ORDER BY datname)"
             " FROM pg_catalog.pg_database d WHERE pg_catalog.to_json(d) ->> 'dathasloginevt' = "
@@ -408,7 +409,7 @@ private:
         const bool is_shut_out = std::ranges::any_of(asked_server().others, [&](const auto& each) {
             return each.by.as == as && each.seen.verdict != ha::verdict::answered;
         });
-        if (is_shut_out) co_return;  // that is told already
+        if (is_shut_out) co_return;  // check_logins() reports the failed login
         const auto node = node_of(facts_.asked_node, as);
         ha::sql_connection visit(home_, node, tls_, node.check_timeout);
         const auto question = directory_question(of_.values.auth_query, as.user);
@@ -418,7 +419,8 @@ private:
             facts_.directory_refusal = "query has no parameter $1 for the user name";
     }
 
-    /// Logs in as each server user of clients that the files name.
+    /// Tests server_password_command by logging in as each user that it applies to, as far as the
+    /// configuration files name them.
     awaitable<void> try_password_command()
     {
         const auto& values = of_.values;
@@ -485,7 +487,7 @@ private:
         tried.kind = known.what();
         const auto as = client_login_of(user, known);
         tried.seen = co_await look(facts_.asked_node, as, ha::look_for::life);
-        // A verifier alone logs in nowhere: it has to be the server's own.
+        // A SCRAM verifier cannot be used to log in, so it is compared with the server's instead.
         const auto own = known.verifier();
         if (tried.kind != kind::verifier || tried.seen.verdict != ha::verdict::refused || !own)
             co_return tried;
@@ -493,7 +495,7 @@ private:
             tried.is_same_verifier = co_await compare_verifier(user, known);
             co_return tried;
         }
-        // Anybody is told the salt, and each change of a password draws a new one.
+        // The server sends the salt to any client, and each password change generates a new salt.
         const auto asked = co_await challenge_of(as);
         if (asked.scram &&
             own->salt != std::string(asked.scram->salt.begin(), asked.scram->salt.end()))
@@ -501,8 +503,8 @@ private:
         co_return tried;
     }
 
-    /// By a hash that the server makes: its secret stays there, and ours is in no log of
-    /// statements.
+    /// Compares hashes of the two verifiers, so that the server's verifier is not transmitted and
+    /// the local one does not appear in the server log.
     awaitable<std::optional<bool>> compare_verifier(const std::string& user,
                                                     const core::credential& known)
     {
@@ -518,7 +520,7 @@ private:
                         " rolname = {}",
                         quote_literal(user));
         const auto there = co_await visit.ask(question);
-        // Without a row or a password in it nobody logs in, either.
+        // A missing role or password also prevents the login, and counts as a mismatch.
         if (visit.cause().empty()) is_same = "md5" + there == *hash;
         co_return is_same;
     }

@@ -15,7 +15,8 @@ std::vector<config::diagnostic> check_rejoin(const configuration& of, const clus
 inline constexpr const char* rejoin_pgpass_name = "rejoin.pgpass";
 inline constexpr const char* rejoin_pcppass_name = "rejoin.pcppass";
 
-/// Tries those passwords against pcp.conf and each server. Nothing else does before a failover.
+/// Tests the passwords in those files against pcp.conf and each server. Otherwise a wrong one would
+/// go unnoticed until a failover.
 std::vector<config::diagnostic> check_rejoin_credentials(const configuration& of,
                                                          const cluster_facts& facts,
                                                          const std::string& pcp_file,

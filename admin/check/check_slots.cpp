@@ -62,7 +62,7 @@ private:
             warn(candidate.node,
                  "a failover to this node will lose logical failover slots of the primary",
                  "Enable sync_replication_slots on this node.");
-        // pgtorii then leaves out the slots of the new and the old primary.
+        // In this case, pgtorii removes the slots of the new and the old primary from the setting.
         const bool is_adapted =
             ha::manages_slots(of_.cluster.failover) && candidate.look.seen.facts.may_alter_system;
         for (const auto& name : candidate.replication.awaited_slots) {

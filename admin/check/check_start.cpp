@@ -19,7 +19,7 @@ namespace pgtorii::admin::check {
 
 namespace {
 
-/// Why this process can't write the file, or create it. Empty: it can.
+/// Returns why this process cannot write or create the file, or an empty string if it can.
 std::string write_failure(const std::filesystem::path& path)
 {
     const auto may = [](const std::filesystem::path& of, int right) {
@@ -47,7 +47,7 @@ public:
         need(config::severity::warning, "work_dir", state,
              needs_other_directory() ? "'/var/lib/pgtorii'" : own_directory());
         if (!values.logging_collector) return;
-        // A start creates the directory, but not its parent.
+        // pgtorii creates the log directory at startup, but not its parent.
         auto log = std::filesystem::absolute(values.log_directory);
         if (!log.has_filename()) log = log.parent_path();
         std::error_code ignored;
@@ -77,7 +77,7 @@ public:
         if (!is_given) need_port(values.listen_addresses.items, values.port, "port");
     }
 
-    /// A start goes on without them.
+    /// These findings are warnings, because pgtorii starts without its PCP and REST ports.
     void check_admin_ports()
     {
         const auto& values = of_.values;
@@ -119,7 +119,7 @@ private:
         return directory == "/run/pgtorii" && has_service();
     }
 
-    /// The service cannot write there (ProtectSystem).
+    /// The service cannot write under /etc (ProtectSystem).
     bool is_under_etc() const { return of_.file.starts_with("/etc/"); }
 
     /// Whether pgtorii cannot keep its files beside pgpool.conf.
@@ -134,7 +134,8 @@ private:
         return fmt::format("'{}'", std::filesystem::path{of_.file}.parent_path().string());
     }
 
-    /// Only a warning, because a drop-in file may change ProtectSystem.
+    /// Warns if the service cannot write `path`. This is not an error, because a drop-in file may
+    /// change ProtectSystem.
     void warn_if_protected(std::string_view parameter, const std::filesystem::path& path,
                            std::string_view proposal)
     {

@@ -34,7 +34,7 @@ public:
             each.is_detached = stored.record.node(each.id()).state == ha::node_state::detached;
             each.is_lost = each.is_lost || each.is_detached;
         }
-        // The first decision after a start. Its orders are not carried out.
+        // Simulate the first failover decision after startup, without executing its actions.
         auto config = of.cluster;
         config.failover.asks_patroni = false;
         ha::failover_machine machine{stored.record, probed_at};

@@ -56,7 +56,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
     const auto add = [&](std::vector<config::diagnostic> more) {
         std::ranges::move(more, std::back_inserter(outcome.diagnostics));
     };
-    std::vector<config::diagnostic> risks;  // to a failover
+    std::vector<config::diagnostic> risks;  // findings that put a failover at risk
     const auto add_risks = [&](std::vector<config::diagnostic> more) {
         risks.insert(risks.end(), more.begin(), more.end());
         add(std::move(more));

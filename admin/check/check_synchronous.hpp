@@ -8,8 +8,8 @@
 
 namespace pgtorii::admin::check {
 
-/// Finds unmet requirements of synchronous_mode; without that mode, the values of
-/// synchronous_standby_names with which one failure stops commits or blocks the failover.
+/// Finds unmet requirements of synchronous_mode. If that mode is off, finds values of
+/// synchronous_standby_names with which a single failure stops commits or blocks the failover.
 std::vector<config::diagnostic> check_synchronous(const configuration& of,
                                                   const cluster_facts& facts,
                                                   const ha::cluster_record& record);

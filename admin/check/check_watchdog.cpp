@@ -108,7 +108,8 @@ std::vector<config::diagnostic> check_load_balancing(const configuration& of,
 {
     std::vector<config::diagnostic> found;
     for (const auto& [host, port, error] : facts.peer_failures) {
-        if (error && !is_running && port == of.values.port) continue;  // it may be this instance
+        // The peer may be this instance, which has not started.
+        if (error && !is_running && port == of.values.port) continue;
         found.push_back(finding(
             severity::warning, of.file,
             fmt::format("cancel requests cannot be forwarded to {}, port {}: {}", host, port,

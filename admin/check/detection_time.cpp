@@ -10,10 +10,10 @@
 namespace pgtorii::admin::check {
 namespace {
 
-/// In seconds; infinite if no setting limits it.
+/// Failure detection times in seconds; infinite if no setting limits them.
 struct detection_time {
-    double lost_host = 0;    ///< It accepts no TCP connection.
-    double hung_server = 0;  ///< It accepts connections, but does not respond.
+    double lost_host = 0;    ///< The host accepts no TCP connection.
+    double hung_server = 0;  ///< The server accepts connections, but does not respond.
 };
 
 /// A setting of zero means never.

@@ -43,7 +43,7 @@ std::string lower_settings(const server_facts& standby, const server_facts& prim
     return fmt::format("{}", fmt::join(lower, ", and "));
 }
 
-/// The failover to one candidate.
+/// Predicts the result of a failover to one candidate.
 class candidate_rehearsal {
 public:
     candidate_rehearsal(const configuration& of, const cluster_facts& facts,

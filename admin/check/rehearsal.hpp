@@ -9,13 +9,13 @@
 namespace pgtorii::admin::check {
 
 struct rehearsal {
-    std::vector<config::diagnostic> findings;  ///< Only what no other check reports.
+    std::vector<config::diagnostic> findings;  ///< Only the findings that no other check reports.
     std::vector<std::string> verdicts;         ///< One line for each server except the primary.
 };
 
-/// Works out a failover to each candidate. Returns nothing unless pgtorii promotes standbys.
-/// `related` has the findings of other checks that bear on a failover. A warning or error among
-/// them rules out the verdict "ready", unless it concerns another standby.
+/// Predicts the result of a failover to each candidate. The result is empty unless pgtorii promotes
+/// standbys. `related` has the findings of other checks that affect a failover. A warning or error
+/// among them rules out the verdict "ready", unless it concerns another standby.
 rehearsal rehearse_failovers(const configuration& of, const cluster_facts& facts,
                              const std::vector<config::diagnostic>& related);
 

@@ -17,18 +17,18 @@ struct stream_test {
     std::string hint{};
 };
 
-/// What the failover rehearsal collects on one server.
+/// The data from one server that is needed to predict the result of a failover.
 struct rehearsal_facts {
     struct rejection {
         std::string user;
         ha::observation seen;
     };
     std::optional<int> free_slot_count{};
-    /// A hash of the lines of pg_hba.conf that apply to clients. Empty: they cannot be read.
+    /// A hash of the pg_hba.conf lines that apply to clients; empty if they cannot be read.
     std::string client_rules{};
     /// The first user of pool_passwd that the primary accepts and this server does not.
     std::optional<rejection> rejected_client{};
-    std::map<int, stream_test> streams{};  ///< By candidate.
+    std::map<int, stream_test> streams{};  ///< Keyed by the candidate's node ID.
 };
 
 }  // namespace pgtorii::admin::check

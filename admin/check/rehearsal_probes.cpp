@@ -23,12 +23,12 @@ constexpr const char* client_rules_query =
 
 /// A kind of error from libpq. The texts may name {from}, {to}, {user}, {host} and {port}.
 struct stream_error {
-    std::string_view pattern;  ///< For the shell's `case`.
+    std::string_view pattern;  ///< A pattern for the shell's `case`.
     std::string_view cause;
-    std::string_view hint;  ///< Empty: the error says nothing about a failover.
+    std::string_view hint;  ///< Empty if the error does not imply that a failover would fail.
 };
 
-/// The first match counts. With sslmode=prefer, libpq may report two errors.
+/// The first match wins. With sslmode=prefer, libpq may report two errors.
 constexpr stream_error stream_errors[] = {
     {"*'does not match host name'*",
      "the certificate of node {to} does not match host name \"{host}\"",
@@ -56,7 +56,7 @@ constexpr stream_error stream_errors[] = {
 /// COPY TO PROGRAM returns no output, so the exit status carries the index into stream_errors.
 constexpr std::size_t first_error_status = 10;
 
-/// Returns statements whose result is that exit status.
+/// Returns SQL that tests the replication connection, and whose result is the test's exit status.
 std::string stream_test_query(const std::string& directory, const std::string& service_file)
 {
     std::string verdict = "test $status = 2 || exit $status; case $error in";
@@ -125,7 +125,7 @@ runtime::awaitable<rehearsal_facts> read_rehearsal_facts(ha::order_target target
 
 runtime::awaitable<stream_test> test_stream(ha::order_target target, bool is_standby)
 {
-    std::string settings[2];  // of the server, and of the candidate
+    std::string settings[2];  // primary_conninfo of the server and of the candidate
     for (const int i : {0, 1}) {
         ha::sql_action server{target, i == 0 ? target.node : target.other};
         const auto setting = co_await server.ask("SELECT current_setting('primary_conninfo')");

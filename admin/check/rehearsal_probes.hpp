@@ -5,7 +5,7 @@
 
 namespace pgtorii::admin::check {
 
-/// Reads the free slots and the client rules of `target.node`.
+/// Reads the number of free replication slots and the pg_hba.conf hash of `target.node`.
 runtime::awaitable<rehearsal_facts> read_rehearsal_facts(ha::order_target target);
 
 /// Connects from the host of `target.node` to `target.other`, with the primary_conninfo that a

@@ -10,7 +10,7 @@
 
 namespace pgtorii::admin {
 
-/// An exception must not leave a task of a task_group.
+/// Stores the result or the exception of `work`. An exception must not escape from a task_group.
 template <class Value>
 runtime::awaitable<> store_outcome(runtime::awaitable<Value> work, Value& value,
                                    std::exception_ptr& failure)

@@ -29,7 +29,7 @@ void append(std::vector<diagnostic> more, std::vector<diagnostic>& remarks)
     std::ranges::move(more, std::back_inserter(remarks));
 }
 
-/// Only who reads them all knows whether certificates and keys belong together.
+/// Loads the TLS files, which is the only way to verify that certificates and keys match.
 runtime::tls_contexts check_certificates(const config::settings& values, const std::string& file,
                                          std::vector<diagnostic>& remarks)
 {
@@ -41,7 +41,7 @@ runtime::tls_contexts check_certificates(const config::settings& values, const s
     return {};
 }
 
-/// A start goes on without it, as Pgpool-II's does.
+/// Reports at most warnings, because pgtorii, like Pgpool-II, starts without a valid pcp.conf.
 void check_pcp_users(const std::string& file, std::vector<diagnostic>& remarks)
 {
     if (is_absent_file(file)) {
@@ -62,11 +62,11 @@ checked_files check_files(const core::command_line& call)
     checked_files read{.configuration = config::load_file(file), .login = nullptr, .tls = {}};
     auto& outcome = read.configuration;
     auto& remarks = outcome.diagnostics;
-    // At a start a missing file is Pgpool-II's warning; who asks for a check wants that file.
+    // At startup a missing file is only a warning, as in Pgpool-II. An explicit check requires it.
     if (is_absent_file(call.config_file))
         remarks = {{severity::error, file, 0, "file does not exist",
                     "Specify the configuration file with -f."}};
-    // Without it, nobody knows which other files count.
+    // If pgpool.conf cannot be read, it is unknown which other files are used.
     const bool is_read = std::ranges::none_of(remarks, [](const diagnostic& each) {
         return each.level == severity::error && each.line == 0;
     });

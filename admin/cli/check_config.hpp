@@ -9,18 +9,17 @@
 
 namespace pgtorii::admin {
 
-/// All files that a start reads, and pcp.conf.
+/// The result of loading all files that pgtorii reads at startup, and pcp.conf.
 struct checked_files {
-    config::load_outcome configuration;  ///< With the remarks on all files, in order.
-    core::login_rules_ptr login;         ///< Null: there are errors.
+    config::load_outcome configuration;  ///< Has the sorted diagnostics of all files.
+    core::login_rules_ptr login;         ///< Null if there are errors.
     runtime::tls_contexts tls;
 };
 
 checked_files check_files(const core::command_line& call);
 
-/// `--check-config`: reads all files that a start reads, and pcp.conf, and writes what is wrong
-/// with them to `out`, file by file in the order of lines. Returns the exit code: 1 if a start
-/// would fail.
+/// `--check-config`: loads all files that pgtorii reads at startup, and pcp.conf, and writes the
+/// diagnostics to `out`, sorted by file and line. Returns the exit code: 1 if startup would fail.
 int check_config(const core::command_line& call, std::ostream& out);
 
 }  // namespace pgtorii::admin

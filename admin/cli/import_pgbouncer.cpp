@@ -41,7 +41,7 @@ const option long_options[] = {
     {nullptr, 0, nullptr, 0},
 };
 
-/// A call that makes no sense, or that has failed: what() tells the user.
+/// An invalid command line or a failed import. what() is the message for the user.
 class import_refusal : public std::runtime_error {
 public:
     using std::runtime_error::runtime_error;
@@ -80,7 +80,8 @@ import_options parse_options(std::span<const std::string> arguments)
     return asked;
 }
 
-/// As pgpool.conf names it: a plain name is taken from the directory of pgpool.conf.
+/// Returns the value for the parameter pool_passwd. A plain file name is relative to the directory
+/// of pgpool.conf.
 std::string name_in_conf(const std::string& pool_passwd)
 {
     if (pool_passwd.empty()) return "pool_passwd";
@@ -93,7 +94,7 @@ void throw_if_failed(const std::optional<config::problem>& failure)
     if (failure) throw import_refusal{failure->message};
 }
 
-/// pgpool.conf alone lets nobody in.
+/// Prints how to create pool_hba.conf and pool_passwd, without which no client can log in.
 void tell_next_step(const import_options& asked, std::ostream& terminal)
 {
     if (!asked.hba_file.empty() && !asked.pool_passwd.empty()) return;
@@ -116,7 +117,7 @@ int run(const import_options& asked, std::ostream& out, std::ostream& terminal)
         asked.file, {.databases = asked.databases, .pool_passwd = name_in_conf(asked.pool_passwd)});
     for (const auto& each : made.diagnostics) terminal << to_text(each) << '\n';
     if (made.has_errors()) return 1;
-    // PgBouncer's user is mostly pgtorii's, too.
+    // New files get the owner of pgbouncer.ini, because pgtorii usually runs as PgBouncer's user.
     if (!asked.pool_passwd.empty()) {
         config::create_file_like(asked.pool_passwd, asked.file);
         throw_if_failed(config::update_pool_passwd(asked.pool_passwd, made.passwords));

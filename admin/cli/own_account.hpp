@@ -4,8 +4,8 @@
 
 namespace pgtorii::admin {
 
-/// The operating system's entry of the user that runs this process. Texts are empty if there is
-/// none.
+/// The operating system account that runs this process. The strings are empty if it has no passwd
+/// entry.
 struct account {
     std::string name;
     std::string home;

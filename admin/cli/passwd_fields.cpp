@@ -53,7 +53,7 @@ secret key_of(const options& asked, const secret_prompt& ask, std::ostream& term
 
 config::settings settings_in(const std::string& config_file)
 {
-    std::error_code unknown;  // then reading it tells why
+    std::error_code unknown;  // load_file() reports such an error
     if (!std::filesystem::exists(config_file, unknown) && !unknown)
         throw refused{fmt::format("file {} does not exist; specify pgpool.conf with -f",
                                   config::in_quotes(config_file))};
@@ -101,8 +101,8 @@ void refuse_if_failed(const std::optional<config::problem>& failure)
                   (is_denied ? "; run this as root, or as the owner of the directory" : "")};
 }
 
-/// Salt and rounds of the user's verifier on the first server that asks for SCRAM. The password is
-/// tried there, since no later check can tell from the verifier that it was mistyped.
+/// Returns the salt and iteration count of the user's verifier on the first server that requests
+/// SCRAM. Also tests the password there, because a typo cannot be detected later from the verifier.
 std::optional<protocol::scram_client::derivation>
 salt_on_servers(const config::settings& values, std::string_view user, const secret& password)
 {
@@ -157,7 +157,7 @@ field_maker::field_maker(const options& asked, const secret_prompt& ask, std::os
 {
 }
 
-/// A verifier logs in only at servers that keep the very same one, so it needs their salt.
+/// A verifier works only with servers that store the identical one, so it must use their salt.
 secret field_maker::make_verifier(std::string_view user, const secret& password) const
 {
     const auto values = config_file_.empty() ? config::settings{} : settings_in(config_file_);
@@ -248,7 +248,7 @@ void provide_key(options& asked, std::ostream& terminal)
         std::filesystem::exists(asked.key_file, ignored))
         return;
     const auto passwords = pool_passwd_path(asked.config_file);
-    // A new key would take the place of the one that these were encrypted with.
+    // A new key would hide the key that the existing passwords were encrypted with.
     if (core::needs_key(settings_in(asked.config_file),
                         config::load_pool_passwd(passwords).entries))
         throw refused{

@@ -13,14 +13,14 @@
 #include <string_view>
 #include <vector>
 
-/// From passwords to the fields of pool_passwd and pcp.conf. All functions throw refused.
+/// Converts passwords to the fields of pool_passwd and pcp.conf. All functions throw `refused`.
 namespace pgtorii::admin::passwd {
 
-/// Turns passwords into fields, all of them by one key.
+/// Hashes or encrypts passwords, using the same key for all.
 class field_maker {
 public:
-    /// Reads or asks for the key if the form needs one. `terminal` hears what is wrong with its
-    /// file.
+    /// Reads or prompts for the key if the format needs one. Writes diagnostics about the key file
+    /// to `terminal`.
     field_maker(const options& asked, const secret_prompt& ask, std::ostream& terminal);
 
     config::secret make(std::string_view user, const config::secret& password) const;
@@ -30,11 +30,11 @@ private:
 
     form what_;
     config::secret key_;
-    std::string config_file_;  // whose servers are asked for their salts; empty: none are
+    std::string config_file_;  // names the servers to get SCRAM salts from; may be empty
     std::ostream& terminal_;
 };
 
-/// A line of an input file.
+/// A user:password line of an input file.
 struct pair_line {
     enum class kind : std::uint8_t { pair, blank, invalid };
 
@@ -47,7 +47,7 @@ struct pair_line {
 /// Reads lines of user:password.
 std::vector<pair_line> read_pairs(const std::string& path);
 
-/// Returns the argument, or what is typed.
+/// Returns the password from the command line, or else prompts for it.
 config::secret password_of(const options& asked, const secret_prompt& ask,
                            std::string_view question);
 
@@ -56,7 +56,7 @@ void check_user(std::string_view user);
 /// Creates pool_key beside pgpool.conf, if there is no key yet and nothing is encrypted.
 void provide_key(options& asked, std::ostream& terminal);
 
-/// Puts fields into the pool_passwd that pgpool.conf names.
+/// Writes the entries to the pool_passwd file that pgpool.conf names.
 void write_fields(const std::string& config_file, std::span<const config::password_change> made);
 
 }  // namespace pgtorii::admin::passwd

@@ -16,13 +16,13 @@ using namespace passwd;
 
 constexpr std::size_t aes_prefix_bytes = 3;
 
-/// Where the two programs differ in what they say.
+/// The differences between pg_md5 and pg_enc in options and output.
 struct manner {
     const dialect& spoken;
     std::string_view question;
-    /// How a field is printed that goes to no file.
+    /// Prints a password field that is not written to a file.
     void (*print_field)(std::string_view field, std::ostream& out);
-    /// What is said of a line of the input file.
+    /// Prints the status of a line of the input file.
     void (*comment)(const pair_line& line, std::ostream& out, std::ostream& terminal);
 };
 

@@ -9,13 +9,13 @@
 
 namespace pgtorii::admin {
 
-/// pg_md5: prints hashes for pcp.conf, or puts those with the user's name into pool_passwd.
-/// `arguments` are those behind the program's name. Returns the exit code, 0 or 1. Not for several
-/// threads at once (getopt).
+/// pg_md5: prints hashes for pcp.conf, or writes hashes salted with the user name to pool_passwd.
+/// `arguments` follow the program name. Returns the exit code, 0 or 1. Not thread-safe, because it
+/// uses getopt.
 int run_pg_md5(std::span<const std::string> arguments, const core::surroundings& around,
                const secret_prompt& ask, std::ostream& out, std::ostream& terminal);
 
-/// pg_enc: encrypts passwords for pool_passwd; else the same.
+/// pg_enc: encrypts passwords for pool_passwd. Otherwise like run_pg_md5().
 int run_pg_enc(std::span<const std::string> arguments, const core::surroundings& around,
                const secret_prompt& ask, std::ostream& out, std::ostream& terminal);
 

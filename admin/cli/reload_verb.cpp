@@ -10,7 +10,7 @@ namespace pgtorii::admin {
 namespace {
 
 constexpr int exit_no_result = 1;
-constexpr int exit_rejected = 3;  // Pgpool-II's, for a file with an error
+constexpr int exit_rejected = 3;  // Pgpool-II's exit code for an invalid file
 
 /// Prints a string, or each string of an array.
 void print_messages(std::ostream& terminal, const char* label, const boost::json::value& texts)

@@ -89,7 +89,7 @@ runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, h
                               until))
         (void)co_await ha::converse(*with, conversation);
     if (conversation.found.wants_password)
-        with->drop();  // a Terminate would be logged as a wrong answer
+        with->drop();  // the server would log a Terminate as an invalid password response
     else
         ha::disconnect(*with);
     co_return std::move(conversation.found);

@@ -17,12 +17,12 @@ runtime::awaitable<ha::observation> probe_once(runtime::executor home, const ha:
 /// The authentication that a server requires of a user.
 struct server_challenge {
     bool wants_password = false;
-    /// Of the verifier that it keeps. Nullopt: it does not ask by SCRAM.
+    /// The salt and iteration count of the stored verifier; nullopt if the method is not SCRAM.
     std::optional<protocol::scram_client::derivation> scram;
 };
 
-/// Begins a login as `node.login`, and leaves before a password would be shown. A server that can't
-/// be reached, or refuses at once, asks for nothing.
+/// Begins a login as `node.login`, and disconnects before sending a password. The result is empty
+/// if the server is unreachable or rejects the connection at once.
 runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, ha::node_config node,
                                                        runtime::tls_context_ptr tls);
 

@@ -41,14 +41,15 @@ int run_upgrade_config(std::span<const std::string> arguments, std::ostream& out
         return 1;
     }
     const auto& name = arguments[0];
-    const auto file = config::read_secret_file(name, file_bytes_max);  // it may hold passwords
+    // The file may contain passwords.
+    const auto file = config::read_secret_file(name, file_bytes_max);
     if (file.failure != 0 || file.is_cut) {
         terminal << fmt::format("could not read {}: {}\n", config::in_quotes(name),
                                 std::strerror(file.is_cut ? EFBIG : file.failure));
         return 1;
     }
     if (file.bytes.empty()) {
-        // The shell has emptied it before the program began, if OLD and NEW are one file.
+        // If OLD and NEW are the same file, the shell's redirection has already truncated it.
         terminal << fmt::format("{} is empty: OLD and NEW must be different files\n",
                                 config::in_quotes(name));
         return 1;

@@ -18,12 +18,12 @@ namespace pgtorii::admin::control {
 namespace {
 
 struct report {
-    json::value body;    ///< For --json. It has the key "error" if the command has failed.
-    std::string text{};  ///< For standard output otherwise.
+    json::value body;  ///< The output for --json. It has the key "error" if the command has failed.
+    std::string text{};  ///< The output without --json.
     exit_code code = exit_success;
 };
 
-/// The process has refused a request.
+/// Thrown if the running pgtorii rejects a request.
 struct refused {
     json::value body;
 };
@@ -56,7 +56,7 @@ report show_status(control_client& process, const options&)
     if (!is_witness) status = accepted(process.get("/api/servers"));
     status.as_object()["watchdog"] = watchdog;
     status.as_object()["problems"] = items(accepted(process.get("/api/problems")), "problems");
-    // A start or an election is listed as a problem only if it lasts.
+    // Startup and elections are listed as problems only after a delay, so check for them here.
     const bool has_joined =
         field(watchdog, "is_on") != true ||
         (text(watchdog, "why_no_leader").empty() &&

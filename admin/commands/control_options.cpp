@@ -15,7 +15,7 @@ namespace pgtorii::admin::control {
 namespace {
 
 struct flag_row {
-    std::string_view command;  ///< Empty: all commands.
+    std::string_view command;  ///< Empty if the flag applies to all commands.
     const char* name;
     bool options::* flag;
     std::string_view meaning;
@@ -84,7 +84,7 @@ options parse_options(std::span<const std::string> arguments)
         if (code >= first_flag_code) asked.*flags[code - first_flag_code].flag = true;
     };
     const auto refuse = [](bool lacks_value, const std::string& word) {
-        // Within a group of letters, `word` is the argument before.
+        // Within a group of short options, `word` is the previous argument, so use optopt instead.
         const bool is_letter = !lacks_value && optopt > 0 && optopt < first_flag_code;
         const auto name =
             config::in_quotes(is_letter ? std::string{'-', static_cast<char>(optopt)} : word);

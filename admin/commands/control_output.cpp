@@ -322,7 +322,7 @@ std::string switchover_text(const json::value& result, const json::value& server
 std::string error_text(const json::value& response)
 {
     auto shown = response;
-    // The further lines repeat the table of sessions.
+    // Keep only the first line of the detail; the others repeat the table of sessions.
     if (!items(response, "sessions").empty() && field(response, "detail").is_string()) {
         auto& detail = shown.as_object()["detail"].get_string();
         detail.resize(std::min(detail.size(), detail.find('\n')));

@@ -31,7 +31,8 @@ bool is_serving(const json::value& server);
 /// `status` is the response of /api/servers with the keys "watchdog" and "problems".
 std::string status_text(const json::value& status);
 std::string history_text(const json::value& events, const json::value& servers);
-/// `servers` are those after the switchover. The text omits the error of a refused one.
+/// `servers` is the response of /api/servers after the switchover. If the switchover was refused,
+/// the text omits the error.
 std::string switchover_text(const json::value& result, const json::value& servers);
 /// Formats the keys "error", "detail" and "hint".
 std::string error_text(const json::value& response);

@@ -135,7 +135,7 @@ control_response control_client::call(std::string_view request, std::chrono::mil
     while (!request.empty()) {
         wait_for(POLLOUT, limit);
         const auto sent = runtime::send_some(socket_.get(), std::as_bytes(std::span{request}));
-        if (sent.has_error()) break;  // a refusal may be waiting
+        if (sent.has_error()) break;  // an error response may be waiting to be read
         request.remove_prefix(*sent);
     }
 

@@ -24,7 +24,8 @@ public:
     {
     }
     std::string hint;
-    /// No process listens. Pgpool-II or an older pgtorii may be running all the same.
+    /// No process listens on the control socket. Pgpool-II or an older pgtorii may still be
+    /// running.
     bool is_absent;
 };
 
@@ -43,7 +44,7 @@ public:
 
     /// Waits up to 30 seconds for the response.
     control_response get(std::string_view path);
-    /// Waits without a limit: each operation has its own in the process.
+    /// Waits indefinitely, because the process applies its own timeout to each operation.
     control_response post(std::string_view path, const boost::json::object& body = {});
 
     /// Returns zero if the process is in another PID namespace.

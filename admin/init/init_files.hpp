@@ -8,7 +8,7 @@
 /// `pgtorii init`: the files that it writes.
 namespace pgtorii::admin::init {
 
-/// With new keys and passwords. The last one is setup.sql. Throws failure.
+/// Generates all files, with new keys and passwords. The last file is setup.sql. Throws `failure`.
 std::vector<new_file> make_files(const plan& setup);
 
 }  // namespace pgtorii::admin::init

@@ -22,7 +22,8 @@ bool is_listed_as_synchronous(const survey& cluster, const found_server& server)
 /// Replaces the default names of PostgreSQL and Debian with the first label of the host name.
 survey named_after_hosts(survey cluster);
 
-/// Returns a unique backend_application_name for each server: its own if no other has the same.
+/// Returns a unique backend_application_name for each server. A server keeps its current name if no
+/// other server uses it.
 std::vector<std::string> node_names_of(const survey& cluster);
 
 }  // namespace pgtorii::admin::init

@@ -138,7 +138,7 @@ request read_request(std::span<const std::string> arguments)
             default: asked.wants_help = true; break;
             }
         },
-        // Not the word itself, which may have a password.
+        // The message omits the argument, which may contain a password.
         [](bool lacks_value, const std::string&) {
             throw failure{lacks_value ? "option requires an argument"
                                       : "unrecognized option: see --help"};

@@ -28,7 +28,7 @@ struct request {
     bool is_site() const { return !hosts.empty(); }
 };
 
-/// Throws failure.
+/// Throws `failure`.
 request read_request(std::span<const std::string> arguments);
 
 /// Whether a host or interface name can be used in a path, a script and a certificate.

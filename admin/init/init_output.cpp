@@ -75,7 +75,7 @@ void created_files::add(const new_file& what, std::optional<gid_t> service_group
     if (what.access == file_access::everybody) mode = 0644;
     if (what.access == file_access::script) mode = 0755;
     const auto bytes = what.content.view();
-    errno = ENOSPC;  // of a short write
+    errno = ENOSPC;  // reported after a short write, which does not set errno
     if (::write(file.get(), bytes.data(), bytes.size()) != std::ssize(bytes) ||
         (is_shared && ::fchown(file.get(), 0, *service_group) != 0) ||
         ::fchmod(file.get(), mode) != 0 || ::fsync(file.get()) != 0)

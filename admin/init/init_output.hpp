@@ -13,8 +13,8 @@ namespace pgtorii::admin::init {
 
 enum class file_access {
     everybody,
-    service,  ///< The owner, and the user that runs pgtorii.
-    owner,    ///< Programs ignore a password file that a group may read.
+    service,  ///< Readable by the owner and by the user that runs pgtorii.
+    owner,    ///< For password files, which programs ignore if the group can read them.
     script,
 };
 
@@ -24,7 +24,7 @@ struct new_file {
     file_access access = file_access::service;
 };
 
-/// Removes the files again, unless keep() is called.
+/// Creates files, and removes them on destruction unless keep() was called.
 class created_files {
 public:
     explicit created_files(std::filesystem::path directory) : directory_(std::move(directory)) {}
@@ -32,7 +32,7 @@ public:
     created_files(const created_files&) = delete;
     created_files& operator=(const created_files&) = delete;
 
-    /// Throws failure, also if one of them exists.
+    /// Throws `failure` if a file cannot be written or already exists.
     void write(const std::vector<new_file>& files);
     void keep() { paths_.clear(); }
 

@@ -16,7 +16,7 @@
 namespace pgtorii::admin::init {
 namespace {
 
-/// The first one from `port` on that can be bound, and is none of `taken`.
+/// Returns the first port from `port` upward that can be bound and is not in `taken`.
 int free_port(const std::string& addresses, int port, std::initializer_list<int> taken)
 {
     constexpr int try_count_max = 100;
@@ -27,7 +27,7 @@ int free_port(const std::string& addresses, int port, std::initializer_list<int>
             core::listening_socket::open_tcp(hosts, each, 0).failures.empty())
             return each;
     }
-    return port;  // The check tells what is wrong with the address.
+    return port;  // `pgtorii check` reports why the address cannot be bound.
 }
 
 std::string certificate_name()

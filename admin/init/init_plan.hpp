@@ -6,12 +6,13 @@
 #include <string>
 #include <vector>
 
-/// `pgtorii init`: what it decides from the request and the survey, before it writes anything.
+/// `pgtorii init`: the decisions that it derives from the options and the cluster before writing
+/// any file.
 namespace pgtorii::admin::init {
 
-/// The ports and paths of an instance. They are the same on all hosts of a site.
+/// The ports and paths of an instance. With --hosts, they are the same on all hosts.
 struct host_plan {
-    std::vector<std::string> names;  ///< For the certificate.
+    std::vector<std::string> names;  ///< The host names for the TLS certificate.
     int port = 0;
     int pcp_port = 0;
     int rest_port = 0;
@@ -21,7 +22,8 @@ struct host_plan {
     std::string work_dir;
 };
 
-/// In seconds. A silent server is down after a period, a failed attempt, a delay and a retry.
+/// Health check settings in seconds. An unresponsive server is marked down after one period, a
+/// failed attempt, the retry delay and one retry.
 struct check_times {
     static constexpr int retry_delay = 1;
     int period = 0;
@@ -38,7 +40,7 @@ struct plan {
     request asked;
     target where;
     survey cluster;
-    site_layout site{};  ///< Without hosts for a single instance.
+    site_layout site{};  ///< Empty without --hosts.
     host_plan host{};
     std::vector<std::string> node_names{};
 
@@ -55,7 +57,7 @@ struct plan {
     int pool_size() const;
 };
 
-/// Throws failure if the cluster or the user's privileges do not allow what is requested.
+/// Throws `failure` if the cluster or the user's privileges do not allow what is requested.
 plan make_plan(request asked, target where, survey cluster);
 
 }  // namespace pgtorii::admin::init

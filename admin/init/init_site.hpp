@@ -12,7 +12,7 @@ namespace pgtorii::admin::init {
 
 struct site_host {
     std::string name;
-    std::optional<std::size_t> watchdog_id{};  ///< Nullopt if it runs only PostgreSQL.
+    std::optional<std::size_t> watchdog_id{};  ///< Nullopt if the host runs only PostgreSQL.
     std::vector<std::size_t> servers{};        ///< The node IDs of its PostgreSQL servers.
     std::string interface{};
 };
@@ -21,10 +21,11 @@ struct site_layout {
     std::vector<site_host> hosts;  ///< The watchdog nodes first.
     std::string virtual_ip;        ///< Numeric; empty if there is none.
     int prefix_bits = 0;
-    std::vector<std::string> client_names;  ///< All that clients may connect to, the best first.
+    /// The names that clients can use, the preferred first.
+    std::vector<std::string> client_names;
 };
 
-/// Resolves the names, and looks at this host's interfaces. Throws failure.
+/// Resolves the host names, and finds the interface for the virtual IP. Throws `failure`.
 site_layout lay_out_site(const request& asked, const survey& cluster);
 
 }  // namespace pgtorii::admin::init

@@ -13,7 +13,7 @@ CREATE ROLE {0} LOGIN PASSWORD '{1}';
 GRANT CONNECT ON DATABASE {2} TO {0};
 )";
 
-/// Since PostgreSQL 16, this needs ADMIN OPTION. pgtorii check reports what does not work without.
+/// Since PostgreSQL 16, this GRANT needs ADMIN OPTION. pgtorii check reports the missing privilege.
 constexpr std::string_view optional_grant_sql = R"(DO $$ BEGIN
     GRANT pg_monitor TO {0};
 EXCEPTION WHEN insufficient_privilege THEN
@@ -54,7 +54,8 @@ GRANT USAGE ON SCHEMA {0} TO {0};
 GRANT EXECUTE ON FUNCTION {0}.checkpoint() TO {0};
 )";
 
-/// The last occurrence of an option counts. The file must not show primary_conninfo's password.
+/// Appends an option to primary_conninfo, where the last occurrence wins. The server builds the
+/// value, so that the script does not contain the password.
 constexpr std::string_view rename_query =
     R"(SELECT pg_catalog.format('ALTER SYSTEM SET primary_conninfo = %L', setting ||
     CASE WHEN setting !~ '^postgres(ql)?://' THEN ' ' WHEN setting ~ '[?]' THEN '&' ELSE '?' END || {})
@@ -63,7 +64,7 @@ FROM pg_catalog.pg_settings WHERE name = 'primary_conninfo' AND setting <> '')";
 constexpr const char* keep_wal_query = R"(SELECT $$ALTER SYSTEM SET wal_keep_size = '1GB'$$
 WHERE current_setting('wal_keep_size') = '0' AND current_setting('restore_command') = '')";
 
-/// In double quotes, and on one line even in a comment.
+/// Quotes an identifier. Rejects line breaks, because the name also appears in an SQL comment.
 std::string sql_identifier(std::string_view name)
 {
     if (name.find_first_of("\n\r") != name.npos)

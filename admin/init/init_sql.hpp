@@ -15,7 +15,7 @@ struct role_verifiers {
     std::string rejoin;
 };
 
-/// Returns the transaction that creates the roles on the primary. Throws failure.
+/// Returns the transaction that creates the roles on the primary. Throws `failure`.
 std::string setup_sql(const plan& setup, const role_verifiers& verifiers);
 
 /// Returns queries that generate the ALTER SYSTEM commands that failover needs on one server, and

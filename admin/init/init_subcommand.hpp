@@ -8,9 +8,9 @@
 
 namespace pgtorii::admin {
 
-/// `pgtorii init`: asks a running cluster, and writes a working set of files for it. `out` gets the
-/// SQL that the servers need, `terminal` all else. Returns the exit code: 1 if nothing was written,
-/// or if the files fail their check after --apply.
+/// `pgtorii init`: inspects a running cluster, and writes a working configuration for it. The SQL
+/// that the servers need goes to `out`, and all other output to `terminal`. Returns the exit code:
+/// 1 if nothing was written, or if the files fail their check after --apply.
 int run_init(std::span<const std::string> arguments, const secret_prompt& ask, std::ostream& out,
              std::ostream& terminal);
 

@@ -26,8 +26,8 @@ namespace {
 
 constexpr std::chrono::seconds server_limit{10};
 
-/// Physical standbys only: a logical WAL sender has a database, and a base backup does not stream.
-/// A line for each: its address, a tab, its name.
+/// Lists the physical standbys, one per line: address, tab, name. A logical WAL sender is excluded
+/// because it has a database, and a base backup because it is not streaming.
 constexpr const char* receivers_sql =
     "SELECT pg_catalog.string_agg(COALESCE(r.client_hostname, pg_catalog.host(r.client_addr), '')"
     " || E'\\t' || r.application_name, E'\\n' ORDER BY r.application_name, r.client_addr)"
@@ -65,7 +65,7 @@ constexpr const char* free_name_sql =
     " AND NOT EXISTS (SELECT FROM pg_catalog.pg_namespace"
     " WHERE nspname IN (name, name || '_rejoin')) ORDER BY n LIMIT 1";
 
-/// Questions to servers, each on a connection of its own.
+/// Runs queries on servers, each on a new connection.
 class server_access {
 public:
     explicit server_access(const target& where) : where_(where)
@@ -85,7 +85,7 @@ public:
         });
     }
 
-    /// The last row of the answer, with four columns.
+    /// Returns the last row of the result, resized to four columns.
     std::vector<std::string> ask(const address& at, const std::string& sql) const
     {
         auto row = run_blocking<std::vector<std::string>>(
@@ -94,7 +94,8 @@ public:
         return row;
     }
 
-    /// A failure or timeout is ignored: the check that follows names the server.
+    /// Polls until the query returns a row. Ignores errors and timeouts, because the subsequent
+    /// `pgtorii check` reports that server.
     void wait_for_row(const address& at, const std::string& sql, clock::time_point until) const
     {
         try {
@@ -136,8 +137,8 @@ bool is_local(std::string_view host)
            host.starts_with("127.") || host == "::1";
 }
 
-/// The ports of the other servers that the owner of this one runs on this host. Other users'
-/// sockets are left alone: whoever listens there would be shown the password.
+/// Returns the ports of the other local servers that have the same owner as this one. Other users'
+/// sockets are skipped, because the process listening there would receive the password.
 std::vector<int> neighbour_ports(std::string_view socket_directories, int own_port)
 {
     constexpr std::string_view prefix = ".s.PGSQL.";
@@ -187,11 +188,11 @@ public:
     }
 
 private:
-    /// What is known of a found server, besides.
+    /// Additional data about a server, needed only during discovery.
     struct visited {
         ha::server_facts facts;
         std::string socket_directories;
-        bool is_claimed = false;  ///< As one of the receivers of another server.
+        bool is_claimed = false;  ///< The server is matched to a pg_stat_replication row.
     };
 
     void read_privileges(const address& primary)
@@ -213,7 +214,7 @@ private:
         }
     }
 
-    /// The name that the primary would have as a standby, unless a standby has a copy of it.
+    /// Sets the name that the primary would have as a standby, unless a standby already uses it.
     void name_primary()
     {
         auto& primary = found_.servers.front();
@@ -273,8 +274,8 @@ private:
         visited_.push_back({facts, row[3]});
     }
 
-    /// Adds the server if it is a standby of this cluster, and not known under another address.
-    /// Returns why it is no such standby; empty: it is.
+    /// Adds the server if it is a standby of this cluster and is not known under another address.
+    /// Returns an empty string for a standby of this cluster, and otherwise the reason.
     std::string try_standby(const address& at)
     {
         if (std::ranges::count(found_.servers, at, &found_server::where) > 0) return {};
@@ -296,7 +297,8 @@ private:
             throw failure{fmt::format("{}: {}", at.text(), why)};
     }
 
-    /// Gives this name to a found standby that has it, or that does not tell its own.
+    /// Matches a name from pg_stat_replication to a known standby that has this name, or else to
+    /// one whose name is unknown. Returns false if there is neither.
     bool claim(std::string_view name)
     {
         for (const bool must_fit : {true, false}) {
@@ -311,8 +313,8 @@ private:
         return false;
     }
 
-    /// A server does not know where its standbys listen. Tried are its own port and 5432, and on
-    /// this host the ports of the Unix sockets beside its own.
+    /// Returns the addresses to try for a standby, whose port the sender does not know. The ports
+    /// are the sender's own, 5432 and, on this host, those of the Unix sockets beside the sender's.
     std::vector<address> places_of(std::string_view host, std::size_t sender) const
     {
         const auto& from = found_.servers[sender].where;
@@ -324,8 +326,8 @@ private:
         }
         if (!is_local(there) && std::ranges::count(ports, 5432) == 0) ports.push_back(5432);
         std::vector<address> places;
-        // Certificates and password files usually have names, and a failover points the standbys
-        // at backend_hostname.
+        // Prefer host names: certificates and password files usually contain names, and a failover
+        // points the standbys at backend_hostname.
         if (!host.empty() && host != "127.0.0.1" && host != "::1") {
             auto names = known_hosts_;
             std::erase_if(names,
@@ -336,7 +338,7 @@ private:
                 for (const int port : ports) places.push_back({name, port});
             }
         }
-        // A standby at another loopback address may listen there alone.
+        // A standby with another loopback address may listen only on that address.
         if (host.starts_with("127.") && host != there && is_local(there))
             places.push_back({std::string{host}, from.port});
         for (const int port : ports) places.push_back({there, port});
@@ -380,7 +382,7 @@ private:
     const std::vector<std::string>& known_hosts_;
     server_access servers_;
     survey found_;
-    std::vector<visited> visited_;  // as found_.servers
+    std::vector<visited> visited_;  // in the order of found_.servers
 };
 
 }  // namespace

@@ -19,7 +19,8 @@ namespace {
 
 struct known_option {
     std::string_view name;
-    const char* variable;  ///< Null: the option is accepted, and means nothing here.
+    /// The environment variable; null if the option is accepted but ignored.
+    const char* variable;
 };
 
 constexpr known_option known_options[] = {
@@ -40,7 +41,7 @@ int port_from(std::string_view text, int default_port)
     throw failure{fmt::format("invalid port number {}", config::in_quotes(text))};
 }
 
-/// Empty items stand for the default.
+/// Splits a list at commas. Keeps empty items, which mean the default.
 std::vector<std::string_view> items_of(std::string_view list)
 {
     std::vector<std::string_view> items;
@@ -55,11 +56,11 @@ std::vector<std::string_view> items_of(std::string_view list)
 ha::conninfo_options options_in(std::string_view conninfo)
 {
     auto options = ha::read_conninfo(conninfo);
-    // Not the text itself, which may have a password.
+    // The message omits the connection string, which may contain a password.
     if (!options)
         throw failure{"invalid connection string: use the form \"host=db1 user=postgres\", or "
                       "postgresql://postgres@db1"};
-    // pgpool.conf has one of them for a server.
+    // pgpool.conf has only one address per server, so hostaddr is treated as host.
     if (auto numeric = options->extract("hostaddr")) {
         if (!options->try_emplace("host", numeric.mapped()).second)
             throw failure{"cannot specify both host and hostaddr"};

@@ -54,7 +54,7 @@ void add_problems(metrics_page& page, const std::vector<problems::problem>& curr
             std::uint64_t{1});
 }
 
-/// A server, and how its id stands in labels.
+/// A server and its node ID as a label value.
 struct labelled_node {
     const ha::node_view* view;
     std::string id;
@@ -199,7 +199,7 @@ void add_states(metrics_page& page, const core::operations& gate,
                    "Replication lag of a standby in bytes of WAL not yet replayed.");
     }
     for (const auto& [node, id] : nodes) {
-        if (node->is_several) continue;  // not known
+        if (node->is_several) continue;  // an endpoint for several servers has no known lag
         const std::chrono::duration<double> length = node->replication_delay_time;
         page.add({{"server", id}},
                  is_time ? length.count() : static_cast<double>(node->replication_delay));
@@ -288,7 +288,7 @@ void add_checks(metrics_page& page, const core::operations& gate,
         "Failover events waiting for a server or an administrator. See SHOW POOL_FAILOVERS.");
     page.add({}, count_of(ha::failover_record::blocked));
     auto totals = gate.cluster()->failover_totals();
-    // increase() misses the first event of a series that did not exist before.
+    // Export zeros, because Prometheus' increase() misses the first event of a new series.
     for (const auto kind : ha::failover_kinds) {
         for (const bool is_done : {false, true})
             totals.counts.try_emplace({std::string{kind}, is_done});

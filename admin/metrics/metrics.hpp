@@ -7,18 +7,19 @@
 
 namespace pgtorii::admin {
 
-/// All metrics in Prometheus' text format. Asks no worker: a scrape holds up no session. The
-/// metrics of pools have user names as labels, and are left out unless `includes_pools` is true.
+/// Returns all metrics in Prometheus' text format. Does not wait for the workers, so a scrape
+/// delays no session. Pool metrics have user names as labels, and are omitted unless
+/// `includes_pools` is true.
 std::string metrics_of(const core::operations& gate, const std::vector<problems::problem>& current,
                        bool includes_pools);
 
 /// One request for the metrics of pgpool2_exporter.
 struct scrape {
-    std::uint64_t number = 0;  ///< From 1.
+    std::uint64_t number = 0;  ///< Counts the scrapes, starting at 1.
     clock::time_point began{};
 };
 
-/// The same facts under the names that pgpool2_exporter gives them, for dashboards that know those.
+/// Returns the metrics under the names of pgpool2_exporter, for existing dashboards.
 std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody,
                                const scrape& this_one);
 

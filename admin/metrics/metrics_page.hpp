@@ -15,7 +15,8 @@ class metrics_page {
 public:
     using labels = std::initializer_list<std::pair<std::string_view, std::string_view>>;
 
-    /// Begins a family; the samples behind it are of it. `type`: "gauge", "counter", "histogram".
+    /// Begins a metric family, to which the following samples belong. `type` is "gauge", "counter"
+    /// or "histogram".
     void begin(std::string_view name, std::string_view type, std::string_view help);
     void add(labels of, std::uint64_t value) { add_sample({}, of, {}, std::to_string(value)); }
     void add(labels of, double value);

@@ -1,5 +1,5 @@
-// The metrics of pgpool2_exporter 1.2, which reads them from SHOW POOL_*: so do we. They keep its
-// names, types and labels, and so break rules of Prometheus' that the names of our own keep.
+// The metrics of pgpool2_exporter 1.2, derived from SHOW POOL_* as in the exporter. They keep its
+// names, types and labels, even where these violate Prometheus' conventions.
 
 #include "admin/metrics/metrics.hpp"
 #include "admin/metrics/metrics_page.hpp"
@@ -16,7 +16,7 @@ namespace pgtorii::admin {
 
 namespace {
 
-/// A result_table by the names of its columns.
+/// Gives access to the cells of a result_table by column name.
 class table_view {
 public:
     explicit table_view(const result_table& of) : table_(of) {}
@@ -32,7 +32,7 @@ private:
     const result_table& table_;
 };
 
-/// The columns that are numbers, from `first` to `last`, of a table with a row for each server.
+/// Adds metrics for the status and the numeric `columns` of a table with one row per server.
 void add_servers(metrics_page& page, std::string_view prefix, const result_table& of,
                  const std::vector<std::string_view>& columns, std::string_view type)
 {
@@ -76,8 +76,8 @@ void add_frontends(metrics_page& page, const result_table& of)
                      static_cast<double>(std::max<std::size_t>(table.rows().size(), 1)));
 }
 
-/// Where the exporter has the id of a process, there is the number of a session among all: those
-/// stay, so that there are no new series with each client.
+/// The label pool_pid is the session's index, not a process ID as in the exporter. Indexes are
+/// reused, so a new client does not create a new series.
 void add_backends(metrics_page& page, const result_table& of)
 {
     struct process {
@@ -151,7 +151,7 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
                "Replication lag in bytes, or in seconds with delay_threshold_by_time.");
     const table_view table{nodes};
     for (const auto& row : table.rows()) {
-        // One that is measured as time has a unit behind it.
+        // A lag that is measured in time is followed by its unit.
         const auto text = table.at(row, "replication_delay");
         const auto delay = ha::fraction_from(text.substr(0, text.find(' ')));
         if (!delay) continue;

@@ -25,7 +25,7 @@ void add_texts(std::string& body, std::span<const std::string> texts)
     for (const auto& each : texts) body.append(each).push_back('\0');
 }
 
-/// Behind its tag a row is texts.
+/// A row is a tag followed by null-terminated strings.
 void add_row(std::string& to, char letter, std::string_view tag, std::span<const std::string> row)
 {
     std::string body{tag};
@@ -39,7 +39,7 @@ void add_size(std::string& to, char letter, std::size_t row_count)
     add_pcp_packet(to, letter, {"ArraySize", std::to_string(row_count)});
 }
 
-/// Pgpool-II's numbers: 0 unused, 1 waiting, 2 up, 3 down, also while it is in quarantine.
+/// Returns Pgpool-II's status code: 0 unused, 1 waiting, 2 up, 3 down or in quarantine.
 int number_of(ha::node_status status)
 {
     return std::min(static_cast<int>(status), 3);
@@ -55,7 +55,7 @@ std::string_view number_of_role(std::string_view role)
 
 std::vector<std::string> node_row(const ha::node_view& node, const admin_source& source)
 {
-    // Pgpool-II's weights are shares of the highest number that random() gives.
+    // Pgpool-II scales weights to the largest value of random().
     constexpr double weight_max = 2147483647;
     const bool by_time = ha::measures_delay_by_time(source.settings);
     const bool is_primary = node.id == source.view->primary;
@@ -70,7 +70,7 @@ std::vector<std::string> node_row(const ha::node_view& node, const admin_source&
                                  fmt::format("{:.6f}", node.weight_normalized * weight_max),
                                  std::string{number_of_role(role_of(node, source))},
                                  std::string{pg_role_of(node, source)}};
-    // No layout serves older and newer clients alike: they count the fields.
+    // Clients read fields by position, so no single layout suits all versions.
     if (source.settings.pcp_client_version != config::pcp_version::v4_3)
         row.emplace_back(by_time ? "1" : "0");
     row.push_back(std::to_string(is_primary ? 0 : delay));
@@ -80,17 +80,17 @@ std::vector<std::string> node_row(const ha::node_view& node, const admin_source&
     return row;
 }
 
-/// How many fields of a connection the programs of this version print.
+/// Returns the number of fields that pcp_proc_info of this version prints for a connection.
 std::size_t process_field_count(config::pcp_version version)
 {
     switch (version) {
     case config::pcp_version::v4_3:
     case config::pcp_version::v4_4: return 17;
     case config::pcp_version::v4_5:
-    case config::pcp_version::v4_6: return 18;  // with the load balance node
+    case config::pcp_version::v4_6: return 18;  // adds the load balance node
     case config::pcp_version::v4_7: break;
     }
-    return 21;  // with the client and its statement
+    return 21;  // adds the client's host, port and statement
 }
 
 }  // namespace
@@ -188,7 +188,7 @@ void add_pool_status(std::string& to, const admin_source& source,
     auto rows = pool_status_table(source).rows;
     if (is_visible)
         std::erase_if(rows, [&](const auto& each) { return !is_visible(each.front()); });
-    // The one count that is no text.
+    // Unlike the other row counts, this one is sent as a binary integer.
     std::string size{"ArraySize"};
     size.push_back('\0');
     const auto count = static_cast<std::uint32_t>(rows.size());

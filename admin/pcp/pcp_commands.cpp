@@ -31,7 +31,8 @@ admin_source source_of(const core::operations& gate, const core::census* everybo
             .cache = core::report_of(cluster ? cluster->cache() : nullptr)};
 }
 
-/// Its only parameter decides which notices a client gets, and this server sends none.
+/// Only validates the request. The sole parameter, client_min_messages, has no effect, because this
+/// server sends no notices.
 outcome set_parameter(const pcp_request& asked)
 {
     constexpr std::string_view levels[] = {"debug5", "debug4",  "debug3",    "debug2",
@@ -58,21 +59,21 @@ outcome check_stop(const pcp_request& asked)
                                          config::printable({&asked.option, 1}))};
 }
 
-/// Answers a command of these letters that has succeeded.
+/// Appends a success response of type `letter` unless the command has failed. Returns the outcome.
 outcome succeed(std::string& out, char letter, outcome how)
 {
     if (!how) add_pcp_success(out, letter);
     return how;
 }
 
-/// What needs nothing that has to be waited for.
+/// Executes the commands that never have to wait.
 outcome answer_at_once(core::operations& gate, const pcp_request& asked, std::string& out)
 {
     const auto* const cluster = gate.cluster();
     switch (asked.letter) {
     case 'A': return succeed(out, 'a', set_parameter(asked));
     case 'B': add_pool_status(out, source_of(gate)); return std::nullopt;
-    case 'F': return std::nullopt;  // Pgpool-II takes it, and does not answer
+    case 'F': return std::nullopt;  // Pgpool-II accepts this packet and sends no response
     case 'G':
         if (!cluster || !cluster->cache()) return refusal{.message = "query cache is not enabled"};
         cluster->cache()->forget_all();
@@ -106,7 +107,7 @@ outcome answer_at_once(core::operations& gate, const pcp_request& asked, std::st
                               asked.letter)};
 }
 
-/// What all members of the watchdog are to do. Returns nullopt if the command is for this one.
+/// Returns the command to broadcast to all watchdog nodes, or nullopt for a local command.
 std::optional<ha::member_order> order_to_all(const pcp_request& asked)
 {
     using enum ha::member_order;
@@ -119,7 +120,8 @@ std::optional<ha::member_order> order_to_all(const pcp_request& asked)
                                             : stop_immediate;
 }
 
-/// The others come first, as in Pgpool-II. What one of them refuses is done here all the same.
+/// Runs the command on the other watchdog nodes first, as Pgpool-II does. It runs locally even if
+/// another node rejects it.
 awaitable<outcome> do_everywhere(core::operations& gate, const pcp_request& asked, std::string& out,
                                  ha::member_order what)
 {
@@ -156,7 +158,7 @@ awaitable<outcome> reload_config(core::operations& gate, bool is_cluster_wide, s
                           .detail = detail};
     }
     if (detail.empty()) co_return succeed(out, 'z', std::nullopt);
-    // Pgpool-II's programs read only the first text.
+    // Pgpool-II's programs read only the first string, so the warning is compatible with them.
     protocol::add_pcp_packet(out, 'z', {"CommandComplete", detail});
     co_return std::nullopt;
 }
@@ -197,7 +199,7 @@ awaitable<outcome> carry_out(core::operations& gate, const pcp_request& asked, s
                                               .is_graceful = asked.letter == 'j'};
         const auto done = co_await promote_node(gate, request);
         if (done.warning.empty()) co_return succeed(out, 'd', done.refused);
-        // Pgpool-II's programs read only the first text.
+        // Pgpool-II's programs read only the first string, so the warning is compatible with them.
         protocol::add_pcp_packet(out, 'd', {"CommandComplete", done.warning});
         co_return std::nullopt;
     }

@@ -8,15 +8,15 @@
 
 namespace pgtorii::admin {
 
-/// Carries out a client's command. Appends the answer to `out`, or returns why there is none. What
-/// ends the process is only answered here: see stop_wanted_by.
+/// Executes a PCP command. Appends the response to `out`, or returns an error. A shutdown request
+/// is only acknowledged here; see stop_wanted_by().
 runtime::awaitable<ha::outcome> carry_out(core::operations& gate, const pcp_request& asked,
                                           std::string& out);
 
-/// The shutdown that a command asks for, once its client has the answer.
+/// Returns the mode of a shutdown request. The caller stops pgtorii after sending the response.
 std::optional<core::stop_mode> stop_wanted_by(const pcp_request& asked);
 
-/// What a command changes, for the log. Empty if it only asks.
+/// Describes the command for the log. Returns an empty string for a read-only command.
 std::string deed_of(const pcp_request& asked);
 
 }  // namespace pgtorii::admin

@@ -18,7 +18,7 @@ namespace pgtorii::admin {
 
 namespace {
 
-/// What stands behind the letter of a command.
+/// The kind of argument that a command packet contains.
 enum class argument : std::uint8_t { none, number, letter, promotion, setting };
 
 struct command_form {
@@ -38,7 +38,7 @@ constexpr command_form command_forms[] = {
     {'Z', argument::letter},
 };
 
-/// A number and nothing else. Pgpool-II takes a text that is none for 0, and would detach node 0.
+/// Accepts only a valid number. Pgpool-II reads any other text as 0, and would detach node 0.
 bool read_number(std::string_view text, int& into)
 {
     const auto number = ha::number_from<int>(text, 10);
@@ -46,7 +46,7 @@ bool read_number(std::string_view text, int& into)
     return number.has_value();
 }
 
-/// False: the body is no argument of this kind.
+/// Returns false if `body` is not a valid argument of this kind.
 bool read_argument(argument what, std::string_view body, pcp_request& into)
 {
     const auto texts = protocol::pcp_texts(body);
@@ -61,7 +61,7 @@ bool read_argument(argument what, std::string_view body, pcp_request& into)
         into.text = texts.front();
         return read_number(texts.front(), into.number);
     case argument::promotion: {
-        // The id, a blank, a zero byte, and the option without one.
+        // The format is the node ID, a space, a zero byte, and the option without a terminator.
         if (texts.empty()) return false;
         into.text = texts.front().substr(0, texts.front().find(' '));
         into.option = texts.size() > 1 && !texts[1].empty() ? texts[1].front() : 'n';

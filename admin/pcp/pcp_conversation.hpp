@@ -10,51 +10,52 @@
 #include <string_view>
 #include <utility>
 
-/// The side of PCP that answers: pcp_server has the sockets, pcp_conversation the words up to the
-/// login, pcp_commands what follows. Source: Pgpool-II, src/pcp_con/pcp_worker.c.
+/// The server side of PCP: pcp_server owns the sockets, pcp_conversation authenticates the client
+/// and parses its packets, and pcp_commands executes the commands.
+/// Source: Pgpool-II, src/pcp_con/pcp_worker.c.
 namespace pgtorii::admin {
 
 /// A command of a client that has logged in.
 struct pcp_request {
     char letter = 0;
-    int number = 0;          ///< A node id, or of P a process id.
-    std::string text = {};   ///< The argument as it came; of A the parameter.
-    std::string value = {};  ///< Of A.
-    char option = 0;         ///< Of T, t, V, Z, J and j.
+    int number = 0;          ///< A node ID; for packet type P, a process ID.
+    std::string text = {};   ///< The argument as sent; for type A, the parameter name.
+    std::string value = {};  ///< For type A, the parameter value.
+    char option = 0;         ///< The mode or scope for the types T, t, V, Z, J and j.
 };
 
-/// Appends the E packet that tells a client of a refusal.
+/// Appends an error packet (type E).
 void add_pcp_error(std::string& to, const ha::refusal& told);
 
-/// Reads what a client sends, and lets it in. Knows no socket and no clock.
+/// Parses a client's packets and authenticates the client. Performs no socket I/O.
 class pcp_conversation {
 public:
     using salt = std::array<char, 4>;
     struct surroundings {
-        std::function<config::pcp_users_outcome()> load_users;  ///< Asked at every login.
+        std::function<config::pcp_users_outcome()> load_users;  ///< Called at every login.
         std::function<salt()> make_salt;
-        std::string users_file;  ///< Its name, for the client.
+        std::string users_file;  ///< The path of pcp.conf, for error messages.
     };
     enum class step {
-        wait,     ///< A part of the next packet is missing.
-        answer,   ///< The answer is in `out`, and the next packet may be read.
-        command,  ///< request() is to be carried out.
-        leave,    ///< The client says goodbye.
-        refuse,   ///< The refusal is in `out`; then the connection is closed.
-        deny,     ///< The same, after a pause: a password was wrong.
+        wait,     ///< The next packet is incomplete.
+        answer,   ///< The response is in `out`, and the next packet may be read.
+        command,  ///< The caller must execute request().
+        leave,    ///< The client has ended the session.
+        refuse,   ///< An error is in `out`. The caller sends it and closes the connection.
+        deny,     ///< Like `refuse`, but after auth_delay, because the password was wrong.
     };
 
     explicit pcp_conversation(surroundings around) : around_(std::move(around)) {}
 
-    /// Takes the packet at the head of `input`, and removes it there. Not to be called again after
-    /// leave, refuse and deny.
+    /// Processes the first packet of `input` and removes it. Must not be called again after a step
+    /// that closes the connection.
     step next(std::string& input, std::string& out);
 
     /// Valid until next() is called again.
     const pcp_request& request() const { return request_; }
     bool is_logged_in() const { return !user_.empty(); }
     const std::string& user() const { return user_; }
-    /// What the last refusal was about, for the log.
+    /// Returns the last error that was sent to the client, for the log.
     const ha::refusal& told() const { return told_; }
 
 private:
@@ -67,7 +68,7 @@ private:
     ha::refusal told_;
     std::string user_;
     salt salt_{};
-    bool has_salt_ = false;  // it serves for one answer
+    bool has_salt_ = false;  // a salt is valid for one login attempt
 };
 
 }  // namespace pgtorii::admin

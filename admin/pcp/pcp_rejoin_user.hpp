@@ -7,8 +7,8 @@
 
 namespace pgtorii::admin {
 
-/// Like carry_out(), for pcp_rejoin_user: refuses all but the requests of `pgtorii rejoin`, and
-/// shows only the parameters that this reads.
+/// Like carry_out(), but for pcp_rejoin_user: accepts only the requests of `pgtorii rejoin`, and
+/// shows only the parameters that this subcommand reads.
 runtime::awaitable<ha::outcome> serve_rejoin_user(core::operations& gate, const pcp_request& asked,
                                                   std::string& out);
 

@@ -20,7 +20,7 @@ using config::message_level;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-/// Where authentication_timeout is off.
+/// Applies if authentication_timeout is 0.
 constexpr std::chrono::seconds login_limit{60};
 
 std::string too_many_pcp_clients()
@@ -40,7 +40,7 @@ pcp_conversation::salt random_salt()
 
 }  // namespace
 
-/// A client, for as long as its task exists.
+/// The state of one client connection, owned by its task.
 struct pcp_server::client_state {
     admin_connection& connection;
     pcp_conversation conversation;
@@ -93,7 +93,8 @@ awaitable<> pcp_server::serve(admin_listener::client& admitted)
     }
 }
 
-/// Takes the client's next packet, or waits for more of it. False: the connection ends with that.
+/// Processes the client's next packet, or waits for more input. Returns false to close the
+/// connection.
 awaitable<bool> pcp_server::take_step(client_state& client)
 {
     const auto step = client.conversation.next(client.input, client.out);
@@ -128,7 +129,7 @@ awaitable<> pcp_server::tell_refusal(client_state& client, bool is_denial)
     static_cast<void>(passed);
 }
 
-/// Carries out a command, and tells how. False: the connection ends with that.
+/// Executes a command and appends the response. Returns false to close the connection.
 awaitable<bool> pcp_server::obey(client_state& client)
 {
     const auto asked = client.conversation.request();
@@ -149,7 +150,7 @@ awaitable<bool> pcp_server::obey(client_state& client)
         co_return !refused->is_fatal;
     }
     if (const auto mode = stop_wanted_by(asked)) {
-        // The answer comes first: this task ends with the gate.
+        // Send the response first, because the shutdown cancels this task.
         const bool is_sent = co_await client.connection.send(client.out);
         gate_.stop(*mode);
         co_return is_sent;

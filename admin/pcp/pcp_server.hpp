@@ -10,10 +10,11 @@
 
 namespace pgtorii::admin {
 
-/// Serves PCP: the sockets of pcp_conversation and pcp_commands. Belongs to the control thread.
+/// The PCP server, which performs the I/O for pcp_conversation and pcp_commands. Control thread
+/// only.
 class pcp_server {
 public:
-    /// `users_file`: pcp.conf, which is read at every login. `gate` must outlive this object.
+    /// `users_file` is pcp.conf, which is read at every login. `proxy` must outlive this object.
     pcp_server(core::operations& gate, std::string users_file);
 
     /// Opens the sockets, and serves clients until pgtorii stops.

@@ -11,11 +11,11 @@ namespace {
 
 namespace json = boost::json;
 
-/// Pgpool-II writes it in both ways.
+/// Pgpool-II uses both spellings.
 constexpr std::string_view not_set = "Not_Set";
 constexpr std::string_view no_leader = "Not Set";
 
-/// In Pgpool-II's words and order.
+/// The keys and their order are those of Pgpool-II.
 json::object info_of(const ha::watchdog_member& member, const ha::watchdog_report& report)
 {
     const auto address =

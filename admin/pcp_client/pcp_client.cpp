@@ -19,7 +19,8 @@ namespace pgtorii::admin::pcp_client {
 
 namespace {
 
-/// Looks in the pcppass that pgtorii init writes beside pgpool.conf. Its password is for this host.
+/// Searches the pcppass file that pgtorii init writes beside pgpool.conf. That password is sent
+/// only to the local host.
 std::optional<config::secret> generated_password(const call& asked, const connection& server,
                                                  std::ostream& terminal)
 {
@@ -71,10 +72,10 @@ void ask_server(const program& what, const call& asked, const secret_prompt& ask
     const auto server = connect_to(asked.host, asked.port);
     auto* const trace = asked.is_debug ? &out : nullptr;
     const auto password = password_for(asked, server, ask, terminal);
-    const config::secret empty;  // which pcp.conf may allow
+    const config::secret empty;  // pcp.conf may allow an empty password
     conversation exchange{asked.user, password ? *password : empty, make_request(what, asked)};
     run_conversation(exchange, server.socket, trace);
-    std::ostringstream answer;  // all of it, or nothing if a part makes no sense
+    std::ostringstream answer;  // buffered, so that an invalid response prints nothing
     if (exchange.failure().empty()) what.print(exchange.rows(), asked, answer);
     out << answer.view();
     send_terminate(server.socket, trace);

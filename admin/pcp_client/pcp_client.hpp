@@ -8,8 +8,8 @@
 
 namespace pgtorii::admin::pcp_client {
 
-/// Does what Pgpool-II's program of that name does. `arguments` begin with its name. Returns the
-/// exit code: 0, or 1 if anything has failed, also on the server. Not for several threads at once.
+/// Runs one of Pgpool-II's pcp_* programs. `arguments` begin with the program name. Returns the
+/// exit code: 0, or 1 after a local or server error. Not thread-safe.
 int run(const program& what, std::span<const char* const> arguments, const secret_prompt& ask,
         std::ostream& out, std::ostream& terminal);
 

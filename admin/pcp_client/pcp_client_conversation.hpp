@@ -10,33 +10,33 @@
 
 namespace pgtorii::admin::pcp_client {
 
-/// What a program asks of the server.
+/// A PCP request packet.
 struct request {
     char type;
     std::string body;
-    char answer;  ///< Type of the packets that answer it.
+    char answer;  ///< The type of the response packets.
 };
 
 request make_request(const program& what, const call& asked);
 
-/// The conversation of a program with a PCP server, without I/O: it logs in, asks one thing and
-/// takes the answer. Any bytes of the server are legal input.
+/// The client side of PCP, without I/O: logs in, sends one request and collects the response. It
+/// handles arbitrary bytes from the server safely.
 class conversation {
 public:
     enum class state : std::uint8_t {
         wants_salt,
         wants_login,
         wants_answer,
-        done,    ///< rows() has the answer.
-        failed,  ///< failure() tells why.
+        done,    ///< rows() has the response.
+        failed,  ///< failure() has the error message.
     };
 
     conversation(std::string user, const config::secret& password, request asked);
 
-    /// Takes what the server has sent. Nothing more is taken when it is done or has failed.
+    /// Processes bytes from the server. Ignores them in the states `done` and `failed`.
     state take(std::string_view bytes);
 
-    /// Returns what is to be sent now, and forgets it.
+    /// Returns and clears the bytes to send.
     std::string take_output() { return std::exchange(output_, {}); }
     /// Returns a line for each packet since the last call, as --debug shows them.
     std::string take_trace() { return std::exchange(trace_, {}); }
@@ -64,7 +64,7 @@ private:
     bool is_login_refused_ = false;
 };
 
-/// What an E packet tells, as Pgpool-II's programs show it.
+/// Formats an error packet as Pgpool-II's programs do.
 std::string error_text(std::string_view body);
 
 }  // namespace pgtorii::admin::pcp_client

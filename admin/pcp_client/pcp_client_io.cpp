@@ -23,10 +23,10 @@ namespace {
 using runtime::descriptor;
 
 constexpr std::size_t read_bytes = 64 << 10;
-// Debian's place first: in the other one every user may put a socket.
+// Debian's directory comes first, because any user can create a socket in /tmp.
 constexpr std::array usual_directories{config::socket_directory, "/tmp"};
 
-/// Returns a closed one, and errno, if that fails.
+/// On failure, returns a closed descriptor and sets errno.
 descriptor connected(int family, const sockaddr* address, socklen_t size,
                      std::chrono::seconds limit)
 {
@@ -80,7 +80,7 @@ connection connect_locally(int port, std::chrono::seconds limit)
     refuse("socket", socket_path(usual_directories.front(), port), std::strerror(cause));
 }
 
-/// The first address that answers.
+/// Connects to the first address of `host` that accepts the connection.
 connection connect_by_tcp(const std::string& host, int port, std::chrono::seconds limit)
 {
     addrinfo wanted{};
@@ -105,7 +105,8 @@ void send_all(const descriptor& socket, std::string_view bytes)
     while (!bytes.empty()) {
         const auto count = ::send(socket.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL);
         if (count < 0 && errno == EINTR) continue;
-        // What the server has said before it left is still to be read.
+        // Ignore the error, so that the caller reads any message that the server sent before
+        // closing.
         if (count <= 0) return;
         bytes.remove_prefix(static_cast<std::size_t>(count));
     }

@@ -12,21 +12,21 @@ namespace pgtorii::admin::pcp_client {
 /// A connection to a PCP server.
 struct connection {
     runtime::descriptor socket;
-    /// What the password file calls the server.
+    /// The host name to look up in the password file.
     std::string host;
 };
 
-/// Waits until a server takes the connection. `host` may be a directory, or empty: then a Unix
-/// socket is looked for where Pgpool-II has it. Throws refused. A `limit` other than zero applies
-/// to the connection attempt and to each later read and write.
+/// Connects to a PCP server, and throws on failure. `host` may be a socket directory, or empty for
+/// Pgpool-II's default directories. A nonzero `limit` is the timeout for the connection attempt and
+/// for each later read and write.
 connection connect_to(const std::string& host, int port, std::chrono::seconds limit = {});
 
-/// Runs the conversation to its end. Writes the output of --debug to `trace`, unless that is null.
-/// Throws refused if the connection ends before.
+/// Runs the exchange to its end. Writes the output of --debug to `trace`, unless that is null.
+/// Throws if the connection closes early.
 void run_conversation(conversation& exchange, const runtime::descriptor& socket,
                       std::ostream* trace);
 
-/// Tells the server that nothing more will come.
+/// Sends the packet that ends the session.
 void send_terminate(const runtime::descriptor& socket, std::ostream* trace);
 
 }  // namespace pgtorii::admin::pcp_client

@@ -14,15 +14,15 @@ namespace {
 
 constexpr int port_min = 1'024;
 constexpr int port_max = 65'535;
-constexpr std::size_t user_bytes_max = 127;  // what Pgpool-II's server takes
+constexpr std::size_t user_bytes_max = 127;  // the limit of Pgpool-II's server
 constexpr std::string_view common_keys = "UhpwWdvV?";
 
 struct option_row {
-    char key;  ///< In program::options. A capital where two options share a letter.
+    char key;  ///< Identifies the option in program::options; upper case if the letter is shared.
     char letter;
     const char* name;
-    const char* argument;  ///< For the help. Null: it takes none.
-    const char* meaning;   ///< For the help.
+    const char* argument;  ///< The argument's name in the help; null if there is none.
+    const char* meaning;   ///< The description in the help.
 };
 
 constexpr option_row option_table[] = {
@@ -70,7 +70,7 @@ std::int64_t read_number(const program& what, const number_rule& rule, const std
     return *value;
 }
 
-/// The first letter of the word, which may stand alone.
+/// Accepts one of `words` or its first letter, and returns that letter.
 char read_word(const program& what, std::string_view name, const std::string& text,
                std::initializer_list<std::string_view> words, std::string_view must)
 {
@@ -120,13 +120,13 @@ void read_options(const program& what, std::vector<char*>& words, call& asked)
     std::string short_options;
     std::vector<::option> long_options;
     for (const auto& each : own) {
-        // getopt tells by a question mark that an option is wrong.
+        // getopt reserves the question mark for reporting an invalid option.
         if (each.letter != '?') short_options += each.letter;
         if (each.argument != nullptr) short_options += ':';
         long_options.push_back({each.name, each.argument != nullptr ? 1 : 0, nullptr, each.key});
     }
     long_options.push_back({});
-    optind = 0;  // glibc: begin anew
+    optind = 0;  // resets glibc's getopt
     opterr = 1;
     const auto count = static_cast<int>(words.size()) - 1;
     for (;;) {
@@ -146,7 +146,7 @@ void read_options(const program& what, std::vector<char*>& words, call& asked)
 
 call parse_call(const program& what, std::span<const char* const> arguments)
 {
-    std::vector<char*> words;  // getopt_long reorders the pointers, never the texts
+    std::vector<char*> words;  // getopt_long reorders the pointers, but never changes the strings
     for (const char* each : arguments) words.push_back(const_cast<char*>(each));
     words.push_back(nullptr);
     call asked;

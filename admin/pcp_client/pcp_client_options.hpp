@@ -7,8 +7,8 @@
 
 namespace pgtorii::admin::pcp_client {
 
-/// Reads a command line, the program's name first, as getopt_long does for Pgpool-II: it writes to
-/// standard error what is wrong with an option. Throws refused. Not for several threads at once.
+/// Parses a command line that begins with the program name. As in Pgpool-II, getopt_long reports
+/// invalid options on standard error. Throws `refused`. Not thread-safe.
 call parse_call(const program& what, std::span<const char* const> arguments);
 
 std::string help_text(const program& what);

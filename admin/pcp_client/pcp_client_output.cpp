@@ -16,7 +16,7 @@ namespace {
 
 constexpr double weight_whole = 2'147'483'647;  // the sum of all weights on the wire
 constexpr std::int64_t seconds_max =
-    9'000'000'000;  // in the year 2255; the clock has no later ones
+    9'000'000'000;  // the year 2255, near the end of system_clock's range
 
 constexpr std::array<std::string_view, 12> node_titles{"Hostname",
                                                        "Port",
@@ -60,7 +60,7 @@ struct process_column {
 
 constexpr std::size_t process_id_field = 0;
 constexpr std::size_t database_field = 5;
-constexpr std::size_t process_fields_min = 17;  // those of 4.3
+constexpr std::size_t process_fields_min = 17;  // the number of fields in Pgpool-II 4.3
 constexpr std::array process_columns{process_column{"Database", database_field},
                                      process_column{"Username", 6},
                                      process_column{"Start time", 1},
@@ -102,7 +102,7 @@ std::string role_word(std::int64_t role)
     return word(words, role);
 }
 
-/// Bytes as they come, a time from microseconds.
+/// Formats a replication lag, which is in bytes or, if `is_time` is true, in microseconds.
 std::string delay_text(std::int64_t delay, bool is_time, bool is_verbose)
 {
     constexpr std::int64_t second = 1'000'000;
@@ -124,8 +124,8 @@ std::string or_none(const std::string& text)
     return text.empty() ? "none" : text;
 }
 
-/// The fields of a node have changed twice, and only their number tells: 4.3.0 has no quarantine,
-/// 4.4 has brought delays by time.
+/// The layout of a node's row depends on the server version, which only the field count reveals:
+/// 4.3.0 lacks the quarantine flag, and 4.4 added the flag for time-based lag.
 std::array<std::string, node_titles.size()> node_values(row_reader fields, bool is_verbose)
 {
     const bool has_quarantine = fields.size() >= node_titles.size();
@@ -220,7 +220,7 @@ void print_process_ids(const answer_rows& rows, const call& asked, std::ostream&
     const row_reader fields{only(rows)};
     if (fields.size() == 0) throw invalid_response();
     if (asked.is_verbose) out << "No \t | \t PID\n_____________________\n";
-    for (std::size_t index = 1; index < fields.size(); ++index) {  // the first is their number
+    for (std::size_t index = 1; index < fields.size(); ++index) {  // field 0 is the count
         if (asked.is_verbose)
             out << index - 1 << " \t | \t " << fields[index] << '\n';
         else

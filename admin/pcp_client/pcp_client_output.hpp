@@ -4,9 +4,9 @@
 
 #include <iosfwd>
 
-/// How the programs print answers: in columns, or with --verbose a line for each value. An older
-/// server sends fewer values, and fewer are printed, as its own programs do. Texts are fit for a
-/// terminal, whatever a server sends. All throw refused if the rows are not what was asked for.
+/// These functions print PCP responses in columns, or one value per line with --verbose. An older
+/// server sends fewer values; they are printed as that version's programs do. Control characters
+/// are escaped. All functions throw `refused` if the response is invalid.
 namespace pgtorii::admin::pcp_client {
 
 void print_done(const answer_rows& rows, const call& asked, std::ostream& out);

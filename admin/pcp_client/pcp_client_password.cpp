@@ -17,11 +17,11 @@ namespace {
 
 constexpr std::size_t file_bytes_max = 1 << 20;
 
-/// Takes a field and its colon off the head of a line.
+/// Removes the first field and its colon from `line`, and returns the unescaped field.
 config::secret take_field(std::string_view& line)
 {
     std::string field;
-    field.reserve(line.size());  // a text that grows would leave copies behind
+    field.reserve(line.size());  // reallocation would leave copies of the password in memory
     std::size_t at = 0;
     for (; at < line.size() && line[at] != ':'; ++at) {
         if (line[at] == '\\' && at + 1 < line.size()) ++at;
@@ -33,7 +33,7 @@ config::secret take_field(std::string_view& line)
     return taken;
 }
 
-/// Whether the next field of a line fits. It is taken off.
+/// Removes the first field from `line`, and returns true if it matches.
 bool fits(std::string_view& line, std::string_view wanted)
 {
     const bool is_any = line.starts_with("*:");
@@ -49,7 +49,7 @@ std::optional<config::secret> find_password(std::string_view file, std::string_v
     while (!file.empty()) {
         auto line = file.substr(0, file.find('\n'));
         file.remove_prefix(std::min(line.size() + 1, file.size()));
-        if (line.ends_with('\r')) line.remove_suffix(1);  // of a file from Windows
+        if (line.ends_with('\r')) line.remove_suffix(1);  // Windows line ending
         if (fits(line, host) && fits(line, port_text) &&
             (database.empty() || fits(line, database)) && fits(line, user))
             return take_field(line);

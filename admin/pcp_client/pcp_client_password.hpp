@@ -11,8 +11,9 @@
 /// password file".
 namespace pgtorii::admin::pcp_client {
 
-/// Returns the password of the first line that fits. A field `*` fits everything; a backslash takes
-/// the meaning from what follows it. With a `database` the lines are those of libpq's .pgpass.
+/// Returns the password of the first matching line. A field `*` matches anything, and a backslash
+/// escapes the next character. If `database` is given, the lines have the format of libpq's
+/// .pgpass.
 std::optional<config::secret> find_password(std::string_view file, std::string_view host, int port,
                                             std::string_view user, std::string_view database = {});
 
@@ -21,8 +22,8 @@ bool is_password_file_named();
 /// Returns $PCPPASSFILE, or .pcppass in the home directory; empty if there is none.
 std::string password_file_path();
 
-/// Looks into a file. A missing one has no passwords; nor has one that others may read, or that is
-/// no plain file, which `terminal` is told of.
+/// Looks up the password in a file, and returns nullopt if there is none. Ignores the file, with a
+/// warning on `terminal`, if other users can access it or if it is not a regular file.
 std::optional<config::secret> read_password(const std::string& path, std::string_view host,
                                             int port, std::string_view user, std::ostream& terminal,
                                             std::string_view database = {});

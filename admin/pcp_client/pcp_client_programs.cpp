@@ -12,7 +12,7 @@ namespace {
 
 using namespace std::string_literals;
 
-// Pgpool-II has room for 128 nodes, and its server refuses the last of these numbers.
+// Pgpool-II supports 128 nodes. Its programs accept the ID 128, which its server then rejects.
 constexpr number_rule node{
     .name = "node-id", .min = 0, .max = 128, .must = "must be between 0 and 128"};
 constexpr number_rule watchdog{.name = "watchdog-id",
@@ -26,14 +26,14 @@ std::string nothing(const call&)
     return {};
 }
 
-/// The number, or what stands for all of them.
+/// Returns the numeric argument as a request body, or `All` if none was given.
 template <int All>
 std::string number(const call& asked)
 {
     return std::to_string(asked.number.value_or(All)) + '\0';
 }
 
-/// "s" promotes the server as well, "n" changes only what Pgpool-II thinks of it.
+/// In Pgpool-II, "s" also promotes the server, and "n" changes only the recorded role.
 std::string promotion(const call& asked)
 {
     return fmt::format("{} ", asked.number.value_or(0)) + '\0' + (asked.is_switchover ? 's' : 'n');

@@ -9,20 +9,21 @@
 #include <string_view>
 #include <vector>
 
-/// The programs pcp_* of Pgpool-II, each a row of a table: what it is called, which options it has,
-/// what it asks, and how it prints the answer. Source: Pgpool-II, "PCP commands".
+/// The table of the pcp_* programs. Each row has a program's name, options, request and output
+/// function.
+/// Source: Pgpool-II, "PCP commands".
 namespace pgtorii::admin::pcp_client {
 
-/// The program can't do what it was called for; what() tells the user, without the last line end.
+/// A fatal error. what() is the message for the user, without the final newline.
 class refused : public std::runtime_error {
 public:
     using std::runtime_error::runtime_error;
 };
 
-/// A command line.
+/// The parsed command line.
 struct call {
     std::string_view program_name;
-    std::string host;  ///< -h; a directory of a Unix socket begins with a slash. Empty: not given.
+    std::string host;  ///< -h; with a leading slash, a socket directory. Empty if not given.
     int port = 9'898;
     std::string user;
     bool never_asks = false;   ///< -w
@@ -32,36 +33,36 @@ struct call {
     bool shows_all = false;              ///< -a
     bool is_graceful = false;            ///< -g
     bool is_switchover = false;          ///< -s of pcp_promote_node
-    bool is_for_cluster = false;         ///< -s of the others
-    char stop_mode = 's';                ///< The letter that goes over the wire.
-    std::optional<std::int64_t> number;  ///< A node, a watchdog's node or a process.
+    bool is_for_cluster = false;         ///< -s cluster of the other programs
+    char stop_mode = 's';                ///< -m, as sent to the server: 's', 'f' or 'i'.
+    std::optional<std::int64_t> number;  ///< A node ID, watchdog node ID or process ID.
     bool wants_help = false;
     bool wants_version = false;
-    std::vector<std::string> ignored;  ///< Words too many.
+    std::vector<std::string> ignored;  ///< Extra arguments.
 };
 
-/// The number that a program takes with an option or as a word of its own.
+/// The valid range of a numeric option or positional argument.
 struct number_rule {
     std::string_view name;
     std::int64_t min = 0;
     std::int64_t max = std::numeric_limits<std::int32_t>::max();
-    std::string_view must;  ///< What it must be, for the message.
+    std::string_view must;  ///< The requirement, for the error message.
 };
 
-/// What the server has sent behind the tags of its packets: a body for each row, or one for all.
+/// The bodies of the response packets, without their tags: one per row, or a single one.
 using answer_rows = std::vector<std::string>;
 
 struct program {
     std::string_view name;
     std::string_view purpose;
-    std::string_view options;   ///< Keys of rows of the options' table, beside the common ones.
-    const number_rule* number;  ///< Null: it takes none.
+    std::string_view options;   ///< The keys in option_table, besides the common options.
+    const number_rule* number;  ///< Null if the program takes no numeric argument.
     bool needs_number;
-    char request;          ///< Type of its packet.
-    char special_request;  ///< The same for --gracefully and --scope=cluster.
-    char answer;           ///< Type of the server's packets.
+    char request;          ///< The type of the request packet.
+    char special_request;  ///< The request type with --gracefully or --scope=cluster.
+    char answer;           ///< The type of the response packets.
     std::string (*body)(const call& asked);
-    /// Throws refused if the rows are none of this program's.
+    /// Prints the response. Throws `refused` if it is invalid.
     void (*print)(const answer_rows& rows, const call& asked, std::ostream& out);
 };
 

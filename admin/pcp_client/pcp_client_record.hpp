@@ -11,20 +11,20 @@
 
 namespace pgtorii::admin::pcp_client {
 
-/// Returns `text` with escapes for all that could do something to a terminal but to begin a line.
-/// Tabs and line ends stay: statements have them, and a value of Pgpool-II's pcp_pool_status.
+/// Escapes the control characters in `text`, except tabs and newlines. Those occur in statements,
+/// and in one value of Pgpool-II's pcp_pool_status.
 std::string fit_for_terminal(std::string_view text);
 
-/// The fields of a row, one after the other, fit for a terminal.
+/// Reads the fields of a response row, with control characters escaped.
 class row_reader {
 public:
     explicit row_reader(std::string_view row);
 
     std::size_t size() const { return fields_.size(); }
-    /// Throws refused if there are fewer fields.
+    /// Throws `refused` if the field does not exist.
     const std::string& operator[](std::size_t index) const;
     const std::string& next() { return (*this)[at_++]; }
-    /// Throws refused if the next field is no number.
+    /// Throws `refused` if the next field is not a number.
     std::int64_t next_number();
     double next_real();
 
@@ -33,11 +33,11 @@ private:
     std::size_t at_ = 0;
 };
 
-/// The error of an answer that can't be.
+/// Returns the exception for a malformed response.
 refused invalid_response();
 
-/// Prints values in one line; or verbosely, each in a line of its own behind its title, and an
-/// empty line. There may be fewer values than titles.
+/// Prints the values on one line. In verbose mode, prints one line with a title for each value, and
+/// then an empty line. There may be fewer values than titles.
 void print_record(std::span<const std::string_view> titles, std::span<const std::string> values,
                   bool is_verbose, std::ostream& out);
 

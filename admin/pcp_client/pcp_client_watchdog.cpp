@@ -43,7 +43,7 @@ std::string_view quorum_text(std::int64_t status)
     }
 }
 
-/// Wide enough for any number of nodes, of which a server may claim any.
+/// Returns `count` + 1 as text. The count comes from the server, so overflow is checked.
 std::string one_more(std::int64_t count)
 {
     if (count == std::numeric_limits<std::int64_t>::max()) throw invalid_response();

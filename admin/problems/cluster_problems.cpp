@@ -107,7 +107,7 @@ public:
         inspect_outage();
         append(found_, find_paused_failover(of_, record_));
         for (const auto& each : record_.events) {
-            // The outage has the text of "no primary".
+            // inspect_outage() has already reported the event "no primary".
             if (each.outcome == ha::failover_record::blocked && each.kind != "no primary")
                 found_.push_back(problem_of_event(each));
         }

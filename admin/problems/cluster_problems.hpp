@@ -10,9 +10,9 @@
 
 namespace pgtorii::admin::problems {
 
-/// Returns the problems of the servers, as the running process sees them. It applies the rules of
-/// server_problems.hpp and login_problems.hpp, and adds what only the view and the open events
-/// show.
+/// Returns the problems of the servers, as the running process sees them. Applies the rules of
+/// server_problems.hpp and login_problems.hpp, and adds problems from the node statuses and from
+/// blocked failovers.
 std::vector<problem> find_cluster_problems(const configuration& of, const ha::cluster_view& view,
                                            const ha::cluster_evidence& seen,
                                            const ha::cluster_record& record);

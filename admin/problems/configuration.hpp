@@ -7,12 +7,12 @@
 
 namespace pgtorii::admin::problems {
 
-/// The configuration as it is judged.
+/// The configuration that the problem rules and `pgtorii check` examine.
 struct configuration {
     std::string file;         ///< The path of pgpool.conf.
-    std::string passwd_file;  ///< That of pool_passwd.
+    std::string passwd_file;  ///< The path of pool_passwd.
     config::settings written;
-    config::settings values;  ///< With the passwords that pool_passwd has for the checks.
+    config::settings values;  ///< Includes the passwords that the checks take from pool_passwd.
     ha::cluster_config cluster;
 
     const ha::node_config& node(int id) const

@@ -60,7 +60,7 @@ bool is_written(const configuration& of, purpose what)
     return false;
 }
 
-/// The first address in a text of any language.
+/// Returns the first IP address in a server message, which may be in any language.
 std::optional<config::ip_address> address_in(std::string_view text)
 {
     constexpr std::string_view digits = "0123456789abcdefABCDEF.:";
@@ -82,7 +82,8 @@ std::string hba_name(std::string_view name)
     return is_plain ? std::string{name} : sql_name(name);
 }
 
-/// The record of pg_hba.conf that lets this login in. PostgreSQL's words name our address.
+/// Returns a pg_hba.conf record that accepts this login. pgtorii's address is taken from the
+/// server's error message.
 std::string hba_record(const ha::check_login& as, std::string_view words)
 {
     const auto who = fmt::format("{} {}", hba_name(as.database), hba_name(as.user));
@@ -176,7 +177,7 @@ bool has_stored_clients(const config::settings& values, const core::login_rules&
 
 std::string advice_on_lookup(const configuration& of, std::string_view error)
 {
-    // In every language, a denied permission names the catalog.
+    // A permission error names the catalog in every message language.
     if (error.find(" pg_authid") != error.npos || error.find(" pg_shadow") != error.npos)
         return "auth_query needs a SECURITY DEFINER function that a superuser owns. Without a "
                "superuser, as on Amazon RDS, "

@@ -13,9 +13,9 @@
 /// Rules about the logins of pgtorii itself.
 namespace pgtorii::admin::problems {
 
-/// What pgtorii logs in for, beside its clients.
+/// The purpose of a login that pgtorii makes for itself rather than for a client.
 enum class purpose : std::uint8_t {
-    role,       ///< Looks at the server's role and delay: sr_check_user.
+    role,       ///< The replication check (sr_check_user).
     health,     ///< The health check.
     recovery,   ///< Online recovery.
     directory,  ///< auth_query, and the roles that pool_hba.conf names.
@@ -29,7 +29,7 @@ struct login {
 /// The result of looking up a user on a new connection, as the login of a client does.
 struct lookup_test {
     int node = -1;                                   ///< The first server that was tried.
-    std::optional<ha::login_rejection> rejection{};  ///< By that server.
+    std::optional<ha::login_rejection> rejection{};  ///< Set if that server rejected the login.
     bool is_rejected_by_all = false;
     std::string query_sqlstate{};  ///< Empty unless auth_query has failed.
     std::string query_error{};
@@ -50,8 +50,9 @@ std::optional<problem> find_lookup_problem(const configuration& of, const lookup
 std::optional<problem> find_closed_hba(const config::settings& values,
                                        const core::login_rules& rules);
 
-/// Whether the failure of the test keeps out all clients. It does not if pool_passwd has clients,
-/// if pool_hba.conf lets some in without a secret, or while an older lookup connection still works.
+/// Returns true if the failure found by `test` prevents all client logins. Logins remain possible
+/// if pool_passwd has clients, if pool_hba.conf accepts some without a stored password, or while an
+/// older lookup connection still works.
 bool blocks_logins(const lookup_test& test, const config::settings& values,
                    const core::login_rules& rules, bool has_lookup_connection);
 

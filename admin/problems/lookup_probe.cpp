@@ -24,7 +24,8 @@ public:
     {
         const std::array<std::optional<std::string_view>, 1> parameters{user};
         auto& out = begin_question();
-        // Otherwise each test of a query that waits for a lock would leave a backend behind.
+        // Without a timeout, each test of a query that waits for a lock would leave a backend
+        // behind.
         out.parse({}, "SELECT pg_catalog.set_config('statement_timeout', '5s', true)")
             .bind({}, {}, {})
             .execute({});

@@ -16,10 +16,10 @@ using config::severity;
 
 /// Something that needs an administrator's attention now.
 struct problem {
-    std::string_view code;  ///< A literal. Scripts read it: see docs/operating.md.
+    std::string_view code;  ///< A string literal that scripts rely on; see docs/operating.md.
     severity level = severity::warning;
-    int node = -1;          ///< -1: it concerns no single server.
-    std::string subject{};  ///< Tells apart the problems of one code and node, such as two slots.
+    int node = -1;          ///< -1 if the problem does not concern a single server.
+    std::string subject{};  ///< Distinguishes problems with the same code and node.
     std::string message{};  ///< Does not name the node.
     std::string detail{};   ///< The cause.
     std::string hint{};     ///< The remedy.

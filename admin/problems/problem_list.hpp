@@ -10,8 +10,7 @@
 
 namespace pgtorii::admin::problems {
 
-/// Remembers since when each problem has been found. The texts of a problem may change while it
-/// lasts.
+/// Tracks when each current problem first appeared. A problem's messages may change while it lasts.
 class problem_list {
 public:
     struct changes {
@@ -19,7 +18,7 @@ public:
         std::vector<problem> resolved;
     };
 
-    /// Takes all problems that the rules find at present.
+    /// Replaces the list with `found`, and returns the problems that have appeared or are resolved.
     changes update(std::vector<problem> found, ha::moment when);
 
     /// Errors come first.

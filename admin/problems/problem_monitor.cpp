@@ -227,7 +227,8 @@ runtime::awaitable<> problem_monitor::test_server_files()
     }
 }
 
-/// The connection of the user directory proves nothing: it outlives a change of its password.
+/// Tests auth_query on new connections. The regular lookup connection would not reveal a changed
+/// password, because it stays open.
 runtime::awaitable<> problem_monitor::test_lookups()
 {
     const auto home = process_.admin_tasks().home();

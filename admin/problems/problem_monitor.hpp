@@ -22,7 +22,8 @@ public:
     /// Applies the rules to the latest check results. The list is valid until the caller suspends.
     const std::vector<problem>& refresh();
 
-    /// Whether no client can log in, because users cannot be looked up. Not for a witness.
+    /// Returns true if no client can log in, because pool_hba.conf rejects all or users cannot be
+    /// looked up. Must not be called on a witness.
     bool are_logins_blocked() const;
 
 private:
@@ -34,7 +35,7 @@ private:
     void report_impairment();
 
     core::operations& process_;
-    core::operations::settings_ptr settings_;  // from which configuration_ was made
+    core::operations::settings_ptr settings_;  // the source of configuration_
     configuration configuration_;
     lookup_test lookup_;
     clock::time_point lookup_due_{};

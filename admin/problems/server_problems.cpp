@@ -21,7 +21,8 @@ bool is_fenced(const ha::server_evidence& server)
     return server.facts.fenced_timeline != 0;
 }
 
-/// Returns null if neither the record nor a switchover's fence tells which server it is.
+/// Returns the legitimate primary, or null if neither the stored state nor the read-only fence of a
+/// switchover identifies it.
 const ha::server_evidence* real_primary_among(server_list writable,
                                               const ha::cluster_record& record)
 {
@@ -226,7 +227,7 @@ std::vector<problem> find_slot_problems(const configuration& of, const ha::serve
                                        owner, drop)
                          : drop + ", unless its consumer will return."});
         if (of.cluster.failover.has_manager && slot.is_physical) {
-            // The members' slots are inactive for a while after each promotion.
+            // The standbys' slots are inactive for a while after each promotion.
             found.back().grace = std::chrono::minutes{1};
             found.back().hint = "Make its standby stream again. Drop the slot only if the cluster "
                                 "manager does not maintain it.";

@@ -23,7 +23,7 @@ std::vector<problem> find_extra_primaries(const ha::cluster_evidence& seen,
 std::optional<problem> find_missing_privilege(const configuration& of,
                                               const ha::server_evidence& server);
 
-/// A primary that a switchover has made read-only does not count.
+/// Ignores a primary that a switchover has made read-only.
 std::optional<problem> find_read_only_primary(const ha::server_evidence& server);
 
 /// `primary` is null if it is not known.

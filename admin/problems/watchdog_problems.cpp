@@ -25,7 +25,7 @@ std::optional<problem> find_member_problem(const ha::watchdog_member& member)
                        .hint = "See the log of that node.",
                        .grace = ha::outage::grace};
     auto found = lost_watchdog_node(member.id, std::move(detail));
-    if (member.state == dead) found.grace = ha::outage::grace;  // it may be starting, too
+    if (member.state == dead) found.grace = ha::outage::grace;  // that node may still be starting
     return found;
 }
 

@@ -7,13 +7,13 @@
 
 namespace pgtorii::admin::problems {
 
-/// A server's words, cut to what a line can have.
+/// Truncates a server message to fit on a line.
 std::string shortened(const std::string& words);
 
-/// A name as SQL has it: in double quotes.
+/// Returns `name` as a quoted SQL identifier.
 std::string sql_name(std::string_view name);
 
-/// The command that puts a user's password into pool_passwd.
+/// Returns the shell command that stores a user's password in pool_passwd.
 std::string passwd_call(const configuration& of, std::string_view user);
 
 /// Under a cluster manager, replaces the sentences of `hint` that recommend pgtorii rejoin.

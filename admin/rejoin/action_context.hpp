@@ -8,7 +8,7 @@
 
 namespace pgtorii::admin::rejoin {
 
-/// What an action works with.
+/// The inputs of a rejoin action (follow, rewind or base backup).
 struct action_context {
     const options& asked;
     const local_server& server;

@@ -13,7 +13,8 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-/// For the silence of one command, and for all failed commands together.
+/// Limits both the time that one command may produce no output and the total time of failed
+/// commands.
 constexpr std::chrono::seconds archive_limit{60};
 
 std::string archive_obstacle(const local_server& server)

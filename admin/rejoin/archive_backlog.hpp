@@ -9,15 +9,15 @@
 
 namespace pgtorii::admin::rejoin {
 
-/// The WAL that only this server would archive. The primary does not archive what it received as a
-/// standby, and this server would recycle the files as a standby, if the action left them at all.
+/// The WAL files that only this server can archive. The new primary does not archive WAL that it
+/// received as a standby. This server would lose the files in the rejoin, or recycle them later.
 class archive_backlog {
 public:
-    /// Changes nothing.
+    /// Finds the unarchived files, without changing anything.
     explicit archive_backlog(const action_context& context);
 
     void print(std::ostream& out) const;
-    /// Archives each file, or else saves it for the next run and warns. Throws failure if neither
+    /// Archives each file, or else saves it for the next run and warns. Throws `failure` if neither
     /// is possible. It must precede the action: archive_command may need the server's own files.
     void clear();
 

@@ -16,7 +16,7 @@ fs::path staging_in(const fs::path& directory)
     return directory / fmt::format("{}.new", temporary_prefix);
 }
 
-/// Returns the local place of each tablespace of the primary, by OID.
+/// Returns the local directory of each tablespace of the primary, by OID.
 std::map<std::string, fs::path> tablespace_locations(const action_context& context)
 {
     std::map<std::string, fs::path> locations;
@@ -54,7 +54,8 @@ command pg_basebackup(const action_context& context)
     return made;
 }
 
-/// Keeps `to` itself, which may be a link or a mount point, and the other files in pg_wal.
+/// Replaces the contents of `to` with those of `from`. Keeps `to` itself, which may be a link or a
+/// mount point, and any files in pg_wal that are not PostgreSQL's.
 void replace_contents(const fs::path& from, const fs::path& to)
 {
     fs::create_directories(to);
@@ -77,7 +78,8 @@ void install_tablespaces(const action_context& context)
     for (const auto& staged : entries_of(staging_in(context.server.directory()) / "pg_tblspc")) {
         const auto link = links / staged.filename();
         const auto location = locations.find(staged.filename());
-        if (location == locations.end()) {  // in place, or created during the backup
+        // The tablespace is in-place, or was created during the backup.
+        if (location == locations.end()) {
             fs::rename(staged, link);
             continue;
         }

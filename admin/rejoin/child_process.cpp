@@ -23,7 +23,7 @@ namespace pgtorii::admin::rejoin {
 namespace {
 
 constexpr std::size_t output_bytes_max = 64 << 20;
-constexpr std::size_t error_bytes_max = 4 << 10;  // the last ones are kept
+constexpr std::size_t error_bytes_max = 4 << 10;  // only the last bytes are kept
 
 struct pipe_ends {
     runtime::descriptor read;
@@ -48,7 +48,8 @@ pid_t fork_into(pid_t group)
     return pid;
 }
 
-/// PR_SET_PDEATHSIG would not reach grandchildren, such as the WAL receiver of pg_basebackup.
+/// Kills the process group when the parent closes the pipe or dies. PR_SET_PDEATHSIG would not
+/// reach grandchildren, such as the WAL receiver of pg_basebackup.
 [[noreturn]] void kill_group_at_end_of(pipe_ends& lifeline)
 {
     lifeline.write.close();
@@ -82,7 +83,7 @@ bool reap(pid_t& pid)
     return status == 0;
 }
 
-/// Closes the pipe at its end.
+/// Reads once from the pipe, and closes it at end of file.
 std::string read_available(runtime::descriptor& from)
 {
     std::array<char, 16 << 10> buffer{};

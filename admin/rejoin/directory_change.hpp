@@ -20,16 +20,18 @@ public:
 
     fs::path saved() const { return journal_.saved; }
     data_condition condition() const { return journal_.condition; }
-    /// Saves the unknown files before the data ceases to be intact.
+    /// Records the condition in the journal. Saves the unknown files before the data ceases to be
+    /// intact.
     void set_condition(data_condition next);
     /// Saves the control file, and the WAL from `from` on.
     void save_wal(std::uint64_t from) const;
-    /// Saves the own files that were created or replaced since the change began.
+    /// Saves those of own_files() that were created or replaced since the change began.
     void save_new_files() const;
     void remove_own_files() const;
     /// Puts the server's own files back, makes it a standby, and allows it to start.
     void finish() { release(false); }
-    /// Like finish(), for intact data that was not repaired: if it may have diverged, it is sealed.
+    /// Like finish(), for intact data that was not repaired. If the server may have diverged, it is
+    /// kept from connecting to the primary (see seal_standby()).
     void abandon() { release(context_.chosen.is_past_fork); }
 
 private:

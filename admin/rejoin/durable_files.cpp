@@ -33,7 +33,8 @@ void link_or_copy(const fs::path& from, const fs::path& to, hard_links links)
                (links == hard_links::never || ::link(from.c_str(), to.c_str()) != 0)) {
         copy_flushed(from, to);
         fs::last_write_time(to, fs::last_write_time(from));
-        // The copy of a file of root's is ours, and PostgreSQL accepts no group access to our key.
+        // The copy of a root-owned key belongs to this user, so PostgreSQL forbids group access to
+        // it.
         if (read_bytes(to, 0, 64 << 10).find("PRIVATE KEY") != std::string::npos)
             fs::permissions(to, fs::perms::group_all, fs::perm_options::remove);
     }

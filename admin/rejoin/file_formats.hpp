@@ -12,7 +12,7 @@ namespace pgtorii::admin::rejoin {
 
 enum class server_state : std::uint8_t {
     shut_down,   ///< A primary that was stopped cleanly.
-    crashed,     ///< A primary. Only its WAL shows how far it got.
+    crashed,     ///< A primary that was not stopped cleanly. Only its WAL shows its last LSN.
     in_recovery  ///< A standby, stopped cleanly or not.
 };
 
@@ -20,16 +20,16 @@ struct control_data {
     std::uint64_t system_identifier = 0;
     server_state state = server_state::shut_down;
     std::uint32_t timeline_id = 0;
-    /// The data files depend on the WAL up to here, or further if the state is `crashed`.
+    /// The data files depend on the WAL up to this LSN, or further if the state is `crashed`.
     std::uint64_t position = 0;
     std::uint64_t segment_bytes = 16 << 20;
-    std::uint64_t page_bytes = 8192;  ///< Of the WAL.
-    bool logs_hints = false;          ///< It has data checksums or wal_log_hints.
-    bool is_backup = false;  ///< It has not become consistent since a base backup or a rewind.
+    std::uint64_t page_bytes = 8192;  ///< The WAL block size.
+    bool logs_hints = false;          ///< Data checksums or wal_log_hints are on.
+    bool is_backup = false;  ///< The data is not yet consistent after a base backup or a rewind.
     friend bool operator==(const control_data&, const control_data&) = default;
 };
 
-/// Parses the untranslated output of pg_controldata. Throws failure.
+/// Parses the untranslated output of pg_controldata. Throws `failure`.
 control_data parse_control_data(std::string_view text);
 
 /// Returns the word that follows `label` in `text`, or an empty one.
@@ -52,8 +52,8 @@ std::string expand_archive_command(std::string_view text, std::string_view path)
 
 enum class data_condition : std::uint8_t {
     intact,     ///< The data files are usable. The server's own files may be missing.
-    rewinding,  ///< pg_rewind may have changed some of them.
-    unusable,   ///< Only a base backup helps.
+    rewinding,  ///< pg_rewind may have changed some data files.
+    unusable,   ///< Only a base backup can repair the data.
 };
 
 /// The record of an unfinished run. It replaces the contents of PG_VERSION: PostgreSQL then refuses
@@ -68,7 +68,7 @@ struct journal {
 };
 
 std::string format_journal(const journal& entry);
-/// Returns nullopt for an ordinary PG_VERSION. Throws failure if the journal is damaged.
+/// Returns nullopt for an ordinary PG_VERSION. Throws `failure` if the journal is damaged.
 std::optional<journal> parse_journal(std::string_view text);
 
 }  // namespace pgtorii::admin::rejoin

@@ -17,7 +17,7 @@ namespace {
 
 using paths = std::vector<fs::path>;
 
-/// Omits our temporary files.
+/// Lists a directory, without the temporary files of `pgtorii rejoin`.
 paths children_of(const action_context& context, const fs::path& parent)
 {
     paths found;
@@ -87,7 +87,8 @@ void require_removable(const fs::path& path)
     for (const auto& each : entries_of(path)) require_removable(each);
 }
 
-/// Throws failure if one of them can't be taken out of the data directory for a while.
+/// Returns the files that the action preserves. Throws `failure` if one of them cannot be moved out
+/// of the data directory temporarily.
 paths kept_files(const action_context& context)
 {
     auto kept = own_files(context);

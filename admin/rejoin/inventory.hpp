@@ -19,10 +19,10 @@ std::vector<fs::path> own_files(const action_context& context);
 /// extension may have to match the data.
 std::vector<fs::path> unknown_files(const action_context& context);
 
-/// Returns --save-dir or its default. Throws failure if an action would delete it.
+/// Returns --save-dir or its default. Throws `failure` if an action would delete it.
 fs::path save_location(const action_context& context);
 
-/// Prints what the action keeps, saves and drops. Throws failure if something can't be kept.
+/// Prints what the action keeps, saves and drops. Throws `failure` if something can't be kept.
 void review_inventory(const action_context& context, std::ostream& out);
 
 }  // namespace pgtorii::admin::rejoin

@@ -3,7 +3,8 @@
 #include "admin/rejoin/action_context.hpp"
 
 /// pg_rewind makes the whole location of a tablespace, and of a linked pg_wal, equal to the
-/// primary's. Other files there may be in use, so it is the cluster's files that step aside.
+/// primary's. Other files there may be in use and cannot be moved, so the cluster's files are moved
+/// instead.
 namespace pgtorii::admin::rejoin {
 
 /// Moves the cluster's files to a subdirectory of each location, and points the link there. The

@@ -29,7 +29,7 @@ constexpr const char* setting_names[] = {
     "port",           "fsync", "primary_conninfo", "primary_slot_name", "recovery_target_timeline",
     "restore_command"};
 
-/// Processes that have just been killed need a moment to exit.
+/// Polls `condition` for up to a second. Processes that have just been killed need time to exit.
 template <class Condition>
 bool becomes_true(Condition condition)
 {
@@ -40,7 +40,7 @@ bool becomes_true(Condition condition)
     return false;
 }
 
-/// Returns the directories that contain a server, the most likely first.
+/// Returns the directories that contain the program `postgres`, the most likely first.
 std::vector<fs::path> installations(const options& asked, const fs::path& last_program)
 {
     if (!asked.bin_directory.empty()) return {asked.bin_directory};
@@ -244,7 +244,8 @@ void local_server::read_settings(const options& asked, const start_options& last
     const auto show = [this](const char* name) {
         return show_setting(bin_directory_, arguments_, name);
     };
-    // As `pg_ctl restart` does. The file may have been copied from another server, though.
+    // Reuse the options in postmaster.opts, as `pg_ctl restart` does. That file may have been
+    // copied from another server, so verify that they lead to this data directory.
     arguments_ = {"-D", asked.directory};
     arguments_.insert(arguments_.end(), last_start.arguments.begin(), last_start.arguments.end());
     if (!leads_here(child_process{show("data_directory")}.finish())) {
@@ -264,7 +265,7 @@ void local_server::read_settings(const options& asked, const start_options& last
         add_if_set(name);
     if (major_ >= 15) add_if_set("archive_library");
     for (const auto* const name : standby_limits) add_if_set(name);
-    if (is_standby()) return;  // its recovery target is deliberate
+    if (is_standby()) return;  // a standby's recovery target is deliberate
     for (const auto* const name : recovery_targets) add_if_set(name);
     if (major_ < 16) add_if_set("promote_trigger_file");
 }

@@ -10,19 +10,20 @@
 
 namespace pgtorii::admin::rejoin {
 
-/// As root, continues as the owner of `directory`.
+/// If running as root, switches to the user that owns `directory`.
 void become_owner_of(const fs::path& directory);
 
-/// Returns the data directory for the option -D. Throws failure.
+/// Returns the data directory for the option -D. Throws `failure`.
 fs::path find_data_directory(const options& asked);
 
 /// Whether any process of the server in this data directory exists.
 bool has_processes(const fs::path& directory);
 
-/// The stopped server on this host, locked against other runs. This class changes no file.
+/// The stopped server on this host, locked against other runs of `pgtorii rejoin`. This class
+/// changes no file.
 class local_server {
 public:
-    /// Throws failure if the server is running, or if another run has locked it.
+    /// Throws `failure` if the server is running, or if another run has locked it.
     explicit local_server(const options& asked);
     /// Reads the settings again, after a change of the directory.
     void reload(const options& asked);
@@ -33,7 +34,8 @@ public:
     std::string program(std::string_view name) const { return bin_directory_ / name; }
     /// The arguments with which `postgres` finds this server's configuration.
     const std::vector<std::string>& arguments() const { return arguments_; }
-    /// The settings that matter here, as they were before an unfinished run.
+    /// Returns the settings that rejoin needs. After an interrupted run, these are the saved
+    /// values.
     const ha::conninfo_options& settings() const { return settings_; }
     /// Returns an empty value if settings() has none.
     std::string setting(const std::string& name) const;
@@ -42,7 +44,7 @@ public:
 
     /// `root` is the data directory, or the directory of the saved files.
     control_data read_control(const fs::path& root) const;
-    /// Throws failure if any process of the server exists.
+    /// Throws `failure` if any process of the server exists.
     void require_stopped() const;
 
 private:

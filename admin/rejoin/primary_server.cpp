@@ -90,7 +90,7 @@ command with_connection(std::vector<std::string> words, ha::conninfo_options con
     command made{std::move(words)};
     if (auto password = conninfo.extract("password"))
         made.environment["PGPASSWORD"] = std::move(password.mapped());
-    conninfo.erase("sslpassword");  // libpq has no variable for it
+    conninfo.erase("sslpassword");  // libpq has no environment variable for this option
     // Under any other name, pgtorii could take a replication connection for a synchronous standby.
     const bool replicates =
         conninfo.contains("replication") || made.words.front().ends_with("/pg_basebackup");
@@ -172,7 +172,7 @@ std::optional<std::string> primary_server::replication_error(ha::conninfo_option
     standby["replication"] = "true";
     standby["dbname"] = "replication";  // for the password file, as in the WAL receiver
     auto identify = with_connection({psql_, "-XqAtw", "-c", "IDENTIFY_SYSTEM", "-d"}, standby);
-    identify.environment.try_emplace("PGPASSWORD");  // the server will not have ours
+    identify.environment.try_emplace("PGPASSWORD");  // the server will not inherit this password
     identify.silence_max = query_limit;
     const auto answer = child_process{identify}.finish();
     return answer.succeeded ? std::nullopt : std::optional{answer.errors};
@@ -236,13 +236,13 @@ void primary_server::provide_slot(const std::string& name)
         const auto copy = fmt::format("SELECT pg_copy_physical_replication_slot('{}', {}, false)",
                                       temporary_slot_, quoted);
         if (child_process{psql({copy})}.finish().succeeded) return;
-        wal_holder_->finish();  // it may occupy the last free slot
+        wal_holder_->finish();  // the temporary slot may be the last one available
         wal_holder_.reset();
     }
     try {
         query(fmt::format("SELECT pg_create_physical_replication_slot({}, true)", quoted));
     } catch (const failure&) {
-        if (!has_slot(name)) throw;  // pgtorii may have created it meanwhile
+        if (!has_slot(name)) throw;  // pgtorii may have created the slot meanwhile
     }
 }
 

@@ -13,8 +13,8 @@ namespace pgtorii::admin::rejoin {
 /// Returns a command with `conninfo` as its last argument, and the password in its environment.
 command with_connection(std::vector<std::string> words, ha::conninfo_options conninfo);
 
-/// The primary. Queries go through psql, so that they authenticate exactly as pg_rewind does.
-/// All functions throw failure.
+/// The primary. Queries go through psql, so that they authenticate exactly as pg_rewind does. All
+/// functions throw `failure`.
 class primary_server {
 public:
     primary_server(std::string psql_path, const options& asked, const init::address& address);
@@ -22,7 +22,8 @@ public:
     const ha::conninfo_options& conninfo() const { return conninfo_; }
     /// Throws no_primary if the server does not answer, or is in recovery.
     primary_facts read_facts() const;
-    /// Whether the WAL file exists, and has other bytes at `offset`.
+    /// Returns true if the primary has this WAL file and its contents at `offset` differ from
+    /// `bytes`.
     bool wal_differs(const std::string& name, std::uint64_t offset, std::string_view bytes) const;
     bool has_slot(const std::string& name) const;
     /// Whether the slot is logical, or active for a client that is not named `own_name`.
@@ -34,7 +35,8 @@ public:
     /// Returns the error for a socket or other file at which pg_rewind would stop halfway; empty if
     /// there is none.
     std::string find_unreadable_file() const;
-    /// Asks any server of the cluster, with the same login. The result is empty if that fails.
+    /// Reads the replication settings of any server of the cluster, with the same login. The result
+    /// is empty if that fails.
     standby_settings read_standby_settings(const init::address& server) const;
 
     /// Keeps checkpoints from removing WAL while this object lives, if a replication slot is free.

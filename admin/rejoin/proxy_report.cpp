@@ -49,7 +49,8 @@ std::vector<pcp_client::row_reader> ask_as(std::string_view program, const init:
 proxy_report ask_proxy(const init::address& proxy, const std::string& user)
 {
     proxy_report report{.proxy = proxy, .user = user};
-    // The history comes first: a failover that ends in between then shows its new primary.
+    // Read the history before the nodes, so that a failover that ends in between shows its new
+    // primary.
     for (const auto& event : ask_as("pcp_failover_history", proxy, user)) {
         if ((event[1] == "failover" || event[1] == "switchover") && event[7] == "in progress")
             report.is_changing = true;
@@ -60,7 +61,7 @@ proxy_report ask_proxy(const init::address& proxy, const std::string& user)
     const auto& mode = settings["synchronous_mode"];
     report.has_synchronous_mode = mode == "on" || mode == "strict";
     for (const auto& node : ask_as("pcp_node_info", proxy, user)) {
-        // The numbers are those of admin/pcp/pcp_answers.cpp.
+        // The field positions and codes are those of admin/pcp/pcp_answers.cpp.
         backend found{.address = {node[0], ha::number_from<int>(node[1], 10).value_or(0)},
                       .is_up = node[2] == "1" || node[2] == "2",
                       .is_primary = node[6] == "2"};

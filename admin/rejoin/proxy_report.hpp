@@ -17,12 +17,12 @@ struct proxy_report {
     bool is_paused = false;    ///< Automatic failover is paused.
     bool has_synchronous_mode = false;
 
-    /// Returns null if there is none.
+    /// Returns null if there is no primary.
     const backend* primary() const;
     /// Returns the only backend with this port and an address of this host, or null.
     const backend* local_backend(const std::string& port) const;
-    /// Asks that pgtorii to drop the standby's new slot once it is obsolete. Returns false on
-    /// failure.
+    /// Registers the standby's new slot with pgtorii, which drops it once it is obsolete. Returns
+    /// false on failure.
     bool hand_over_slot(const backend& standby) const;
 };
 

@@ -9,7 +9,8 @@ void follow_primary(const action_context& context);
 void rewind_directory(const action_context& context);
 void take_base_backup(const action_context& context);
 
-/// Throws failure unless each tablespace of the primary has a place on this host. Changes nothing.
+/// Throws `failure` unless each tablespace of the primary has a place on this host. Changes
+/// nothing.
 void check_tablespaces(const action_context& context);
 /// Removes the files of an interrupted base backup.
 void remove_partial_backup(const action_context& context);

@@ -132,7 +132,7 @@ options parse_options(std::span<const std::string> arguments)
         default: asked.wants_help = true; break;
         }
     };
-    // The word itself may contain a password.
+    // The message omits the argument, which may contain a password.
     const auto refuse = [](bool lacks_value, const std::string&) {
         throw failure{lacks_value ? "option requires an argument: see --help"
                                   : "unrecognized option: see --help"};

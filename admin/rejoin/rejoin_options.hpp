@@ -21,7 +21,7 @@ struct options {
     std::filesystem::path save_directory;
     std::vector<init::address> proxies;  ///< An empty host is the default socket.
     std::string pcp_user;
-    ha::conninfo_options source;  ///< Without host, port and passwords.
+    ha::conninfo_options source;  ///< --conninfo, which has no host, port or password.
     std::string replication_user;
     std::string application_name;
     std::string slot;

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-/// Chooses the least action that makes a data directory a standby of the primary. No I/O.
+/// Chooses the least invasive action that makes a data directory a standby of the primary. No I/O.
 namespace pgtorii::admin::rejoin {
 
 struct primary_facts {
@@ -18,37 +18,38 @@ struct primary_facts {
     std::uint64_t position = 0;
     wal_segments segments{};
     bool writes_full_pages = true;
-    bool has_checkpoint = true;                        ///< On its current timeline.
+    bool has_checkpoint = true;  ///< The latest checkpoint is on the current timeline.
     std::map<std::string, std::string> tablespaces{};  ///< Absolute locations, by OID.
-    std::string version_directory{};                   ///< In each of those: "PG_15_202209061".
-    std::map<std::string, std::uint64_t> limits{};     ///< See standby_limits.
-    std::string read_error{};                          ///< For a file that pg_rewind would copy.
+    std::string version_directory{};  ///< The subdirectory in each tablespace: "PG_15_202209061".
+    std::map<std::string, std::uint64_t> limits{};  ///< See standby_limits.
+    std::string read_error{};  ///< Set if a file that pg_rewind would copy is unreadable.
 
-    /// Changes with each promotion.
+    /// Returns the current timeline and its starting LSN, which change with each promotion.
     std::string identity() const;
 };
 
-/// Where primary_conninfo leads.
+/// The server that primary_conninfo points to.
 enum class upstream : std::uint8_t {
-    none,     ///< Nowhere, or to a node that is down.
-    primary,  ///< Its replication slot, if it uses one, exists.
+    none,     ///< No server, or a node that is down.
+    primary,  ///< The primary, which has the standby's replication slot if one is used.
     other,    ///< A standby, an unknown address, or only the archive.
 };
 
-/// After an interruption, these describe the directory as it was before.
+/// The state of the local data directory. After an interrupted run, it is the state before that
+/// run.
 struct local_facts {
     control_data control{};
-    timeline_history history{};  ///< Of the newest WAL, which a standby may not have replayed yet.
-    wal_segments segments{};     ///< Without the files that are kept for reuse.
+    timeline_history history{};  ///< The history of the newest WAL, which may not be replayed yet.
+    wal_segments segments{};     ///< Excludes recycled segments.
     bool is_standby = false;     ///< standby.signal exists.
     bool has_archive = false;    ///< restore_command is set.
     upstream sender = upstream::none;
-    bool has_wal_past_fork = false;    ///< Also if that can't be ruled out.
+    bool has_wal_past_fork = false;    ///< WAL exists, or may exist, after the point of divergence.
     bool differs_before_fork = false;  ///< A sample of the WAL contradicts the histories.
     bool has_own_wal = true;           ///< pg_wal reaches control_data::position.
     std::optional<journal> unfinished{};
     std::string boot_id{};
-    bool rewind_has_failed = false;  ///< In this run.
+    bool rewind_has_failed = false;  ///< pg_rewind has failed in this run.
 };
 
 struct permissions {
@@ -72,10 +73,10 @@ struct plan {
     /// The primary has replaced this server, or its data is incomplete. It must stay down unless
     /// the action succeeds.
     bool forbids_start = false;
-    /// It may have WAL that the primary lacks. Connected to the primary, it would report that
-    /// position, and so confirm synchronous commits that it never receives.
+    /// The server may have WAL that the primary lacks. Connected to the primary, it would report
+    /// that LSN, and so confirm synchronous commits that it never receives.
     bool is_past_fork = false;
-    /// The history that it shares with the primary; empty if that is not known.
+    /// The timeline history that the server shares with the primary; empty if unknown.
     std::vector<timeline> common{};
 
     std::uint64_t common_end() const { return common.empty() ? 0 : common.back().end; }

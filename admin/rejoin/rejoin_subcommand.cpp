@@ -42,7 +42,8 @@ void report_error(const std::exception& wrong, std::ostream& terminal)
              << '\n';
 }
 
-/// Two servers that are promoted independently can have identical history files.
+/// Compares the last common WAL page with the primary's, because two servers that are promoted
+/// independently can have identical history files.
 bool differs_before(timeline fork, const wal_directory& wal, const local_facts& local,
                     const primary_server& source, const primary_facts& primary)
 {
@@ -60,7 +61,7 @@ bool differs_before(timeline fork, const wal_directory& wal, const local_facts& 
     return source.wal_differs(segment_name(file, control.segment_bytes), page - file.start, bytes);
 }
 
-/// Throws failure if the server would not stay a standby.
+/// Throws `failure` if the server would not stay a standby.
 void check_trigger_file(const action_context& context)
 {
     const auto& settings = context.server.settings();
@@ -192,7 +193,8 @@ private:
         if (local.sender == upstream::primary && !standby.slot.empty() &&
             !source.has_slot(standby.slot))
             local.sender = upstream::none;
-        // A failover in progress relies on the seal to keep this standby from the old primary.
+        // A failover in progress has disabled (sealed) primary_conninfo to keep this standby from
+        // the old primary, so leave the setting alone.
         const auto seal = ha::seal_of(server.settings().at("primary_conninfo"));
         if (report.is_changing && !seal.empty() && seal != own_seal) local.sender = upstream::other;
         if (decide(local, primary, asked_.allowed).what == action::rewind)
@@ -237,7 +239,8 @@ private:
         return true;
     }
 
-    /// Lists what the action would delete, and archives what must not wait for it.
+    /// Lists the files that the action affects, and archives pending WAL before the action deletes
+    /// it.
     void preserve_files(const action_context& context)
     {
         archive_backlog backlog{context};
@@ -278,7 +281,7 @@ private:
             rewind_directory(context);
             return true;
         } catch (const failure& wrong) {
-            if (!wrong.hint.empty()) throw;  // the user can correct it
+            if (!wrong.hint.empty()) throw;  // the user can correct this error
             report_error(wrong, terminal_);
             failed_source_ = context.primary.identity();
             return false;
@@ -297,7 +300,8 @@ private:
 
 int run_rejoin(std::span<const std::string> arguments, std::ostream& out, std::ostream& terminal)
 {
-    // If an ssh session or a script that reads the output ends, the server is started all the same.
+    // Keep running if the reader of the output, such as an ssh session, goes away. The server will
+    // be started afterwards in any case.
     static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
     try {
         auto asked = rejoin::parse_options(arguments);

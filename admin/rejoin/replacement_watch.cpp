@@ -11,7 +11,7 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-/// Returns the port of a server that runs as a primary and is not shutting down, or else nothing.
+/// Returns the port of a server that runs as a primary and is not shutting down, or else nullopt.
 std::optional<std::string> port_of_running_primary(const fs::path& directory)
 {
     constexpr std::size_t port_line = 3;

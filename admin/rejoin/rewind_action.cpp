@@ -91,7 +91,7 @@ private:
         return ha::lsn_from(word_after(child_process{dump}.finish().output, " redo ")).value_or(0);
     }
 
-    /// Gives pg_rewind the input of its first run again.
+    /// Restores the WAL and the control file that the interrupted pg_rewind started from.
     void prepare_repetition() const
     {
         for (const auto& each : entries_of(change_.saved() / "pg_wal"))
@@ -110,7 +110,8 @@ private:
         }
     }
 
-    /// Also removes the server's own files: pg_rewind fails on links and on read-only files.
+    /// Runs pg_rewind. Removes own_files() first, because pg_rewind fails on links and read-only
+    /// files.
     command_result pg_rewind(const char* mode, std::ostream* progress) const
     {
         change_.remove_own_files();

@@ -8,7 +8,7 @@
 namespace pgtorii::admin::rejoin {
 
 /// Finds the settings with which the server can stream, by asking the other servers. Changes
-/// nothing. All functions throw failure.
+/// nothing. All functions throw `failure`.
 class standby_choice {
 public:
     /// Starts from the server's own settings.
@@ -16,7 +16,8 @@ public:
                    const proxy_report& report);
 
     const standby_settings& settings() const { return settings_; }
-    /// Takes what is missing from the other servers, and verifies that the primary admits this one.
+    /// Copies missing settings from the other servers, and verifies that the primary accepts a
+    /// replication connection.
     void complete(std::ostream& terminal);
 
 private:

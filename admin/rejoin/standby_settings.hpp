@@ -9,7 +9,7 @@
 /// The replication settings that the server gets. No I/O.
 namespace pgtorii::admin::rejoin {
 
-/// A primary ignores these. As a standby it would stop its replay, or promote itself.
+/// A primary ignores these settings. As a standby, the server would stop replay or promote itself.
 inline constexpr const char* recovery_targets[] = {"recovery_target", "recovery_target_lsn",
                                                    "recovery_target_name", "recovery_target_time",
                                                    "recovery_target_xid"};
@@ -27,7 +27,7 @@ struct backend {
     bool is_primary = false;
     std::string id{};
 
-    /// A switchover uses the same name.
+    /// Returns the default name of the node's replication slot, which a switchover also uses.
     std::string default_slot() const { return "pgtorii_node" + id; }
 };
 
@@ -39,18 +39,20 @@ struct standby_settings {
     std::map<std::string, std::string> changes(const ha::conninfo_options& current) const;
 };
 
-/// Keeps the `current` settings, except for the address and what `asked` overrides. A server
-/// without a primary_conninfo gets `login` and `own_name`. Throws failure.
+/// Keeps the `current` settings, except for the address and what `opts` overrides. A server without
+/// a primary_conninfo gets `login` and `own_name`. Throws `failure`.
 standby_settings make_standby_settings(const ha::conninfo_options& current, const options& asked,
                                        const ha::conninfo_options& login,
                                        const init::address& primary, const std::string& own_name);
 
-/// Returns upstream::none also if the `current` settings differ from `wanted` in another way.
+/// Classifies the server that primary_conninfo points to. Also returns upstream::none if the
+/// `current` settings differ from `wanted` in more than the address.
 upstream find_upstream(const ha::conninfo_options& current, const standby_settings& wanted,
                        const std::vector<backend>& backends);
 
-/// Returns the values of primary_conninfo to try: `wanted`, and those of the `others` with its
-/// address and application_name. A server that has none prefers theirs to the superuser's login.
+/// Returns the values of primary_conninfo to try: `wanted`, and those of the `others` with the
+/// address and application_name of `wanted`. A server without a primary_conninfo tries those of the
+/// `others` before the superuser's login.
 std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& current,
                                                 const options& asked,
                                                 const ha::conninfo_options& wanted,
@@ -60,16 +62,17 @@ std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& curr
 /// `others` begins with the primary.
 bool needs_default_slot(const std::string& slot, const std::vector<standby_settings>& others);
 
-/// Throws failure if the server's recovery would stop because of the primary's `limits`.
+/// Throws `failure` if the server's recovery would stop because of the primary's `limits`.
 void check_standby_limits(const ha::conninfo_options& current,
                           const std::map<std::string, std::uint64_t>& limits);
 
 /// The value of ha::seal_option that format_sealed() writes.
 inline constexpr std::string_view own_seal = "rejoin";
 std::string format_sealed(const ha::conninfo_options& conninfo);
-/// Parses a primary_conninfo without its seal. Returns nullopt if it is malformed.
+/// Parses a primary_conninfo, ignoring the option that disables it (ha::seal_option). Returns
+/// nullopt if it is malformed.
 std::optional<ha::conninfo_options> read_unsealed(std::string_view conninfo);
-/// Whether the server must be sealed before anything can fail.
+/// Returns true if primary_conninfo must be disabled (see seal_standby()) before any step can fail.
 bool needs_seal(const local_facts& local, const plan& chosen, const ha::conninfo_options& current,
                 const std::vector<backend>& backends);
 

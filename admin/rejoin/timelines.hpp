@@ -24,7 +24,7 @@ struct timeline {
 /// The oldest timeline first, the current one last. Never empty.
 using timeline_history = std::vector<timeline>;
 
-/// Parses the history file of timeline `id`. Throws failure.
+/// Parses the history file of timeline `id`. Throws `failure`.
 timeline_history parse_history(std::string_view text, std::uint32_t id);
 std::string history_file_name(std::uint32_t id);
 
@@ -53,7 +53,7 @@ std::optional<wal_segment> first_missing_segment(const timeline_history& history
                                                  const wal_segments& present, std::uint64_t from,
                                                  std::uint64_t to, std::uint64_t segment_bytes);
 
-/// "0/3000148".
+/// Returns, for example, "0/3000148".
 std::string format_lsn(std::uint64_t lsn);
 
 }  // namespace pgtorii::admin::rejoin

@@ -20,7 +20,7 @@ public:
     }
 
     fs::path file_of(wal_segment segment) const;
-    /// Returns the files that contain WAL, without those that are kept for reuse.
+    /// Returns the segments that contain WAL, excluding recycled ones.
     wal_segments segments() const;
     /// Returns the history of the newest WAL that continues the control file's timeline.
     timeline_history history() const;
@@ -39,7 +39,7 @@ public:
     /// Returns the history files. Unless `from` is no_end, it adds the segments with the WAL from
     /// there on, and all files that are ready for archiving.
     std::set<std::string> files_from(std::uint64_t from) const;
-    /// Copies those files to `root`/pg_wal.
+    /// Copies the result of files_from() to `root`/pg_wal.
     void save(std::uint64_t from, const fs::path& root) const;
     /// Removes the WAL after `fork`, so that recovery can't replay it.
     void truncate(timeline fork) const;

@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-/// Files of this folder that the program holds: CMakeLists.txt makes the source from them.
+/// Files that are compiled into the program. CMakeLists.txt generates the definitions.
 namespace pgtorii::admin {
 
 extern const std::string_view status_page;   ///< The files of page/, joined

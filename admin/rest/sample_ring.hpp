@@ -12,7 +12,7 @@
 namespace pgtorii::admin {
 
 struct server_sample {
-    std::uint64_t statements = 0;  ///< Since the start.
+    std::uint64_t statements = 0;  ///< The total since startup.
     bool has_lag = false;
     std::int64_t lag_bytes = 0;
     std::chrono::duration<double> lag_time{};
@@ -20,8 +20,8 @@ struct server_sample {
 
 struct load_sample {
     clock::time_point time{};
-    std::uint64_t queries = 0;                  ///< Since the start.
-    std::chrono::duration<double> wait_time{};  ///< Since the start.
+    std::uint64_t queries = 0;                  ///< The total since startup.
+    std::chrono::duration<double> wait_time{};  ///< The total since startup.
     std::size_t waiting_clients = 0;
     std::map<int, server_sample> servers{};  ///< By node id.
 };

@@ -57,8 +57,8 @@ web_visitor find_visitor(const std::string& authorization, const config::setting
 
 bool is_from_other_site(const web_request& request)
 {
-    // No script can set these fields. A link to the status page changes nothing, the other site
-    // can't read the answer, and the page refuses to be framed.
+    // Scripts cannot set these headers. A link to the status page is safe: it changes nothing, the
+    // other site cannot read the response, and the page cannot be framed.
     if (request.method == "GET" && request.path == "/" && request.fetch_mode == "navigate")
         return false;
     if (!request.fetch_site.empty())

@@ -10,25 +10,26 @@
 
 namespace pgtorii::admin {
 
-/// What a client may do; each includes those before it.
+/// The access level of a client. Each level includes the previous ones.
 enum class web_right : std::uint8_t { none, read, act };
 
 struct web_visitor {
     web_right right = web_right::none;
-    std::string name{};      ///< Of a user of pcp.conf, or what stands for one.
-    bool is_denied = false;  ///< It has shown credentials, and they are wrong.
+    std::string name{};      ///< A user in pcp.conf, or a placeholder such as "(token)".
+    bool is_denied = false;  ///< The client has sent invalid credentials.
 };
 
-/// Who a client is, by the field Authorization: a user of pcp.conf with the password (Basic), or
-/// who has one of the tokens (Bearer). `load_users` is called only when it is needed.
+/// Authenticates a client by its Authorization header: a user and password from pcp.conf (Basic),
+/// or a token (Bearer). `load_users` is called only if it is needed.
 web_visitor find_visitor(const std::string& authorization, const config::settings& settings,
                          const std::function<config::pcp_users()>& load_users);
 
-/// Whether a page of another site makes this request in a user's browser, which may add the user's
-/// credentials by itself.
+/// Returns true for a cross-site request, to which a browser may add the user's credentials
+/// automatically.
 bool is_from_other_site(const web_request& request);
 
-/// Asks for credentials. A browser shows a window of its own for a page, and none for its scripts.
+/// Returns a 401 response. Its challenge makes a browser show a login dialog for a page, but not
+/// for a script's request.
 web_answer ask_for_credentials(const web_request& request);
 
 }  // namespace pgtorii::admin

@@ -18,9 +18,10 @@ namespace pgtorii::admin {
 
 struct web_call;
 
-/// "2026-11-22T21:47:30Z"; null for the epoch, which stands for "never".
+/// Returns, for example, "2026-11-22T21:47:30Z", or null for the epoch, which means "never".
 boost::json::value json_time(std::chrono::system_clock::time_point when);
-/// Null where there is none. (With braces, a json::value of another one is an array.)
+/// Returns `value` if it is present, or else null. Parentheses are required here, because braces
+/// would construct an array.
 template <class Value>
 boost::json::value json_optional(bool is_there, Value&& value)
 {
@@ -34,10 +35,10 @@ inline double json_seconds(clock::duration time)
 std::optional<std::size_t> limit_of(const web_request& request);
 web_answer invalid_limit();
 web_answer json_answer(const boost::json::value& what);
-/// How a command went: 200, or 409 with the reason.
+/// Converts the outcome of a command to status 200, or to 409 with the reason.
 web_answer answer_of(const ha::outcome& how);
 
-// The rows of web_routes, by file.
+// The handlers of web_routes(), grouped by source file.
 
 // web_servers.cpp
 runtime::awaitable<web_answer> get_servers(web_call& call);

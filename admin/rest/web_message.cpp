@@ -28,7 +28,7 @@ std::string text_of(boost::beast::string_view view)
     return {view.data(), view.size()};
 }
 
-/// Undoes %41 and the like; nullopt if a percent sign stands before anything else.
+/// Decodes percent-encoding. Returns nullopt for an invalid escape.
 std::optional<std::string> decode(std::string_view text, bool has_plus)
 {
     const auto encoded = boost::urls::make_pct_string_view(text);
@@ -91,7 +91,7 @@ web_reader::step web_reader::refuse(unsigned status, std::string_view why)
 // Boost.URL's parsers would refuse targets that clients send unescaped, such as /metrics?a[]=1.
 bool web_reader::read_target(std::string_view target)
 {
-    // The absolute form, which proxies send. Its host counts, not the field (RFC 9112, 3.2.2).
+    // Proxies send the absolute form, whose host overrides the Host header (RFC 9112, 3.2.2).
     const auto slashes = target.find("://");
     const auto scheme = lower_case(target.substr(0, slashes));
     std::string local;

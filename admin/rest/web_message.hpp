@@ -12,22 +12,24 @@
 #include <utility>
 #include <vector>
 
-/// HTTP as far as the status page, REST and metrics need it, without I/O.
+/// The subset of HTTP that the status page, REST and metrics need. No I/O.
 namespace pgtorii::admin {
 
 struct web_request {
     std::string method;
-    std::string path;                          ///< Decoded, without the query.
-    std::map<std::string, std::string> query;  ///< Decoded; of a name that stands twice the last.
+    std::string path;  ///< Decoded, without the query.
+    /// Decoded. For a repeated name, the last value wins.
+    std::map<std::string, std::string> query;
     std::string body;
     std::string authorization;
     std::string content_type;
     std::string host;
     std::string origin;
-    std::string fetch_site;  ///< Sec-Fetch-Site and Sec-Fetch-Mode: browsers send them.
+    std::string fetch_site;  ///< Browsers send Sec-Fetch-Site and Sec-Fetch-Mode.
     std::string fetch_mode;
     bool keeps_alive = false;
-    std::optional<config::ip_address> local_address{};  ///< To which the client has connected.
+    /// The address that the client connected to.
+    std::optional<config::ip_address> local_address{};
 };
 
 struct web_answer {
@@ -37,13 +39,13 @@ struct web_answer {
     std::vector<std::pair<std::string_view, std::string>> fields{};
 };
 
-/// {"error": message, "detail": detail}
+/// Returns a response with the body {"error": message, "detail": detail}.
 web_answer web_error(unsigned status, std::string_view message, std::string_view detail = {});
 
-/// The bytes of an answer. `is_head`: its body is only counted.
+/// Serializes a response. If `is_head` is true, the body is omitted but Content-Length is kept.
 std::string to_bytes(const web_answer& answer, bool keeps_alive, bool is_head);
 
-/// Finds requests in what a client has sent.
+/// Parses HTTP requests from a client's input.
 class web_reader {
 public:
     static constexpr std::uint32_t head_bytes_max = 16 * 1024;
@@ -55,16 +57,16 @@ public:
     web_reader& operator=(const web_reader&) = delete;
 
     enum class step : std::uint8_t {
-        wait,     ///< More of a request is needed.
-        invite,   ///< The client wants to hear "100 Continue" before it goes on.
-        request,  ///< request() has one.
-        refuse,   ///< refusal() says why; nothing more can be read.
+        wait,     ///< The request is incomplete.
+        invite,   ///< The client expects "100 Continue" before it sends the body.
+        request,  ///< request() has a complete request.
+        refuse,   ///< refusal() has the error response. No more input can be parsed.
     };
-    /// Takes bytes from the head of `input`.
+    /// Consumes bytes from the beginning of `input`.
     step next(std::string& input);
     const web_request& request() const { return request_; }
     const web_answer& refusal() const { return refusal_; }
-    /// A request has begun, and its end is missing.
+    /// Returns true if a request has been received in part.
     bool is_within() const;
 
 private:

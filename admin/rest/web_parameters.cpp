@@ -1,4 +1,4 @@
-// REST: the configuration, and where a statement would go under it.
+// REST: the configuration, reloading, and the routing explanation for a statement.
 
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
@@ -22,8 +22,8 @@ namespace json = boost::json;
 using config::settings;
 using runtime::awaitable;
 
-/// The three states that a parameter can be in: as it runs, as it would be after a reload, and as
-/// the file has it, which may take a restart.
+/// Three versions of the settings: the running ones, those after a reload, and those in the file,
+/// which may require a restart.
 struct parameter_states {
     const settings& running;
     const settings& reloaded;
@@ -37,7 +37,7 @@ json::object parameter_of(const parameter_states& states, const config::paramete
     const auto place = states.file.places.find(name);
     const bool is_set = place != states.file.places.end();
     const auto [file, line] = is_set ? place->second : config::setting_place{};
-    // By their values: a password shows as stars whatever it is.
+    // Compare the real values, because every password is displayed as the same asterisks.
     const auto text = [&](const settings& of) { return config::to_text(row, row.get(of, index)); };
     const bool changes = text(states.reloaded) != text(states.running);
     return {{"name", json_text(name)},

@@ -1,4 +1,4 @@
-// The status page, metrics, and what tells an orchestrator how the process is.
+// REST: the status page, metrics, and the liveness and readiness probes.
 
 #include "admin/metrics/metrics.hpp"
 #include "admin/rest/embedded_files.hpp"
@@ -20,7 +20,7 @@ using runtime::awaitable;
 
 constexpr std::string_view plain_text = "text/plain; charset=utf-8";
 
-/// Why new clients should go elsewhere; empty: they are welcome.
+/// Returns why this instance is not ready for new clients, or an empty string if it is.
 std::string_view unreadiness_of(const web_house& house)
 {
     if (house.gate.availability() == ha::availability::draining) return "draining";

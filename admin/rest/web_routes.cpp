@@ -57,11 +57,11 @@ constexpr web_route routes[] = {
     {"POST", "/api/drain", act, &drain, "drain"},
 };
 
-/// The routes that need no cluster.
+/// The routes that a witness serves, because they need no backend.
 constexpr std::string_view witness_paths[] = {"/api/problems", "/livez", "/api/watchdog",
                                               "/api/reload"};
 
-/// Whether the path fits; `id` is the number that stands for {id}.
+/// Returns true if `path` matches `pattern`, and stores the value of {id} in `id`.
 bool fits(std::string_view pattern, std::string_view path, int& id)
 {
     constexpr std::string_view mark = "{id}";
@@ -74,7 +74,7 @@ bool fits(std::string_view pattern, std::string_view path, int& id)
            std::string_view{end, path.data() + path.size()} == pattern.substr(at + mark.size());
 }
 
-/// The object that a POST carries: none at all is an empty one.
+/// Parses the body as a JSON object. An empty body counts as an empty object.
 std::optional<boost::json::object> read_body(const web_request& request)
 {
     if (request.body.empty()) return boost::json::object{};
@@ -122,7 +122,7 @@ runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& rou
         co_return answer_of(core::witness_refusal());
     web_call call{.house = house, .request = request, .id = id, .right = right, .body = {}};
     if (route.method == "POST") {
-        // A form of another page can't send this type.
+        // A cross-site HTML form cannot send this content type.
         const auto type = lower_case(request.content_type);
         if (!request.body.empty() && !type.starts_with("application/json"))
             co_return web_error(415, "request body must have content type application/json");

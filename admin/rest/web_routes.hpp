@@ -17,40 +17,41 @@
 
 namespace pgtorii::admin {
 
-/// What the answers of REST are made from.
+/// The state that all REST handlers share.
 struct web_house {
     core::operations& gate;
     core::command_line command_line;  ///< Locates the configuration files.
-    std::uint64_t scrape_count = 0;   ///< With format=pgpool2.
+    std::uint64_t scrape_count = 0;   ///< The number of scrapes with format=pgpool2.
     problems::problem_monitor problem_monitor{gate, command_line};
     sample_ring samples{};
 };
 
-/// Fills `house.samples` until it is canceled.
+/// Adds a sample to `service.samples` periodically, until the task is canceled.
 runtime::awaitable<> collect_samples(web_house& house);
 
-/// A request that has found its route.
+/// The arguments of a REST handler.
 struct web_call {
     web_house& house;
     const web_request& request;
-    int id = -1;                        ///< The number in the path.
-    web_right right = web_right::none;  ///< Of the client.
-    boost::json::object body;           ///< Of a POST.
+    int id = -1;                        ///< The value of {id} in the path.
+    web_right right = web_right::none;  ///< The client's access level.
+    boost::json::object body;           ///< The parsed body of a POST request.
 };
 
-/// One row of REST: a new request is a row here, a function, and its place in openapi.json.
+/// A REST endpoint. A new one needs a row in web_routes.cpp, a handler, and an entry in
+/// openapi.json.
 struct web_route {
     std::string_view method;
     std::string_view path;  ///< "{id}" stands for the id of a server or session.
     web_right needs;
     runtime::awaitable<web_answer> (*serve)(web_call&);
-    /// What an administrator does by it, for the log; empty for what only reads.
+    /// Describes the action for the log; empty for a read-only endpoint.
     std::string_view deed = {};
 };
 
 std::span<const web_route> web_routes();
 
-/// The route of a request. Without one: why not.
+/// The route that matches a request, or the error response if none does.
 struct found_route {
     const web_route* route = nullptr;
     int id = -1;

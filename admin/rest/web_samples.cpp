@@ -21,10 +21,10 @@ load_sample take_load_sample(const core::cluster_operations& cluster)
     const auto counters = cluster.counters();
     const auto& view = *cluster.view();
     const auto seen = cluster.details().seen;
-    // Without an answer of both servers, the view keeps the last known lag.
+    // If the primary or the standby does not respond, the view has only an outdated lag.
     const auto answers = [&seen](int id) { return seen.find(id) && seen.find(id)->answers; };
     for (const auto& node : view.nodes) {
-        if (!seen.find(node.id)) continue;  // a hole between ids
+        if (!seen.find(node.id)) continue;  // an unused node ID
         const auto& statements = counters[static_cast<std::size_t>(node.id)].statements;
         sample.servers[node.id] = {.statements = std::reduce(statements.begin(), statements.end()),
                                    .has_lag = answers(view.primary) && answers(node.id) &&

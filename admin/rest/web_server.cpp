@@ -22,9 +22,9 @@ using config::message_level;
 using runtime::awaitable;
 using runtime::tuple_token;
 
-/// From its first byte to its last, a request may take so long.
+/// The maximum time from the first to the last byte of a request.
 constexpr std::chrono::seconds request_limit{10};
-/// A connection may be silent for so long between two requests, and before the first one.
+/// The maximum idle time before the first request and between requests.
 constexpr std::chrono::seconds idle_limit{60};
 
 /// Logs a message with the client's address.
@@ -46,7 +46,7 @@ std::string too_many_rest_clients()
 
 }  // namespace
 
-/// A client, for as long as its task exists.
+/// The state of one client connection, owned by its task.
 struct web_server::client_state {
     admin_connection& connection;
     bool is_local;  // on a control socket, whose listener has checked the user
@@ -110,7 +110,8 @@ awaitable<> web_server::serve(admin_listener::client& admitted, bool is_local)
     }
 }
 
-/// Serves the client's next request, or waits for more of it. False: the connection ends with that.
+/// Serves the client's next request, or waits for more input. Returns false to close the
+/// connection.
 awaitable<bool> web_server::take_step(client_state& client)
 {
     const auto step = client.reader.next(client.input);
@@ -159,7 +160,7 @@ awaitable<web_answer> web_server::answer(client_state& client, const web_request
         visitor = {.right = web_right::act, .name = "(control socket)"};
         client.connection.is_authenticated = true;
     } else if (found.route->needs != web_right::none) {
-        // Open metrics have more to show to a client with credentials.
+        // Authenticate even with rest_open_metrics, because credentials add the pool metrics.
         visitor = find_visitor(request.authorization, *settings,
                                [this] { return config::load_pcp_conf(users_file_).users; });
         if (visitor.right < needs) co_return co_await refuse(client, request, visitor);

@@ -9,11 +9,11 @@
 
 namespace pgtorii::admin {
 
-/// Serves the status page, REST and metrics: the sockets of web_message and web_routes. Belongs to
-/// the control thread.
+/// Serves the status page, REST and metrics, performing the I/O for web_message and web_routes.
+/// Control thread only.
 class web_server {
 public:
-    /// pcp.conf is read at every login. `gate` must outlive this object.
+    /// pcp.conf is read at every login. `proxy` must outlive this object.
     web_server(core::operations& gate, const core::command_line& command_line);
 
     /// Opens the sockets, and serves clients until pgtorii stops. A witness opens only the control
@@ -34,7 +34,7 @@ private:
     web_house house_;
     std::string users_file_;
     admin_listener listener_;
-    admin_listener control_listener_;  // separate, so that a flood on the port leaves it usable
+    admin_listener control_listener_;  // separate, so that a flood on the REST port cannot block it
 };
 
 }  // namespace pgtorii::admin

@@ -1,4 +1,4 @@
-// REST: the servers, what has happened to them, and what an administrator does with them.
+// REST: server status, failover events, and the commands that manage servers.
 
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
@@ -37,7 +37,7 @@ json::object errors_of(const core::node_counts& counts)
     return {{"error", counts.of(error)}, {"fatal", counts.of(fatal)}, {"panic", counts.of(panic)}};
 }
 
-/// How far a standby is behind: in bytes, or in seconds where the delay is measured so.
+/// Adds a standby's replication lag, in bytes or in seconds depending on the configuration.
 void add_delay(json::object& server, const ha::node_view& node, const config::settings& settings,
                bool is_known)
 {
@@ -52,7 +52,7 @@ void add_delay(json::object& server, const ha::node_view& node, const config::se
     }
 }
 
-/// What a server reported before it became unreachable is not why it is down now.
+/// Returns why the node is down. For an unreachable server, an earlier reason is outdated.
 std::string_view down_reason_of(const ha::node_view& node, const ha::server_evidence& seen)
 {
     using enum ha::down_reason;
@@ -154,7 +154,7 @@ awaitable<web_answer> get_servers(web_call& call)
     const auto details = gate.cluster()->details();
     json::array servers;
     for (const auto& node : view->nodes) {
-        if (!details.seen.find(node.id)) continue;  // a hole between ids
+        if (!details.seen.find(node.id)) continue;  // an unused node ID
         servers.push_back(
             server_of(node, source, details, links, gate.cluster()->figures().busy_count(node.id)));
     }

@@ -1,4 +1,4 @@
-// REST: sessions, pools, and what keeps sessions on their connections.
+// REST: sessions, pools and pinned sessions.
 
 #include "admin/rest/web_json.hpp"
 #include "admin/rest/web_routes.hpp"
@@ -17,7 +17,7 @@ namespace {
 namespace json = boost::json;
 using runtime::awaitable;
 
-/// What a census finds of one user in one database.
+/// The client and server connection counts of one database and user.
 struct pool_sum {
     std::map<core::session_activity, std::size_t> clients;
     std::size_t waiting_count = 0;

@@ -31,7 +31,7 @@ public:
     const core::peer_address& address() const { return address_; }
     int fd() const { return socket_.get(); }
 
-    /// The connection ends `limit` from now, unless disarm() comes before.
+    /// Closes the connection after `limit`, unless disarm() is called first.
     void arm(clock::duration limit);
     void disarm();
     /// Shuts the socket down. The client's task then fails to read, and ends.
@@ -74,7 +74,7 @@ public:
     /// unauthenticated one. Returns false if none can be closed.
     bool has_room();
 
-    /// Keeps a client in the list for as long as its task exists, however that ends.
+    /// Keeps a connection in the list for the lifetime of this object.
     class entry {
     public:
         entry(admin_connection_list& list, connection_ptr who);

@@ -21,14 +21,16 @@ public:
     struct service {
         std::string_view name;  ///< For the log: "PCP", "REST" or "commands".
         runtime::log::origin origin;
-        std::function<std::string()> too_many_clients;  ///< The bytes that a refused client gets.
+        /// Returns the response for a rejected client.
+        std::function<std::string()> too_many_clients;
         std::function<runtime::awaitable<>(client&)> serve;  ///< Runs until the connection ends.
         bool is_private = false;  ///< Admits only this process's user and root.
     };
 
     explicit admin_listener(service what) : service_(std::move(what)) {}
 
-    /// Open sockets, before start(). A socket that cannot be opened is logged as a warning.
+    /// These functions must be called before start(). They log a warning if a socket cannot be
+    /// opened.
     void open_unix(const std::string& directory, int port);
     void open_control(const std::string& name);
     void open_tcp(const std::vector<std::string>& hosts, int port);

@@ -9,7 +9,7 @@ namespace {
 using ha::outcome;
 using ha::refusal;
 
-/// What can't be done at all is told as Pgpool-II does.
+/// Returns Pgpool-II's error for an invalid promotion request.
 outcome refuse_promotion(const core::operations& gate, std::optional<int> named)
 {
     const int node = named.value_or(0);

@@ -44,7 +44,7 @@ void refuse(protocol::message_buffer& out, std::string message)
     out.error_response({.sqlstate = "08P01", .message = std::move(message)});
 }
 
-/// As PgBouncer has it, a name is not folded, in double quotes or not.
+/// Removes double quotes. As in PgBouncer, a name is never case-folded.
 std::string name_of(std::string_view word)
 {
     if (word.size() < 2 || !word.starts_with('"') || !word.ends_with('"')) return std::string{word};
@@ -58,7 +58,7 @@ void console::start()
     gate_.admin_tasks().spawn([this] { return sample(); });
 }
 
-/// Twice in a period, so that the averages are never of less than half of it.
+/// Samples twice per period, so that the averages always cover at least half a period.
 awaitable<> console::sample()
 {
     runtime::timer pause{gate_.admin_tasks().home()};
@@ -124,14 +124,14 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
     encode(table, out);
 }
 
-/// Does what is asked, and returns why not; empty: it was done.
+/// Executes an administrative command. Returns the error message, or an empty string on success.
 awaitable<std::string> console::act(const core::console_question& asked, std::string verb,
                                     std::string database, protocol::message_buffer& out)
 {
     if (verb == "kill" && database.empty()) co_return "a database is required";
     if (!database.empty() && database == gate_.settings()->console_database)
         co_return fmt::format("cannot {} admin db: {}", verb, database);
-    // An alias stands for its database, with all other names of that.
+    // A command on an alias applies to the real database, including its other aliases.
     if (!database.empty()) database = config::server_database_of(*gate_.settings(), database);
     if (!database.empty() && !knows(database))
         co_return fmt::format("no such database: {}", database);
@@ -156,7 +156,7 @@ awaitable<std::string> console::act(const core::console_question& asked, std::st
     co_return std::string{};
 }
 
-/// Like PgBouncer's, it ends when its asker goes, or cancels it.
+/// As in PgBouncer, an incomplete PAUSE is undone if its client disconnects or cancels it.
 awaitable<std::string> console::pause(const core::console_question& asked, std::string database)
 {
     if (gate_.cluster()->paused() && gate_.cluster()->paused()->contains(database))
@@ -168,7 +168,8 @@ awaitable<std::string> console::pause(const core::console_question& asked, std::
     co_return "PAUSE was canceled before it completed";
 }
 
-/// Whether clients have used this database since the start: there is no list of others.
+/// Returns true if clients have used this database since startup. pgtorii has no other list of
+/// databases.
 bool console::knows(const std::string& database) const
 {
     return std::ranges::count(gate_.cluster()->figures().databases(), database,

@@ -10,16 +10,17 @@
 
 namespace pgtorii::admin {
 
-/// PgBouncer's console: the commands, columns and words of its version 1.18, for its monitors and
-/// for the habits of its users. Belongs to the control thread.
+/// An admin console with the commands, columns and messages of PgBouncer 1.18, for existing
+/// monitoring tools and users. Control thread only.
 class console {
 public:
-    /// `gate` must outlive this object.
+    /// `proxy` must outlive this object.
     explicit console(core::operations& gate) : gate_(gate) {}
 
-    /// Begins to take the figures that averages are made of.
+    /// Starts sampling the statistics from which averages are computed.
     void start();
-    /// The answer as messages, without ReadyForQuery.
+    /// Executes a command, and returns the protocol messages of the response, without
+    /// ReadyForQuery.
     runtime::awaitable<std::string> answer(core::console_question asked);
 
 private:

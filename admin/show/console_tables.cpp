@@ -150,7 +150,7 @@ result_table stats_table(const console_source& source)
                            "+total_wait_time", "+avg_xact_count", "+avg_query_count", "+avg_recv",
                            "+avg_sent", "+avg_xact_time", "+avg_query_time", "+avg_wait_time"});
     add_statistics(table, source, true, true);
-    // Until version 1.7 it had this name; Debian's exporter knows no other.
+    // PgBouncer up to 1.7 used this name for the query count, and Debian's exporter requires it.
     table.columns.emplace_back("total_requests");
     table.types.push_back(int8_oid);
     for (auto& row : table.rows) row.push_back(row[2]);
@@ -175,7 +175,7 @@ result_table averages_table(const console_source& source)
     return half_of_stats(source, false);
 }
 
-/// The columns that clients and servers have in common.
+/// Returns an empty table with the columns of SHOW CLIENTS and SHOW SERVERS.
 result_table line_table()
 {
     return table_of({"type", "user", "database", "state", "addr", "+port", "local_addr",
@@ -205,7 +205,7 @@ result_table servers_table(const console_source& source)
     const auto& nodes = source.gate.cluster()->view()->nodes;
     const auto add = [&](const std::string& user, const std::string& database, const char* state,
                          const core::link_facts& link, const std::string& client) {
-        if (link.node >= std::ssize(nodes)) return;  // a reload has removed it
+        if (link.node >= std::ssize(nodes)) return;  // a reload has removed the node
         const auto& node = nodes[static_cast<std::size_t>(link.node)];
         table.rows.push_back({"S", user, database, state, node.hostname, to_string(node.port), "",
                               "0", time_text(link.connected_at), time_text(link.leased_at), "0",

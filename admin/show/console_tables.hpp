@@ -15,18 +15,18 @@
 
 namespace pgtorii::admin {
 
-/// What the sessions of a database have done in a second, or for each transaction or query.
+/// The average statistics of one database.
 struct database_averages {
-    std::uint64_t transactions = 0;  ///< A second, as the next four.
+    std::uint64_t transactions = 0;  ///< Per second, like the next four members.
     std::uint64_t queries = 0;
     std::uint64_t received_bytes = 0;
     std::uint64_t sent_bytes = 0;
-    std::uint64_t wait_time = 0;         ///< In microseconds, as the two below.
-    std::uint64_t transaction_time = 0;  ///< Of one.
+    std::uint64_t wait_time = 0;         ///< In microseconds, like the next two members.
+    std::uint64_t transaction_time = 0;  ///< Per transaction; query_time is per query.
     std::uint64_t query_time = 0;
 };
 
-/// Makes averages over the last minute or so of counts that only grow.
+/// Computes averages of cumulative counters over about the last minute.
 class stats_period {
 public:
     static constexpr std::chrono::seconds length{60};
@@ -45,14 +45,14 @@ private:
     std::optional<sample> newer_;
 };
 
-/// What the tables are made from.
+/// The input data for the console's SHOW commands.
 struct console_source {
     const core::operations& gate;
-    const core::census* everybody = nullptr;  ///< For those that need it.
+    const core::census* everybody = nullptr;  ///< Null unless the command needs the session list.
     std::map<std::string, database_averages> averages{};
 };
 
-/// SHOW ... of the console.
+/// A SHOW command of the console.
 struct console_table {
     std::string_view name;  ///< In lower case.
     result_table (*make)(const console_source&);

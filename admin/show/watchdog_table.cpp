@@ -5,7 +5,7 @@ namespace pgtorii::admin {
 
 namespace {
 
-/// What an administrator should know of this member first.
+/// Returns the most important problem of this watchdog node, or an empty string.
 const std::string& worry_of(const ha::watchdog_report& report, const ha::watchdog_member& member)
 {
     if (member.id != report.self) return member.trouble;

@@ -19,7 +19,7 @@ constexpr std::size_t pcp_conf_bytes_max = 1 << 20;
 constexpr std::size_t hash_digits = 32;
 constexpr const char* hash_advice = "Write the hash that pgtorii passwd --pcp prints.";
 
-/// What is wrong with a line, or an entry.
+/// The result of parsing a line: an entry or an error.
 struct line_outcome {
     pcp_users::entry entry;
     problem failure{};
@@ -33,7 +33,7 @@ line_outcome read_line(std::string_view line)
     const auto user = trimmed(line.substr(0, colon));
     auto hash = trimmed(line.substr(colon + 1));
     if (const auto odd = find_odd_character(hash); odd && odd->is_blank)
-        hash = trimmed(hash.substr(0, odd->at));  // pasted with a no-break space behind it
+        hash = trimmed(hash.substr(0, odd->at));  // a pasted hash may end with a no-break space
     if (hash.size() == hash_digits + 3 && hash.starts_with("md5"))
         return {
             .entry = {},

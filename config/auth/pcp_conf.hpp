@@ -7,18 +7,20 @@
 #include <string_view>
 #include <vector>
 
-/// pcp.conf: who may administer by PCP. A line is `user:hash`, with the MD5 hash of the password
-/// alone, in 32 hex digits. Source: Pgpool-II, configuring-pcp-conf.
+/// The PCP users in pcp.conf. A line is `user:hash`, with the unsalted MD5 hash of the password in
+/// 32 hex digits.
+/// Source: Pgpool-II, configuring-pcp-conf.
 namespace pgtorii::config {
 
 class pcp_users {
 public:
     struct entry {
         std::string user;
-        secret hash;  ///< 32 hex digits in lower case, which the client's answer is made of.
+        secret hash;  ///< 32 lower-case hex digits, from which the client computes its response.
     };
 
-    /// A user may have several hashes; each of them lets him in. Valid as long as this object.
+    /// Returns the user's hashes, any of which is accepted. The views are valid as long as this
+    /// object.
     std::vector<std::string_view> hashes_of(std::string_view user) const;
 
     void add(entry made) { entries_.push_back(std::move(made)); }
@@ -31,16 +33,15 @@ private:
 struct pcp_users_outcome {
     pcp_users users;
     std::vector<diagnostic> diagnostics;  ///< An error means that the file could not be read.
-    int failure = 0;                      ///< Its errno, if the system has refused to read it.
+    int failure = 0;                      ///< The errno value if the file could not be read.
 
     bool has_errors() const { return any_error(diagnostics); }
 };
 
-/// Reads the file. A line that lets nobody in is a warning, which never shows a
-/// hash or password.
-/// Bounds: 1 MiB, 100 remarks.
+/// Reads the file. An invalid line causes a warning, which never shows a hash or password. The
+/// limits are 1 MiB and 100 diagnostics.
 pcp_users_outcome load_pcp_conf(const std::string& path);
-/// The same for a text; `name` stands for the file.
+/// Like load_pcp_conf(), but parses `text`. `name` is the file name for diagnostics.
 pcp_users_outcome load_pcp_conf_text(const std::string& name, std::string_view text);
 
 }  // namespace pgtorii::config

@@ -16,17 +16,17 @@ namespace {
 
 enum class fate : std::uint8_t {
     renamed,
-    numbered,  // the name of today has a number behind it
-    mode,      // a part of backend_clustering_mode
+    numbered,  // the current name ends with a node number
+    mode,      // replaced by backend_clustering_mode
     removed,
-    removed_unless_off,  // "on" can't be served
+    removed_unless_off,  // "on" is not supported
 };
 
 struct former_name {
     std::string_view name;
     fate what;
-    std::string_view today = {};  // its name; of a removed one a sentence, if there is more to say
-    bool is_indexed = false;      // it had a number itself: node 0 was the first of the others
+    std::string_view today = {};  // the current name or, for a removed parameter, an optional hint
+    bool is_indexed = false;      // the old name had a number, with 0 for the first remote node
 };
 
 constexpr former_name former_names[] = {
@@ -92,8 +92,8 @@ std::optional<bool> truth_of(std::string_view text)
     return std::get<bool>(*parsed);
 }
 
-/// The samples up to 4.1 named the functions of sequences. As write_function_list that would make
-/// reads of all other functions; an empty list leaves them to the catalog.
+/// The sample files up to 4.1 listed the sequence functions. In write_function_list, that value
+/// would mark all other functions as read-only, whereas an empty list consults the catalog.
 bool is_old_default(std::string_view functions)
 {
     constexpr std::array known{"currval", "lastval", "nextval", "setval"};
@@ -110,14 +110,15 @@ bool lacks_index(std::string_view name)
     return row != nullptr && row->slots == slots::backends && row->name == name;
 }
 
-/// This host was not in the list of the others: it gets the number 0 now, and they follow.
+/// The old parameters numbered only the remote nodes. The local node becomes node 0, and the other
+/// numbers increase by one.
 std::string numbered_name(const former_name& former, std::string_view name)
 {
     if (!former.is_indexed) return fmt::format("{}0", former.today);
     const auto number = name.substr(former.name.size());
     std::size_t index = 0;
     const auto read = std::from_chars(number.data(), number.data() + number.size(), index);
-    constexpr std::size_t index_limit = 1'000'000;  // far above any that is valid
+    constexpr std::size_t index_limit = 1'000'000;  // far above any valid index
     if (read.ec != std::errc{} || index >= index_limit) index = index_limit;
     return fmt::format("{}{}", former.today, index + 1);
 }
@@ -143,7 +144,8 @@ bool former_settings::is_on(std::string_view name) const
 std::optional<successor> former_settings::successor_of(const file_entry& entry) const
 {
     const auto* const former = find_former(entry.name);
-    if (former == nullptr && lacks_index(entry.name))  // up to 3.5 it was the first one
+    // Up to 3.5, a name without an index meant node 0.
+    if (former == nullptr && lacks_index(entry.name))
         return renamed(entry, fmt::format("{}0", entry.name), entry.value);
     if (former == nullptr) return reworded(entry);
     switch (former->what) {
@@ -188,11 +190,11 @@ successor former_settings::renamed(const file_entry& entry, const std::string& n
                    .hint = {}};
     const auto* const row = find_named(name).row;
     const bool is_text = row && (row->kind == kind::text || row->kind == kind::text_list);
-    if (value.empty() && !is_text) made.settings.clear();  // "other_pgpool_port0 ="
+    if (value.empty() && !is_text) made.settings.clear();  // as in "other_pgpool_port0 ="
     return made;
 }
 
-/// Old words of parameters that there still are.
+/// Replaces an obsolete keyword in the value of a current parameter.
 std::optional<successor> former_settings::reworded(const file_entry& entry)
 {
     const auto found = former_word_in(entry.name, entry.value);
@@ -202,7 +204,8 @@ std::optional<successor> former_settings::reworded(const file_entry& entry)
                      .hint = {}};
 }
 
-/// Up to 4.1 three switches made the mode; both of the main ones off was what is called raw now.
+/// Up to 4.1, three parameters determined the clustering mode. With master_slave_mode and
+/// replication_mode both off, it was the mode now called raw.
 successor former_settings::mode_of(const file_entry& entry) const
 {
     successor made{.message = fmt::format("\"{}\" was replaced by \"{}\"", entry.name, mode_name),
@@ -232,7 +235,7 @@ successor former_settings::mode_of(const file_entry& entry) const
     return made;
 }
 
-/// Up to 3.4 it was the place of the sockets of all servers without a host name.
+/// Up to 3.4, backend_socket_dir was the socket directory of all servers without a host name.
 successor former_settings::of_socket_directory(const file_entry& entry) const
 {
     auto made = of_removed(entry, {});
@@ -252,7 +255,7 @@ successor former_settings::of_removed(const file_entry& entry, std::string_view 
             .hint = std::string(hint)};
 }
 
-/// What the watchdog had from other parameters, and has from lines of its own now.
+/// Adds the watchdog settings that older versions derived from other parameters.
 void former_settings::add_watchdog_parts(const file_entry& entry, successor& made) const
 {
     if (made.settings.empty()) return;
@@ -261,7 +264,7 @@ void former_settings::add_watchdog_parts(const file_entry& entry, successor& mad
         made.message += fmt::format(", and also sets \"{}\"", name);
         made.settings.emplace_back(name, value);
     };
-    // An address for heartbeats needs a host name, which samples left empty.
+    // A heartbeat port requires a host name, which the old sample files left empty.
     const bool has_host = has("heartbeat_hostname0") || !value_of("wd_hostname").empty();
     if (entry.name == "wd_heartbeat_port" && !has_host && !is_on("use_watchdog")) {
         made.settings.clear();
@@ -272,7 +275,7 @@ void former_settings::add_watchdog_parts(const file_entry& entry, successor& mad
     if (entry.name == "wd_port") add("pgpool_port0", port);
     if (entry.name == "wd_heartbeat_port") add("heartbeat_hostname0", value_of("wd_hostname"));
     if (entry.name != "wd_hostname" || entry.value.empty() || !is_on("use_watchdog")) return;
-    // Both ports had defaults.
+    // wd_port and wd_heartbeat_port used to have defaults.
     if (!has("wd_port")) {
         add("wd_port0", "9000");
         add("pgpool_port0", port);

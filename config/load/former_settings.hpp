@@ -10,26 +10,27 @@
 #include <utility>
 #include <vector>
 
-/// Names and words that Pgpool-II had up to some version, and what stands for them today.
+/// Maps parameter names and values of older Pgpool-II versions to their current equivalents.
 /// Source: the sample files and release notes of Pgpool-II 3.0 to 4.7.
 namespace pgtorii::config {
 
-/// What stands today for a setting of an older file.
+/// The current equivalent of an obsolete setting.
 struct successor {
     severity level = severity::warning;
     std::string message;
-    /// Names and values to write in its place; with none, the line can be deleted.
+    /// The names and values to write instead. If there are none, the line can be deleted.
     std::vector<std::pair<std::string, std::string>> settings;
-    std::string hint;  ///< Where `settings` can't tell all.
+    std::string hint;  ///< Additional advice, if `settings` is not sufficient.
 };
 
-/// Looks at a whole file, since what an old name means may depend on other lines: a setting of
-/// today's name always wins over one of its old name. Entries must outlive it.
+/// Translates obsolete settings. It needs the whole file, because the meaning of an old name can
+/// depend on other lines: the current name always overrides the old one. The entries must outlive
+/// this object.
 class former_settings {
 public:
     explicit former_settings(std::span<const file_entry> entries);
 
-    /// Returns nullopt for a setting of today.
+    /// Returns nullopt if the setting is not obsolete.
     std::optional<successor> successor_of(const file_entry& entry) const;
 
 private:
@@ -44,20 +45,20 @@ private:
     successor of_removed(const file_entry& entry, std::string_view hint) const;
     void add_watchdog_parts(const file_entry& entry, successor& made) const;
 
-    std::unordered_map<std::string_view, const file_entry*> last_;  // by name
+    std::unordered_map<std::string_view, const file_entry*> last_;  // the last entry of each name
 };
 
-/// A word of an older version in a value.
+/// An obsolete keyword in a parameter value.
 struct former_word {
     std::string_view old;
     std::string_view today;
-    std::string value;  ///< The whole value with the word of today.
+    std::string value;  ///< The whole value with the keyword replaced.
 };
 
-/// Returns nullopt if there is none in this value of a parameter that there still is.
+/// Finds an obsolete keyword in the value of a current parameter. Returns nullopt if there is none.
 std::optional<former_word> former_word_in(std::string_view name, std::string_view value);
 
-/// Whether Pgpool-II once had a parameter `name`, and today neither it nor pgtorii has.
+/// Returns true if `name` is a parameter that only older versions of Pgpool-II have.
 bool is_former_name(std::string_view name);
 
 }  // namespace pgtorii::config

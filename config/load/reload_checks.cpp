@@ -13,8 +13,9 @@
 namespace pgtorii::config {
 namespace {
 
-/// Their defaults admit more clients, grant other privileges, or protect connections less. Tokens,
-/// admin_users and stats_users are not among them: deleting such a line revokes access.
+/// The defaults of these parameters admit more clients, grant other privileges, or protect
+/// connections less. Tokens, admin_users and stats_users are not listed, because deleting such a
+/// line revokes access.
 constexpr std::string_view access_parameters[] = {
     "enable_pool_hba",
     "pool_passwd",
@@ -75,7 +76,7 @@ constexpr std::string_view safety_parameters[] = {
     "server_password_command",
 };
 
-/// Fewer settings at the end of a file are often a temporary addition.
+/// Removing fewer settings from the end of a file often just undoes a temporary addition.
 constexpr std::size_t truncated_setting_count_min = 5;
 
 bool has_backend(const settings& values, std::size_t id)

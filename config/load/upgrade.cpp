@@ -16,8 +16,8 @@ namespace {
 /// A line of the new file.
 struct written_line {
     std::string text;
-    std::string old{};  ///< What stood there, if it has changed.
-    std::string why{};  ///< It has gone, or come with the line above: the reason.
+    std::string old{};  ///< The original line, if it has changed.
+    std::string why{};  ///< The reason, if the line was removed or added.
 };
 
 class upgrader {
@@ -46,8 +46,8 @@ private:
     {
         bool has_changed = false;
         std::size_t last_line = 0;
-        // From the end, so that numbers of lines stay right. Of two remarks on a line, the other
-        // one comes again if it still holds.
+        // Go backward, so that line numbers stay valid. Only one diagnostic per line is applied;
+        // any other reappears in the next round if it still holds.
         for (const auto& remark : outcome.diagnostics | std::views::reverse) {
             if (remark.file != name_ || remark.line == 0 || remark.line == last_line ||
                 !remark.instead)
@@ -72,7 +72,8 @@ private:
                       std::make_move_iterator(fresh.end()));
     }
 
-    /// Pgpool-II serves clients in plain text then, and servers with TLS; pgtorii does not start.
+    /// With ssl = on and no certificate, Pgpool-II uses TLS only to the servers, whereas pgtorii
+    /// would not start.
     bool turn_off_bare_tls(const settings& values)
     {
         if (!values.ssl || (!values.ssl_cert.empty() && !values.ssl_key.empty())) return false;
@@ -86,7 +87,7 @@ private:
             replace(i - 1, settings, why);
             return true;
         }
-        // An included file turns it on. The last line counts.
+        // An included file sets ssl = on. Override it at the end, because the last line wins.
         for (const auto& each : settings) lines_.push_back({each, each, why});
         return true;
     }

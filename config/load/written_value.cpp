@@ -54,7 +54,7 @@ std::string without(std::string_view text, char c)
     return made;
 }
 
-/// "1,000" and "12,345,678": a comma before each three digits.
+/// Returns true for numbers with thousands separators, such as "1,000" and "12,345,678".
 bool has_grouped_thousands(std::string_view text, char separator)
 {
     constexpr std::size_t group = 3;
@@ -75,7 +75,7 @@ std::string_view without_quotes(std::string_view text)
     return has_quotes ? text.substr(1, text.size() - 2) : text;
 }
 
-/// Without what ends a value in other languages, and comments of theirs.
+/// Removes the terminators and comments of other languages: ";", ",", "//" and "--".
 std::string_view without_end_marks(std::string_view text)
 {
     for (const std::string_view mark : {" //", " --"}) text = text.substr(0, text.find(mark));
@@ -98,7 +98,8 @@ bool is_own_unit(unit native, std::string_view suffix)
     return false;
 }
 
-/// PostgreSQL's unit for what people write; empty for what may mean two things, as "m" does.
+/// Returns PostgreSQL's unit for a common spelling, or an empty string for an ambiguous one like
+/// "m".
 std::string_view unit_of_word(std::string_view word)
 {
     struct spelling {
@@ -137,7 +138,7 @@ std::optional<std::string> meant_value(std::string_view name, std::string_view t
     const bool is_empty_text =
         is_text(row) && bare.size() == 2 && bare.find_first_not_of(quotes) == bare.npos;
     if (is_empty_text && (row == nullptr || is_taken(*row, name, ""))) return "";
-    // Items of a list, each in quotes.
+    // Accept a list whose items are quoted individually.
     if (row != nullptr && row->kind == kind::text_list && row->patterns == pattern_syntax::names &&
         plain.find_first_of(quotes) != std::string::npos)
         std::erase_if(plain, [](char c) { return c == '\'' || c == '"'; });
@@ -172,7 +173,7 @@ bool is_read_as_meant(std::string_view name, std::string_view text, std::string_
     if (text == "*") return true;
     if (row == nullptr) return false;
     if (row->kind == kind::boolean) {
-        // Pgpool-II takes every word that it does not know for "on", and the quote for one.
+        // Pgpool-II reads any unknown word as "on", and treats the double quote as such a word.
         const auto parsed = parse_value(*row, name, value);
         return text.starts_with('"') && parsed.has_value() && std::get<bool>(*parsed);
     }

@@ -7,31 +7,31 @@
 
 namespace pgtorii::config {
 
-/// `name = value` as it is written in a file: texts in quotes, others in quotes where they need
-/// them.
+/// Formats `name = value` for a configuration file. Strings are always quoted, and other values
+/// only if necessary.
 std::string written_setting(std::string_view name, std::string_view value);
 
-/// Reads what stands behind a name and is no value by the grammar ("9999;", "0,5", "\"x\"", "2
-/// min") as its writer has meant it, and returns the value. Only a value that the parameter takes
-/// is returned; nullopt if there is none, or more than one.
+/// Guesses the intended value of a syntactically invalid one ("9999;", "0,5", "\"x\"", "2 min").
+/// Returns nullopt if no reading is valid for the parameter, or if the text is ambiguous.
 std::optional<std::string> meant_value(std::string_view name, std::string_view text);
 
-/// Whether Pgpool-II reads this text, which stands without single quotes, as `value`, the one that
-/// was meant: a lone star, a number with its own unit behind a blank ("30 s"), "on" in double
-/// quotes.
+/// Returns true if Pgpool-II reads `text`, which has no single quotes, as the intended `value`.
+/// This holds for a lone asterisk, a number followed by a space and the parameter's own unit ("30
+/// s"), and "on" in double quotes.
 bool is_read_as_meant(std::string_view name, std::string_view text, std::string_view value);
 
-/// Whether a whole number like "1.000" is a thousand for some and one for others.
+/// Returns true for a number like "1.000", which means one or a thousand depending on the locale.
 bool is_ambiguous_number(std::string_view text);
 
-/// "Write port = 9999." for these lines, without values that are secrets; "Delete it." for none.
+/// Returns a hint such as "Write port = 9999.", with secrets masked. If `lines` is empty, the hint
+/// is to delete the line.
 std::string advice_to_write(std::span<const std::string> lines);
 
-/// Whether the parameter's value is a password or a key, or `text`, a command for one, has one in
-/// it (PGPASSWORD=...): no message may show it.
+/// Returns true if messages must not show the value, because the parameter is a password or key, or
+/// `text` contains one (PGPASSWORD=...).
 bool holds_secret(std::string_view name, std::string_view text);
 
-/// Whether any text is a value of the parameter. True for an unknown one.
+/// Returns true if the parameter is a string or a list, or is unknown.
 bool takes_text(std::string_view name);
 
 }  // namespace pgtorii::config

@@ -27,7 +27,8 @@ found_parameter find(std::string_view name)
     return {find_indexed(name.substr(0, digits)), index};
 }
 
-/// Whether the line gives this value when it is read. A quote behind a backslash can't be written.
+/// Returns true if parsing the line yields `value` again. A quote after a backslash cannot be
+/// written.
 bool is_read_again(const std::string& written, std::string_view value)
 {
     lexer input(written);
@@ -51,7 +52,8 @@ std::optional<problem> conf_writer::set(const std::string& name, const std::stri
                         name),
             "Write it without a backslash."};
     if (auto wrong = assign(values_, *row, index, name, value)) return wrong;
-    // A quote in the comment could end a value that has a backslash before its own.
+    // If the value ends with a backslash, a quote in the comment could be read as its closing
+    // quote.
     std::erase(remark, '\'');
     if (!remark.empty()) text += fmt::format("  # {}", printable(remark));
     const auto same = std::ranges::find_if(

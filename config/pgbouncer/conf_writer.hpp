@@ -16,12 +16,12 @@ namespace pgtorii::config {
 /// parameter table.
 class conf_writer {
 public:
-    /// Writes `name = value`, with `remark` as a comment behind it; a second line of the name takes
-    /// the place of the first. Returns what is wrong with the value; then nothing is written.
+    /// Adds `name = value` with an optional trailing comment, replacing an earlier line for that
+    /// name. If the value is invalid, returns the error and adds nothing.
     std::optional<problem> set(const std::string& name, const std::string& value,
                                std::string remark = {});
 
-    /// What has been written so far.
+    /// Returns the settings that have been added so far.
     const settings& values() const { return values_; }
     std::string text() const;
 

@@ -13,26 +13,27 @@
 
 namespace pgtorii::config {
 
-/// The number that `text` is to PgBouncer: decimal, or octal or hexadecimal by its head.
+/// Parses an integer as PgBouncer does: decimal, octal with a leading 0, or hexadecimal with 0x.
 std::optional<std::int64_t> whole_number(std::string_view text);
 
-/// A pgbouncer.ini on its way into a pgpool.conf: what has been read, and what is written so far.
+/// The state of a conversion: the settings of pgbouncer.ini, and the pgpool.conf generated so far.
 class pgbouncer_conversion {
 public:
     explicit pgbouncer_conversion(const ini_file& file);
 
-    /// The last line of a setting in [pgbouncer], or null.
+    /// Returns the last line of a setting in [pgbouncer], or null.
     const ini_entry* find(std::string_view name) const;
-    /// Its value, or PgBouncer's default.
+    /// Returns the value of a setting, or PgBouncer's default.
     std::string_view value(std::string_view name) const;
     std::int64_t number(std::string_view name) const;
 
-    /// Sets a parameter for a setting of [pgbouncer]. Without `value` it gets the setting's.
+    /// Sets `parameter` for a setting of [pgbouncer]. Without `value`, the setting's value is
+    /// copied.
     void put(std::string_view setting, const std::string& parameter);
     void put(std::string_view setting, const std::string& parameter, const std::string& value);
-    /// The same for a line. A value that can't be taken over is a warning.
+    /// Sets `parameter` for any line. A value that cannot be imported causes a warning.
     void put(const ini_entry& from, const std::string& parameter, const std::string& value);
-    /// Sets a parameter that no line of the file is about.
+    /// Sets a parameter that corresponds to no line of pgbouncer.ini.
     void add(const std::string& parameter, const std::string& value, std::string remark);
 
     void fail(const ini_entry& where, std::string message, std::string hint = {});
@@ -50,22 +51,22 @@ private:
     std::vector<diagnostic> remarks_;
 };
 
-/// How clients and pgtorii itself log in.
+/// The generated authentication files.
 struct pgbouncer_logins {
     std::string hba;  ///< pool_hba.conf
     std::vector<password_change> passwords;
 };
 
-/// How PgBouncer looks up the users of one database whom auth_file does not know.
+/// The settings with which PgBouncer looks up users of one database that are not in auth_file.
 struct user_lookup {
-    std::string user;  ///< Empty: it does not.
+    std::string user;  ///< auth_user; empty if users are not looked up.
     std::string query;
-    std::string database;  ///< Empty: the answer is the same in all. "*": that of the client.
+    std::string database;  ///< Empty if any database will do; "*" for the client's database.
     bool operator==(const user_lookup&) const = default;
 };
 
 user_lookup lookup_of(const pgbouncer_conversion& made, const pgbouncer_database& database);
-/// The one that pgtorii takes over, for all databases: that of the first line that has one.
+/// Returns the lookup of the first database that has one. pgtorii uses it for all databases.
 user_lookup first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster);
 /// Whether the users of first_lookup() may connect to this database.
 bool uses_first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
@@ -77,25 +78,25 @@ struct hba_source {
     std::string text;
 };
 
-/// The text of a pool_hba.conf that lets in nobody whom PgBouncer refuses. `users`: those of
-/// auth_file. `own_rules`: with auth_type = hba.
+/// Returns a pool_hba.conf that accepts no client that PgBouncer rejects. `users` are the names in
+/// auth_file. `own_rules` is set if auth_type is hba.
 std::string convert_hba(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
                         const std::vector<std::string>& users,
                         const std::optional<hba_source>& own_rules);
 
-/// Takes over who gets in, and with which secrets. `main_file` is the pgbouncer.ini.
+/// Converts the authentication settings and passwords. `main_file` is the path of pgbouncer.ini.
 pgbouncer_logins convert_logins(pgbouncer_conversion& made, const std::string& main_file,
                                 const pgbouncer_cluster& cluster, const std::string& pool_passwd,
                                 const file_source& source);
 
-/// Takes over which database names clients may ask for, and the database and user that each stands
-/// for on the servers.
+/// Converts the database names that clients may request, and their mapping to a database and user
+/// on the servers.
 void convert_names(pgbouncer_conversion& made, const pgbouncer_cluster& cluster);
 
-/// Takes over how connections are encrypted. `main_file` is the pgbouncer.ini.
+/// Converts the TLS settings. `main_file` is the path of pgbouncer.ini.
 void convert_tls(pgbouncer_conversion& made, const std::string& main_file);
 
-/// Takes over how many connections there are to the servers, and who shares them.
+/// Converts the pool modes, pool sizes and connection limits.
 void convert_pools(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
                    const ini_file& file, const std::vector<password_change>& users);
 

@@ -12,7 +12,8 @@
 namespace pgtorii::config {
 namespace {
 
-/// Collects the servers of a cluster, from one database to those that share a server or a name.
+/// Collects the servers of a cluster by following the entries that share a server or a database
+/// name.
 class cluster_search {
 public:
     explicit cluster_search(std::span<const pgbouncer_database> all) : all_(all)
@@ -61,7 +62,8 @@ public:
     }
 
 private:
-    /// Each list is looked at once: thousands of lines may share a server.
+    /// Returns and clears a list, so that it is visited once: thousands of lines may share a
+    /// server.
     template <class Lists, class Key>
     static std::vector<const pgbouncer_database*> take(Lists& lists, const Key& key)
     {

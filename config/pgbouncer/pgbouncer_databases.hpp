@@ -12,10 +12,10 @@
 namespace pgtorii::config {
 
 struct server_address {
-    std::string host;  ///< Or the directory of its Unix socket.
+    std::string host;  ///< A host name, or the directory of a Unix socket.
     std::string port;
 
-    /// The same for all addresses of a server on this machine.
+    /// Returns a key that identifies the server. All local addresses with the same port are equal.
     std::string key() const;
     std::string text() const;
 };
@@ -28,27 +28,29 @@ struct pgbouncer_database {
 
     const std::string& name() const { return entry->name; }
     bool is_fallback() const { return entry->name == "*"; }
-    /// An option's value, or an empty one.
+    /// Returns the value of an option, or an empty string.
     std::string_view option(std::string_view name) const;
-    /// Its name at the servers; "*" for the fallback.
+    /// Returns the database name on the servers; "*" for the fallback entry.
     std::string_view name_at_servers() const;
 };
 
-/// `sockets`: the directory of the Unix sockets of servers without a host.
+/// `sockets` is the Unix socket directory for an entry without a host.
 pgbouncer_database database_of(const ini_entry& entry, std::vector<connection_option> options,
                                const std::string& sockets);
 
 /// The servers of one cluster, and the databases on them.
 struct pgbouncer_cluster {
-    std::vector<server_address> servers;  ///< Each once.
+    std::vector<server_address> servers;  ///< Without duplicates.
     std::vector<const pgbouncer_database*> databases;
-    std::vector<const pgbouncer_database*> others;  ///< On other servers.
-    /// Which has made the servers of two lines one cluster, by its name there; null: none.
+    std::vector<const pgbouncer_database*> others;  ///< The databases on other servers.
+    /// The first entry whose servers were added to the cluster because of a shared database name,
+    /// or null.
     const pgbouncer_database* link = nullptr;
 };
 
-/// The cluster of the first database: a database of one name on several servers is taken for a
-/// primary and its standbys. With `wanted`, names of lines, it is the servers of these alone.
+/// Returns the cluster of the first database. Servers that have a database of the same name are
+/// assumed to be a primary and its standbys. If `wanted` names entries, only their servers are
+/// used.
 pgbouncer_cluster choose_cluster(std::span<const pgbouncer_database> all,
                                  std::span<const std::string> wanted);
 

@@ -20,7 +20,6 @@ constexpr int ini_files_max = 1'000;
 constexpr int ini_depth_max = 10;
 constexpr std::string_view blanks = " \t";
 
-/// Takes blanks off the head of `text`.
 void skip_blanks(std::string_view& text)
 {
     text.remove_prefix(std::min(text.find_first_not_of(blanks), text.size()));
@@ -34,8 +33,8 @@ bool has_control_character(std::string_view text)
     });
 }
 
-/// Takes a text in `quote`s off the head of `rest`, which begins with one; two of them are one.
-/// Returns nullopt if it has no end.
+/// Removes the quoted string at the start of `rest`, and returns its contents. A doubled quote is a
+/// literal one. Returns nullopt if the closing quote is missing.
 std::optional<std::string> take_quoted(std::string_view& rest, char quote)
 {
     std::string text;
@@ -101,7 +100,7 @@ private:
             const auto end = line.find(']');
             if (end == line.npos) return fail(where, "the section has no closing bracket");
             section_ = line.substr(1, end - 1);
-            line = trimmed(line.substr(end + 1));  // PgBouncer goes on behind it, too
+            line = trimmed(line.substr(end + 1));  // PgBouncer also parses the rest of the line
         }
     }
 
@@ -121,7 +120,7 @@ private:
             line.remove_prefix(entry.name.size());
         }
         skip_blanks(line);
-        // No word of it: it may be the second half of a line with a password.
+        // The message does not quote the line, which may be the second half of one with a password.
         if (entry.name.empty() || !line.starts_with('='))
             return fail(where, "the line is not in the format name = value",
                         "Put a name in single quotes if it contains characters other than letters, "
@@ -154,12 +153,12 @@ private:
     bool is_stopped_ = false;
 };
 
-/// How pool_passwd writes a secret of PgBouncer's.
+/// Converts a secret from auth_file to pool_passwd format.
 secret field_of(const std::string& text)
 {
     const auto kind = password_entry_of(text).kind;
     if (kind == password_kind::md5 || kind == password_kind::scram) return secret{text};
-    auto field = "TEXT" + text;  // also of a password that begins with AES
+    auto field = "TEXT" + text;  // even if the password begins with AES
     secret made{field};
     wipe(field);
     return made;
@@ -204,7 +203,7 @@ std::optional<std::vector<connection_option>> parse_connection_string(std::strin
 userlist read_userlist(const std::string& name, std::string_view text)
 {
     constexpr std::size_t user_bytes_max = 127;
-    constexpr std::size_t secret_bytes_max = 2'000;  // pool_passwd has lines of 4 KiB
+    constexpr std::size_t secret_bytes_max = 2'000;  // a pool_passwd line is limited to 4 KiB
     userlist made;
     file_text lines(text);
     std::size_t number = 0;
@@ -229,7 +228,7 @@ userlist read_userlist(const std::string& name, std::string_view text)
             warn("the line is too long and is ignored");
         } else {
             made.names.push_back(*user);
-            // An empty one lets nobody in.
+            // No client can log in with an empty password.
             if (!password->empty()) made.entries.push_back({*user, field_of(*password)});
         }
         if (password) wipe(*password);

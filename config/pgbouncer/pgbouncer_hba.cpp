@@ -27,7 +27,7 @@ std::string hba_name(std::string_view name)
     return made + '"';
 }
 
-/// The method that an auth_type is in pool_hba.conf.
+/// Returns the pool_hba.conf method for an auth_type.
 std::string method_of(std::string_view auth_type, std::string_view ldap_options)
 {
     if (auth_type == "plain") return "password";
@@ -37,7 +37,7 @@ std::string method_of(std::string_view auth_type, std::string_view ldap_options)
     return std::string{auth_type};
 }
 
-/// The parts of `text` between separators that are in no quotes, up to a comment.
+/// Splits `text` at unquoted separators, and stops at a comment.
 std::vector<std::string> hba_parts(std::string_view text, std::string_view separators)
 {
     std::vector<std::string> parts{""};
@@ -45,7 +45,7 @@ std::vector<std::string> hba_parts(std::string_view text, std::string_view separ
     for (const char c : text) {
         if (c == '"') is_within = !is_within;
         if (!is_within && c == '#') break;
-        // A list goes on behind a comma and a blank.
+        // A list continues after a comma that is followed by a space.
         if (is_within || separators.find(c) == separators.npos)
             parts.back() += c;
         else if (!parts.back().ends_with(','))
@@ -62,7 +62,7 @@ bool is_hba_method(std::string_view field)
     return std::ranges::find(methods, field) != methods.end();
 }
 
-/// Whether PgBouncer matches clients by this address, with the mask behind it if there is one.
+/// Returns true if PgBouncer can match clients against this address. `next` may be its netmask.
 bool is_plain_network(const std::string& field, const std::string& next)
 {
     const auto slash = field.find('/');
@@ -72,7 +72,8 @@ bool is_plain_network(const std::string& field, const std::string& next)
     const auto mask = ip_address::parse(next);
     const auto bits = slash == field.npos ? std::nullopt : whole_number(field.substr(slash + 1));
     if (!bits && (!mask || mask->bytes().size() != bytes.size())) return false;
-    // With a bit beyond the mask it matches nobody there, and the whole network here.
+    // An address with bits outside the mask matches no client in PgBouncer, but the whole network
+    // in pgtorii.
     for (std::size_t i = 0; i < bytes.size(); ++i) {
         const auto kept = bits ? 0xff00 >> std::clamp(*bits - static_cast<std::int64_t>(8 * i),
                                                       std::int64_t{0}, std::int64_t{8})
@@ -82,7 +83,8 @@ bool is_plain_network(const std::string& field, const std::string& next)
     return true;
 }
 
-/// The part of a record that means more here than to PgBouncer 1.18. Empty: there is none.
+/// Returns the part of a record that matches more clients in pgtorii than in PgBouncer 1.18, or an
+/// empty string.
 std::string unsupported_part(const std::vector<std::string>& fields, std::size_t method_at)
 {
     for (const std::size_t at : {1U, 2U}) {
@@ -145,13 +147,14 @@ public:
     }
 
 private:
-    /// Where a method accepts only the users of auth_file.
+    /// The databases in which a method must be restricted to the users in auth_file.
     struct user_limit {
         bool is_default = false;
-        std::vector<std::string> exceptions;  ///< The databases for which the opposite holds.
+        /// The databases to which `is_default` does not apply.
+        std::vector<std::string> exceptions;
     };
 
-    /// `named`: the databases of a record.
+    /// `named` lists the databases of the record.
     user_limit limit_of(std::string_view method, const std::vector<std::string>& named) const
     {
         const auto is_limited = [&](const pgbouncer_database* each) {
@@ -175,20 +178,21 @@ private:
         return limit;
     }
 
-    /// Whether this method would let in users whom PgBouncer refuses, because neither auth_file nor
-    /// auth_query knows them. auth_query runs for all databases here, or for none.
+    /// Returns true if this method would accept users that PgBouncer rejects because neither
+    /// auth_file nor auth_query has them. In pgtorii, auth_query applies to all databases or to
+    /// none.
     bool needs_file_user(const pgbouncer_database& database, std::string_view method) const
     {
         if (method.starts_with("pam") || method.starts_with("ldap") || method == "reject")
             return false;
         const bool has_no_password = method == "trust" || method == "cert";
-        // With a server user, no server finds out that the client's user does not exist.
+        // With user= in the entry, the server never checks that the client's user exists.
         if (with_lookup_.contains(&database))
             return has_no_password && !database.option("user").empty();
         return has_no_password || method == "password" || !with_lookup_.empty();
     }
 
-    /// Those users of auth_file that a field of auth_hba_file names.
+    /// Returns the users in auth_file that match a user field of auth_hba_file.
     std::string file_users_in(std::string_view field) const
     {
         const auto named = hba_parts(field, ",");
@@ -264,7 +268,7 @@ private:
                           bool is_limited) const
     {
         if (!is_limited) return fmt::format("{}", fmt::join(fields, " "));
-        // The others must not go on to a later record.
+        // Reject the other users, so that they do not match a later record.
         auto others = rejecting_record(fields, method_at);
         fields[2] = file_users_in(fields[2]);
         return fields[2].empty() ? others : fmt::format("{}\n{}", fmt::join(fields, " "), others);

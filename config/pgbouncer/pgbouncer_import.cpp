@@ -19,7 +19,7 @@
 namespace pgtorii::config {
 namespace {
 
-/// A name of SQL, in double quotes where it needs them.
+/// Returns an SQL identifier, quoted if necessary.
 std::string sql_name(std::string_view name)
 {
     const bool is_plain = !name.empty() && std::ranges::all_of(name, [](char c) {
@@ -37,7 +37,7 @@ std::string replaced(std::string text, std::string_view mark, const std::string&
     return at == text.npos ? text : text.replace(at, mark.size(), by);
 }
 
-/// The seconds that `text` is to PgBouncer, which takes fractions, too.
+/// Parses a number of seconds, which may be fractional as in PgBouncer.
 std::optional<double> seconds_of(std::string_view text)
 {
     double made = 0;
@@ -104,11 +104,11 @@ private:
             if (row == nullptr)
                 made_.warn(entry, fmt::format("{} is not recognized and is ignored",
                                               in_quotes(entry.name)));
-            else if (made_.find(entry.name) == &entry)  // the last line counts
+            else if (made_.find(entry.name) == &entry)  // the last line wins
                 carry(*row, entry);
         } else if (entry.section == "databases" || entry.section == "users") {
             check_options(entry);
-        } else if (entry.section != "peers") {  // one process needs none
+        } else if (entry.section != "peers") {  // a single process needs no peers
             made_.warn(entry, fmt::format("section {} is not recognized: the line is ignored",
                                           in_quotes(entry.section)));
         }
@@ -123,7 +123,8 @@ private:
                                           in_quotes(entry.name)),
                               "Put a value that contains spaces in single quotes.");
         for (const auto& [name, value] : *options) {
-            // What follows such a blank is read as a part of the value, as a user= or dbname= is.
+            // A non-ASCII space does not end a value, so a following user= or dbname= would be
+            // lost.
             const auto text =
                 name == "password" && value.find('=') == value.npos ? name : name + value;
             const auto odd = name.ends_with("_query") ? std::nullopt : find_odd_character(text);
@@ -164,7 +165,7 @@ private:
         const auto seconds = seconds_of(entry.value);
         if (!seconds) return fail_value(entry, "a number of seconds");
         constexpr double thousand = 1000;
-        // Not 0 for a moment: that would be no limit at all.
+        // Round up, because 0 would disable the timeout.
         const auto value =
             row.how == carrying::milliseconds
                 ? fmt::format("{:.0f}", std::ceil(*seconds * thousand))
@@ -172,7 +173,7 @@ private:
         made_.put(entry, std::string{row.parameter}, value);
     }
 
-    /// PgBouncer does not load such a file.
+    /// An invalid value is an error, because PgBouncer also rejects such a file.
     void fail_value(const ini_entry& entry, std::string_view wanted)
     {
         made_.fail(entry, fmt::format("the value of {} is not {}", entry.name, wanted));
@@ -189,7 +190,7 @@ private:
         made_.warn(entry, fmt::format("{} has no equivalent in pgtorii", what), printable(hint));
     }
 
-    /// What has no counterpart in the connection string of a line.
+    /// Warns about the options in a connection string that have no equivalent.
     void remark_on_options(const ini_entry& entry)
     {
         const bool is_database = entry.section == "databases";
@@ -206,7 +207,7 @@ private:
         }
     }
 
-    /// PgBouncer's defaults hold, where ours are others.
+    /// Writes PgBouncer's defaults where those of pgtorii differ.
     void carry_defaults()
     {
         for (const auto& row : pgbouncer_rows()) {
@@ -232,7 +233,7 @@ private:
             if (is_new)
                 databases_.push_back(std::move(database));
             else
-                databases_[place->second] = std::move(database);  // the last line counts
+                databases_[place->second] = std::move(database);  // the last line wins
         }
     }
 
@@ -283,7 +284,7 @@ private:
         made_.add("causal_reads", "global", "reads see earlier writes");
     }
 
-    /// Names of our own beside PgBouncer's files: it may run at the same time.
+    /// Uses PgBouncer's directories but other file names, because both programs may run at once.
     void write_files()
     {
         const std::string sockets{made_.value("unix_socket_dir")};

@@ -43,7 +43,8 @@ public:
     }
 
 private:
-    /// Reads a file that a setting names. Returns false with a warning if there is none.
+    /// Reads the file that a setting names. Returns false if the setting is empty or, with a
+    /// warning, if the file is unreadable.
     bool read(std::string_view setting, std::string& path, std::string& bytes)
     {
         const auto* const entry = made_.find(setting);
@@ -74,7 +75,7 @@ private:
                        "Add each user to pool_passwd: pgtorii passwd -m -u NAME -f pgpool.conf");
     }
 
-    /// The passwords in the lines of databases are for the servers, and let no client in.
+    /// Passwords in [databases] are used to log in to the servers, not to authenticate clients.
     void add_server_passwords()
     {
         for (const auto* const each : cluster_.databases) {
@@ -104,7 +105,7 @@ private:
 
     std::string auth_user() const { return first_lookup(made_, cluster_).user; }
 
-    /// One that is there for certain.
+    /// Returns a database that is known to exist.
     std::string known_database() const
     {
         for (const auto* const each : cluster_.databases) {
@@ -154,7 +155,7 @@ private:
         });
     }
 
-    /// pgtorii asks servers for their role. Any user can, whose password is known.
+    /// Chooses sr_check_user. Any user with a known password can detect a server's role.
     void write_check_user()
     {
         std::vector<std::string> names{auth_user(), std::string{option_of_first("user")}};
@@ -162,8 +163,7 @@ private:
         std::erase(names, "");
         if (names.empty()) return;
         const auto rank = [&](const std::string& each) {
-            // Users of the console may be unknown to the servers, which perhaps ask for no
-            // password.
+            // Console users come last: the servers may not know them, and may require no password.
             return std::pair{!has_password(each), is_of_console(each)};
         };
         const auto& user = *std::ranges::min_element(names, {}, rank);

@@ -29,7 +29,7 @@ public:
         const bool has_fallback = fallback != served.end();
         if (served.empty() && !cluster_.databases.empty())
             made_.fail(*cluster_.databases.front()->entry, "no database accepts clients");
-        // A line of its own keeps a name from the fallback, also where it is left out.
+        // The fallback never applies to a name with its own entry, even if that is not imported.
         std::vector<std::string> names;
         for (const auto* const each : has_fallback ? refused : served)
             names.push_back(checked(*each, each->name()));
@@ -53,7 +53,8 @@ private:
         return false;
     }
 
-    /// A name that a list would read as another one could open a database that was closed.
+    /// Returns `name`, and reports an error if a list parameter would misread it. That could grant
+    /// access to another database.
     std::string checked(const pgbouncer_database& of, std::string_view name)
     {
         if (name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
@@ -64,7 +65,8 @@ private:
         return std::string{name};
     }
 
-    /// "name:value" for each line that has this option, or that lacks what the fallback has.
+    /// Returns "name:value" for each entry with this option, and "name:*" for each entry that must
+    /// not inherit it from the fallback.
     std::vector<std::string> pairs_of(std::string_view option,
                                       const std::vector<const pgbouncer_database*>& served,
                                       const pgbouncer_database* fallback)
@@ -91,8 +93,8 @@ private:
         if (made_.remarks().size() > count) made_.remarks().back().level = severity::error;
     }
 
-    /// Lines that led to a primary and to its standby are alike behind pgtorii. Which is which, the
-    /// file does not say.
+    /// Entries for a primary and for its standby behave alike in pgtorii. The file does not show
+    /// which server is the standby, so each server gets a warning.
     void warn_of_standby_lines(const std::vector<const pgbouncer_database*>& served)
     {
         if (cluster_.servers.size() < 2) return;

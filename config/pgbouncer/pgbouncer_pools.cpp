@@ -10,11 +10,11 @@
 namespace pgtorii::config {
 namespace {
 
-/// What a server with max_connections = 100 has for clients: three are kept for superusers, and
-/// pgtorii takes up to six.
+/// The connections left for clients with max_connections = 100: three are reserved for superusers,
+/// and pgtorii uses up to six itself.
 constexpr std::int64_t connections_usual = 91;
 
-/// "name:value" pairs, as the parameters that end in _list have them.
+/// Builds the "name:value" pairs of a *_list parameter.
 class pair_list {
 public:
     pair_list(pgbouncer_conversion& made, std::string_view parameter)
@@ -23,7 +23,7 @@ public:
     {
     }
 
-    /// The first pair of a name counts.
+    /// The first pair for a name wins.
     void add(const ini_entry& from, std::string_view name, std::string_view value)
     {
         if (name.empty() || name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
@@ -50,7 +50,7 @@ class pool_converter {
 public:
     pool_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster) : made_(made)
     {
-        // Of two lines for one database, the one that has its name counts.
+        // If two entries lead to one database, the entry with the database's own name wins.
         for (const bool has_other_name : {false, true}) {
             for (const auto* const each : cluster.databases) {
                 if (each->is_fallback())
@@ -84,7 +84,7 @@ public:
         std::int64_t most = 0;
         for (const auto* const each : databases_) most = std::max(most, pool_size_of(*each));
         if (fallback_) most = std::max(most, pool_size_of(*fallback_));
-        // PgBouncer takes 0 for any number.
+        // In PgBouncer, 0 means unlimited.
         if (most <= 0) most = connections_usual;
         const auto pools = std::clamp<std::int64_t>(connections_usual / most, 1, 4);
         made_.add("num_init_children", std::to_string(most),
@@ -111,7 +111,7 @@ private:
         return whole_number(database.option(name)).value_or(0);
     }
 
-    /// With its reserve: connections are made only when clients wait.
+    /// Includes the reserve pool, because pgtorii opens connections only when clients wait.
     std::int64_t pool_size_of(const pgbouncer_database& database) const
     {
         const auto own = number_of(database, "pool_size");
@@ -121,7 +121,7 @@ private:
                (reserve > 0 ? reserve : made_.number("reserve_pool_size"));
     }
 
-    /// 0: none.
+    /// Returns the connection limit of the database, or 0 for none.
     std::int64_t limit_of(const pgbouncer_database& database, std::int64_t most) const
     {
         const auto own = number_of(database, "max_db_connections");
@@ -168,7 +168,7 @@ void convert_users(pgbouncer_conversion& made, const ini_file& file,
     limits.write("max_user_connections");
 }
 
-/// Converts a limit on clients, which [pgbouncer] has as a default and `section` for single names.
+/// Converts a client limit that has a default in [pgbouncer] and overrides in `section`.
 void convert_client_limits(pgbouncer_conversion& made, const ini_file& file,
                            std::string_view section, const std::string& setting,
                            std::string_view parameter)

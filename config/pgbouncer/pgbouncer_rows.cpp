@@ -14,7 +14,7 @@ constexpr std::string_view for_one_pool =
     "The setting can only apply to all databases. Set it in [pgbouncer].";
 
 constexpr pgbouncer_row rows[] = {
-    // Where clients connect.
+    // Client connections.
     {pgbouncer, "listen_addr", text, "", "listen_addresses"},
     {pgbouncer, "listen_port", number, "6432", "port"},
     {pgbouncer, "unix_socket_dir", together, "/tmp"},
@@ -26,7 +26,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "listen_backlog", needless},
     {pgbouncer, "so_reuseport", needless},  // one process uses all cores
     {pgbouncer, "tcp_defer_accept", needless},
-    {pgbouncer, "peer_id", needless},  // a cancel request finds its session
+    {pgbouncer, "peer_id", needless},  // one process receives all cancel requests
 
     // Pools.
     {pgbouncer, "pool_mode", together, "session"},
@@ -50,8 +50,8 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "server_round_robin", needless},
     {pgbouncer, "pool_idle_timeout", needless},
     {pgbouncer, "autodb_idle_timeout", needless},
-    {pgbouncer, "max_prepared_statements", needless},    // they always work
-    {pgbouncer, "ignore_startup_parameters", needless},  // servers get all of them
+    {pgbouncer, "max_prepared_statements", needless},    // prepared statements always work
+    {pgbouncer, "ignore_startup_parameters", needless},  // all are passed to the servers
     {pgbouncer, "track_extra_parameters", needless},
     {pgbouncer, "disable_pqexec", missing, "0", "",
      "To prevent SQL injection, applications must pass values as query parameters."},
@@ -67,11 +67,11 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "transaction_timeout", missing, "0", "",
      "Set it in PostgreSQL 17 or later, for a database or a role: ALTER DATABASE ... SET "
      "transaction_timeout = '{value}s'."},
-    {pgbouncer, "query_wait_notify", needless},  // they always get a NOTICE
+    {pgbouncer, "query_wait_notify", needless},  // waiting clients always get a NOTICE
     {pgbouncer, "cancel_wait_timeout", needless},
     {pgbouncer, "suspend_timeout", needless},
 
-    // Who gets in.
+    // Authentication.
     {pgbouncer, "auth_type", together, "md5"},
     {pgbouncer, "auth_file", together, ""},
     {pgbouncer, "auth_hba_file", together, ""},
@@ -104,7 +104,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "server_tls_cert_file", together, ""},
     {pgbouncer, "server_tls_ca_file", together, ""},
     {pgbouncer, "server_tls_protocols", together, "secure"},
-    {pgbouncer, "server_tls_ciphers", needless},  // the servers have a list of their own
+    {pgbouncer, "server_tls_ciphers", needless},  // the servers restrict the ciphers themselves
     {pgbouncer, "server_tls13_ciphers", needless},
 
     // The log and the process.
@@ -112,11 +112,12 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "pidfile", together, ""},
     {pgbouncer, "syslog", number, "0"},
     {pgbouncer, "syslog_facility", together, "daemon"},
-    {pgbouncer, "syslog_ident", needless},  // two programs of one name can't be told apart
+    // The logs of the two programs must stay distinguishable.
+    {pgbouncer, "syslog_ident", needless},
     {pgbouncer, "log_connections", flag, "1", "log_connections"},
     {pgbouncer, "log_disconnections", flag, "1", "log_disconnections"},
     {pgbouncer, "log_pooler_errors", needless},
-    {pgbouncer, "log_stats", needless},  // the status page and metrics have them
+    {pgbouncer, "log_stats", needless},  // see the status page and the metrics
     {pgbouncer, "stats_period", needless},
     {pgbouncer, "verbose", needless},
     {pgbouncer, "application_name_add_host", flag, "0", "application_name_add_host"},
@@ -141,7 +142,7 @@ constexpr pgbouncer_row rows[] = {
     {pgbouncer, "tcp_keepintvl", number, "0", "tcp_keepalives_interval"},
     {pgbouncer, "tcp_user_timeout", number, "0", "tcp_user_timeout"},
 
-    // In the connection strings of [databases].
+    // Options in [databases].
     {databases, "host", together},
     {databases, "port", together, "5432"},
     {databases, "dbname", together},
@@ -171,7 +172,7 @@ constexpr pgbouncer_row rows[] = {
     {databases, "application_name", missing, "", "",
      "Servers see the client's application_name. Set PGAPPNAME on the client."},
 
-    // In those of [users].
+    // Options in [users].
     {users, "pool_mode", together},
     {users, "max_user_connections", together},
     {users, "pool_size", missing, "", "", "Use max_user_connections instead."},

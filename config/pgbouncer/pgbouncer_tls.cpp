@@ -15,7 +15,7 @@ struct version_word {
     std::string_view ours;
 };
 
-/// From the oldest one on.
+/// Sorted from oldest to newest.
 constexpr std::array versions{
     version_word{"tlsv1.0", "TLSv1"},
     version_word{"tlsv1.1", "TLSv1.1"},
@@ -37,7 +37,7 @@ std::size_t oldest_version(std::string_view list)
     return found == versions.size() ? secure : found;
 }
 
-/// Words for lists of ciphers, which OpenSSL doesn't know.
+/// Returns true for PgBouncer's names of cipher lists, which OpenSSL does not know.
 bool is_shortcut(std::string_view ciphers)
 {
     constexpr std::array<std::string_view, 8> words{"default",  "secure", "compat", "legacy",
@@ -69,7 +69,8 @@ public:
         put_file("client_tls_cert_file", "ssl_cert");
         put_file("client_tls_key_file", "ssl_key");
         const auto auth = lower_case(made_.value("auth_type"));
-        // Where it is set, a client's certificate has to be good.
+        // Set ssl_ca_cert only if needed, because it makes pgtorii reject invalid client
+        // certificates.
         if (mode.starts_with("verify") || auth == "cert" || auth == "hba")
             put_file("client_tls_ca_file", "ssl_ca_cert");
         if (!is_shortcut(made_.value("client_tls_ciphers")))
@@ -87,7 +88,7 @@ public:
         if (mode == "allow") mode = "prefer";
         made_.put("server_tls_sslmode", "backend_ssl_mode", mode);
         if (mode == "disable") return false;
-        // Where an authority is set, pgtorii verifies in every mode.
+        // If a CA is set, pgtorii verifies the server's certificate in every mode.
         if (mode.starts_with("verify")) {
             if (made_.value("server_tls_ca_file").empty())
                 made_.add("backend_ssl_ca_cert", "system", "server_tls_ca_file is not set");
@@ -98,7 +99,7 @@ public:
         return true;
     }
 
-    /// pgtorii has one setting for both sides.
+    /// pgtorii has one minimum TLS version for clients and servers, so the older one is used.
     void write_version(bool has_clients, bool has_servers)
     {
         constexpr std::string_view names[] = {"client_tls_protocols", "server_tls_protocols"};

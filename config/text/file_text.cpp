@@ -20,7 +20,7 @@ constexpr std::string_view save_as_text = "Save the file as plain text in UTF-8.
 constexpr std::string_view save_as_utf8 = "Save the file as UTF-8.";
 constexpr std::string_view unpack = "Decompress the file first.";
 
-// UTF-32 stands before UTF-16, whose mark it begins with.
+// UTF-32 must come first, because its byte order mark begins with that of UTF-16.
 constexpr std::array foreign_formats{
     foreign_format{{"\xff\xfe\0\0", 4}, "in UTF-32", save_as_utf8},
     foreign_format{{"\0\0\xfe\xff", 4}, "in UTF-32", save_as_utf8},
@@ -38,7 +38,7 @@ constexpr std::array foreign_formats{
     foreign_format{"<html", "a web page", "Download the raw file."},
 };
 
-/// Without a mark, UTF-16 shows by its zero bytes: nearly every second one of an ASCII text.
+/// Detects UTF-16 without a byte order mark: in ASCII text, nearly every second byte is zero.
 bool looks_like_utf16(std::string_view bytes)
 {
     constexpr std::size_t sample_bytes = 512;
@@ -50,7 +50,7 @@ bool looks_like_utf16(std::string_view bytes)
     return least == 0 && most >= zeros_min && most * 3 >= sample.size();
 }
 
-/// Some programs write one more each time.
+/// Removes all leading byte order marks. Some programs add one each time they save a file.
 std::string_view without_mark(std::string_view bytes)
 {
     while (bytes.starts_with(byte_order_mark)) bytes.remove_prefix(byte_order_mark.size());
@@ -59,7 +59,7 @@ std::string_view without_mark(std::string_view bytes)
 
 std::optional<problem> refusal_of(std::string_view bytes)
 {
-    bytes = without_mark(bytes);  // an editor may have put it before anything
+    bytes = without_mark(bytes);  // an editor may have added a byte order mark to any format
     const auto refuse = [](std::string_view name, std::string_view advice) {
         return problem{fmt::format("the file is {}", name), std::string(advice)};
     };
@@ -77,7 +77,7 @@ file_text::file_text(std::string_view bytes) : rest_(bytes), refusal_(refusal_of
     if (refusal_) rest_ = {};
     rest_ = without_mark(rest_);
     if (rest_.find('\n') == rest_.npos && rest_.find('\r') != rest_.npos) line_end_ = '\r';
-    // Editors of DOS end a text with Ctrl-Z.
+    // DOS editors end a file with Ctrl-Z.
     constexpr char text_end = '\x1a';
     if (rest_.size() > 1 && rest_.back() == text_end && rest_[rest_.size() - 2] == line_end_)
         rest_.remove_suffix(1);
@@ -89,7 +89,7 @@ std::optional<std::string_view> file_text::next_line()
     const auto end = rest_.find(line_end_);
     auto line = rest_.substr(0, end);
     rest_.remove_prefix(end == rest_.npos ? rest_.size() : end + 1);
-    while (line.ends_with('\r')) line.remove_suffix(1);  // two, where it was converted twice
+    while (line.ends_with('\r')) line.remove_suffix(1);  // a file that was converted twice has two
     return line;
 }
 

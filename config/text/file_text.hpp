@@ -8,24 +8,24 @@
 
 namespace pgtorii::config {
 
-/// The lines of a configuration file, as editors of all systems save it: a byte order mark is
-/// skipped, and a line ends with \n, \r\n, or \r where the file has no \n. Views into `bytes`,
-/// which must outlive it.
+/// Splits a configuration file from any operating system into lines. A byte order mark is skipped.
+/// A line ends with \n, with \r\n, or with \r if the file has no \n. The lines point into `bytes`,
+/// which must outlive this object.
 class file_text {
 public:
     explicit file_text(std::string_view bytes);
 
-    /// The bytes are no text that can be read here (UTF-16, a compressed file, a web page): what
-    /// they are, and what to do. There are no lines then.
+    /// Returns an error if the file has an unsupported format, such as UTF-16, gzip or HTML. Such a
+    /// file has no lines.
     const std::optional<problem>& refusal() const { return refusal_; }
 
-    /// The next line without its end, or nullopt behind the last one. A newline that ends the file
-    /// begins no line.
+    /// Returns the next line without its terminator, or nullopt at the end. A final newline does
+    /// not begin another line.
     std::optional<std::string_view> next_line();
 
-    /// All that next_line() has not returned yet.
+    /// Returns the text that next_line() has not consumed yet.
     std::string_view rest() const { return rest_; }
-    /// What ends a line of `rest()`: \n or \r.
+    /// Returns the line terminator of the file: \n or \r.
     char line_end() const { return line_end_; }
 
 private:

@@ -51,7 +51,7 @@ struct windows_character {
     char32_t point;
 };
 
-// Those of Windows-1252 that are odd and whose code point is not their byte.
+// The typographic characters of Windows-1252 whose code point differs from their byte value.
 constexpr std::array windows_characters{
     windows_character{0x82, 0x201a}, windows_character{0x84, 0x201e},
     windows_character{0x8b, 0x2039}, windows_character{0x91, 0x2018},
@@ -62,7 +62,7 @@ constexpr std::array windows_characters{
 
 char32_t windows_point(unsigned char byte)
 {
-    constexpr unsigned char first_same = 0xa0;  // from there on as in ISO 8859-1
+    constexpr unsigned char first_same = 0xa0;  // from here on, the same as ISO 8859-1
     const auto* const found = std::ranges::find(windows_characters, byte, &windows_character::byte);
     if (found != windows_characters.end()) return found->point;
     return byte >= first_same ? byte : U'\0';
@@ -95,7 +95,7 @@ std::string utf8_text(char32_t point)
     return made;
 }
 
-/// With the character itself where there is something to see.
+/// Describes the character for a message, and shows it if it is visible.
 std::string name_of(const odd_range& range, char32_t point)
 {
     const bool is_seen = range.like != likeness::blank && range.like != likeness::nothing;

@@ -7,24 +7,24 @@
 
 namespace pgtorii::config {
 
-/// A character that word processors, web pages and phones put in the place of a plain one: a curly
-/// quote, a no-break space, a long dash.
+/// A character that word processors, web pages and phones substitute for an ASCII one, such as a
+/// curly quote, a no-break space or a long dash.
 struct odd_character {
     std::size_t at = 0;      ///< Offset of its first byte.
     std::size_t length = 0;  ///< In bytes.
     std::string name;        ///< For a message: "a no-break space (U+00A0)".
-    std::string_view plain;  ///< What stands for it in a configuration file; may be empty.
-    bool is_blank = false;   ///< It looks like a blank, or like nothing.
+    std::string_view plain;  ///< The ASCII replacement; may be empty.
+    bool is_blank = false;   ///< The character looks like a space or is invisible.
 };
 
-/// The first odd character of `text`, which is in UTF-8 or, where its bytes are no UTF-8, in
-/// Windows-1252. A backtick counts as one.
+/// Finds the first such character, or backtick, in `text`. Bytes that are not valid UTF-8 are read
+/// as Windows-1252.
 std::optional<odd_character> find_odd_character(std::string_view text);
 
-/// `text` with plain characters in the place of odd ones.
+/// Returns `text` with these characters replaced by their ASCII equivalents.
 std::string with_plain_characters(std::string_view text);
 
-/// Bytes of the character of UTF-8 at the head of `text`; 0 if there is none.
+/// Returns the length of the first UTF-8 character of `text`, or 0 if it is missing or invalid.
 std::size_t utf8_length(std::string_view text);
 
 /// Whether all of `text` is UTF-8.
