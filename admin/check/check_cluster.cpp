@@ -85,7 +85,7 @@ private:
     {
         say(level, place_of(of_.node(on->node)), message, hint);
     }
-    void say(const problems::problem& what) { found_.push_back(as_finding(of_, what, of_.file)); }
+    void say(const problems::problem& item) { found_.push_back(as_finding(of_, item, of_.file)); }
 
     void check_budgets()
     {

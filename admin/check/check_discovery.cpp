@@ -15,24 +15,24 @@
 namespace pgtorii::admin::check {
 namespace {
 
-runtime::awaitable<ha::discovery_answer> ask_source(runtime::executor home, const configuration& of,
-                                                    const runtime::tls_contexts& tls)
+runtime::awaitable<ha::discovery_answer>
+ask_source(runtime::executor executor, const configuration& of, const runtime::tls_contexts& tls)
 {
     const auto& values = of.values;
     const int port = values.backend_discovery_port;
     if (values.backend_discovery == config::discovery_source::dns) {
-        ha::dns_source names{home};
+        ha::dns_source names{executor};
         co_return co_await names.ask(values.backend_discovery_hostname, port);
     }
     if (values.backend_discovery == config::discovery_source::query) {
-        ha::query_source rows{home};
+        ha::query_source rows{executor};
         auto answer = co_await rows.ask(of.node(of.cluster.flagged_primary()), tls.servers,
                                         values.backend_discovery_query, port);
         rows.close();
         co_return answer;
     }
     const auto answers =
-        co_await ha::ask_each_patroni(home, values.patroni_urls.items, tls.patroni);
+        co_await ha::ask_each_patroni(executor, values.patroni_urls.items, tls.patroni);
     auto answer = ha::choose_answer(answers, {});
     if (auto conflict = ha::describe_different_clusters(answers); !conflict.empty())
         answer = {.failure = std::move(conflict)};
@@ -47,9 +47,9 @@ runtime::awaitable<> store_answer(runtime::awaitable<ha::discovery_answer> reque
     passwords.stop();
 }
 
-bool repeats_a_node(const ha::server_evidence& server, const ha::cluster_evidence& seen)
+bool repeats_a_node(const ha::server_evidence& server, const ha::cluster_evidence& evidence)
 {
-    return std::ranges::any_of(seen.servers, [&server](const ha::server_evidence& other) {
+    return std::ranges::any_of(evidence.servers, [&server](const ha::server_evidence& other) {
         return other.answers && (!other.config.is_discovered || other.id() < server.id()) &&
                other.facts.start_time == server.facts.start_time &&
                other.facts.system_identifier == server.facts.system_identifier;
@@ -88,11 +88,11 @@ std::vector<config::diagnostic> discover_servers(configuration& of,
 std::vector<config::diagnostic> verify_discovered(configuration& of, cluster_facts& facts)
 {
     std::vector<config::diagnostic> found;
-    const auto seen = evidence_of(of, facts);
-    const auto* const primary = seen.find(of.cluster.flagged_primary());
-    for (const auto& each : seen.servers) {
+    const auto evidence = evidence_of(of, facts);
+    const auto* const primary = evidence.find(of.cluster.flagged_primary());
+    for (const auto& each : evidence.servers) {
         if (!each.config.is_discovered || !each.answers) continue;
-        if (!repeats_a_node(each, seen)) {
+        if (!repeats_a_node(each, evidence)) {
             const auto problem = primary ? problems::find_unverified(each, primary) : std::nullopt;
             if (!problem) continue;
             found.push_back(as_finding(of, *problem, of.file));

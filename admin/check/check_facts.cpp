@@ -30,11 +30,11 @@ std::vector<login> logins_at(const configuration& of, const ha::node_config& nod
 ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& facts,
                                  clock::time_point when)
 {
-    ha::cluster_evidence seen;
-    seen.started = when;
-    for (const auto& node : of.cluster.nodes) seen.servers.push_back({.config = node});
+    ha::cluster_evidence evidence;
+    evidence.started = when;
+    for (const auto& node : of.cluster.nodes) evidence.servers.push_back({.config = node});
     for (const auto& each : facts.servers) {
-        auto& server = seen.servers.at(static_cast<std::size_t>(each.node));
+        auto& server = evidence.servers.at(static_cast<std::size_t>(each.node));
         const auto verdict = each.look.seen.verdict;
         server.facts = each.look.seen.facts;
         if (each.rights) {
@@ -49,7 +49,7 @@ ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& f
         server.progress.answered_at = when;
         server.progress.answer_ended = server.progress.writable_since = when + clock::duration{1};
     }
-    return seen;
+    return evidence;
 }
 
 bool recovers(const config::settings& values)

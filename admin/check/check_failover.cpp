@@ -9,9 +9,9 @@ namespace {
 
 using config::severity;
 
-void check_restart(const ha::cluster_evidence& seen, std::vector<config::diagnostic>& found)
+void check_restart(const ha::cluster_evidence& evidence, std::vector<config::diagnostic>& found)
 {
-    for (const auto& each : seen.servers) {
+    for (const auto& each : evidence.servers) {
         if (each.answers && !each.facts.may_alter_system)
             found.push_back(
                 finding(severity::error, place_of(each.config),
@@ -29,12 +29,12 @@ std::vector<config::diagnostic> check_failover(const configuration& of, const cl
         found.push_back(finding(severity::error, of.file, "could not query Patroni: " + failure,
                                 "Correct patroni_urls."));
     const auto& rules = of.cluster.failover;
-    const auto seen = evidence_of(of, facts);
-    const auto primary = std::ranges::find_if(seen.servers, &ha::server_evidence::is_writable);
-    if (!rules.promotes() || primary == seen.servers.end()) return found;
-    if (const auto none = problems::find_zero_priorities(seen))
+    const auto evidence = evidence_of(of, facts);
+    const auto primary = std::ranges::find_if(evidence.servers, &ha::server_evidence::is_writable);
+    if (!rules.promotes() || primary == evidence.servers.end()) return found;
+    if (const auto none = problems::find_zero_priorities(evidence))
         found.push_back(as_finding(of, *none, of.file));
-    if (!rules.restart_command.empty()) check_restart(seen, found);
+    if (!rules.restart_command.empty()) check_restart(evidence, found);
     for (const auto& each : facts.servers) {
         if (rules.moves_standbys() && each.rights && each.rights->is_alter_system_off) {
             found.push_back(

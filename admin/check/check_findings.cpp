@@ -28,16 +28,16 @@ std::string cause_of(const ha::observation& seen)
     return seen.failure.message();
 }
 
-config::diagnostic as_finding(const configuration& of, const problems::problem& what,
+config::diagnostic as_finding(const configuration& of, const problems::problem& item,
                               const std::string& file)
 {
-    auto place = what.node < 0 ? file : place_of(of.node(what.node));
-    const auto hint = problems::hint_for_manager(of, what.hint);
+    auto place = item.node < 0 ? file : place_of(of.node(item.node));
+    const auto hint = problems::hint_for_manager(of, item.hint);
     // A detail that is a full sentence precedes the hint. A server error is appended to the
     // message.
-    if (what.detail.ends_with('.') && !what.detail.ends_with("..."))
-        return finding(what.level, std::move(place), what.message, what.detail + ' ' + hint);
-    return finding(what.level, std::move(place), what.message + ": " + what.detail, hint);
+    if (item.detail.ends_with('.') && !item.detail.ends_with("..."))
+        return finding(item.level, std::move(place), item.message, item.detail + ' ' + hint);
+    return finding(item.level, std::move(place), item.message + ": " + item.detail, hint);
 }
 
 std::vector<config::diagnostic> as_findings(const configuration& of,

@@ -22,7 +22,7 @@ std::string place_of(const ha::node_config& node);
 std::string cause_of(const ha::observation& seen);
 
 /// Returns a problem as a finding on its node, or else on `file`.
-config::diagnostic as_finding(const configuration& of, const problems::problem& what,
+config::diagnostic as_finding(const configuration& of, const problems::problem& item,
                               const std::string& file);
 
 /// Converts several problems to findings, with pgpool.conf as the file.

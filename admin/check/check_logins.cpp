@@ -70,7 +70,7 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
                                      const secret_facts& secret)
 {
     const auto& seen = secret.seen;
-    const auto who = config::in_quotes(secret.user);
+    const auto quoted_user = config::in_quotes(secret.user);
     const auto say = [&](severity level, std::string_view message, std::string_view hint) {
         return finding(level, of.passwd_file, message, hint);
     };
@@ -80,7 +80,7 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
         return say(severity::error,
                    fmt::format("SCRAM verifier of user {} differs from the one on node {}, so the "
                                "user cannot log in",
-                               who, node.id),
+                               quoted_user, node.id),
                    advice);
     }
     if (seen.verdict != verdict::refused || secret.kind == core::credential::kind::verifier)
@@ -89,8 +89,8 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
         const bool is_md5 = secret.kind == core::credential::kind::md5;
         return say(
             severity::error,
-            fmt::format("could not log in with the stored password of user {} on node {}: {}", who,
-                        node.id,
+            fmt::format("could not log in with the stored password of user {} on node {}: {}",
+                        quoted_user, node.id,
                         is_md5 ? "an MD5 hash cannot be used for SCRAM-SHA-256 authentication"
                                : cause_of(seen)),
             is_md5 ? advice
@@ -99,8 +99,8 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
     if (seen.sqlstate == "28P01") {
         return say(
             severity::error,
-            fmt::format("could not log in with the stored password of user {} on node {}: {}", who,
-                        node.id, cause_of(seen)),
+            fmt::format("could not log in with the stored password of user {} on node {}: {}",
+                        quoted_user, node.id, cause_of(seen)),
             advice);
     }
     // pg_hba.conf may admit the user to other databases than the one that was tried.
@@ -108,7 +108,8 @@ std::optional<diagnostic> finding_of(const configuration& of, const ha::node_con
     if (seen.sqlstate == "28000") {
         return say(
             severity::error,
-            fmt::format("user {} could not log in to node {}: {}", who, node.id, cause_of(seen)),
+            fmt::format("user {} could not log in to node {}: {}", quoted_user, node.id,
+                        cause_of(seen)),
             fmt::format(
                 "Remove the user from pool_passwd, or run CREATE ROLE {} LOGIN on the primary.",
                 sql_name(secret.user)));

@@ -122,7 +122,8 @@ private:
             auto& server = facts_.servers.emplace_back();
             server.node = node.id;
         }
-        for (auto& server : facts_.servers) visits_.spawn([this, &server] { return ask(server); });
+        for (auto& server : facts_.servers)
+            visits_.spawn([this, &server] { return probe_server(server); });
         for (const auto& each : other_watchdog_nodes())
             visits_.spawn([this, each] { return reach_watchdog_node(each); });
         for (const auto& each : of_.values.peer_hosts)
@@ -185,7 +186,7 @@ private:
             const auto& known =
                 each.is_for_servers ? users_->server_credentials : users_->credentials;
             const auto as = client_login_of(each.user, *known.at(each.user));
-            auto seen = co_await look(candidate.node, as, ha::look_for::life);
+            auto seen = co_await probe(candidate.node, as, ha::look_for::life);
             if (seen.verdict == ha::verdict::answered) continue;
             candidate.rehearsal.rejected_client = {each.user, std::move(seen)};
             break;
@@ -291,7 +292,7 @@ private:
         return node;
     }
 
-    awaitable<ha::observation> look(int id, const ha::check_login& as, ha::look_for what)
+    awaitable<ha::observation> probe(int id, const ha::check_login& as, ha::look_for what)
     {
         const auto node = node_of(id, as);
         co_return co_await probe_once(home_, node, what, tls_);
@@ -302,17 +303,17 @@ private:
         return ask_for_challenge(home_, node_of(facts_.asked_node, as), tls_);
     }
 
-    awaitable<void> ask(server_facts& server)
+    awaitable<void> probe_server(server_facts& server)
     {
         const auto logins = logins_at(of_, of_.node(server.node));
         server.look.by = logins.front();
-        server.look.seen = co_await look(server.node, logins.front().as, ha::look_for::role);
+        server.look.seen = co_await probe(server.node, logins.front().as, ha::look_for::role);
         if (server.look.seen.verdict == ha::verdict::absent) co_return;
         if (server.look.seen.verdict == ha::verdict::answered) co_await ask_rights(server);
         for (std::size_t i = 1; i < logins.size(); ++i) {
             attempt tried;
             tried.by = logins[i];
-            tried.seen = co_await look(server.node, tried.by.as, ha::look_for::life);
+            tried.seen = co_await probe(server.node, tried.by.as, ha::look_for::life);
             const bool is_gone = tried.seen.verdict == ha::verdict::absent;
             server.others.push_back(std::move(tried));
             if (is_gone) co_return;
@@ -440,7 +441,7 @@ private:
             auto& seen = facts_.command_logins[user];
             const ha::check_login as{user, own.database, {}, application_name};
             if (clock::now() < deadline)
-                seen = co_await look(facts_.asked_node, as, ha::look_for::life);
+                seen = co_await probe(facts_.asked_node, as, ha::look_for::life);
             else
                 ++facts_.untried_secret_count;
         }
@@ -486,7 +487,7 @@ private:
         tried.user = user;
         tried.kind = known.what();
         const auto as = client_login_of(user, known);
-        tried.seen = co_await look(facts_.asked_node, as, ha::look_for::life);
+        tried.seen = co_await probe(facts_.asked_node, as, ha::look_for::life);
         // A SCRAM verifier cannot be used to log in, so it is compared with the server's instead.
         const auto own = known.verifier();
         if (tried.kind != kind::verifier || tried.seen.verdict != ha::verdict::refused || !own)

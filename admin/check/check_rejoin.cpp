@@ -71,8 +71,8 @@ std::vector<config::diagnostic> check_rejoin_credentials(const configuration& of
         node.health_login = {.user = user,
                              .database = node.login.database,
                              .password = std::string{password->view()}};
-        const auto seen = run_blocking<ha::observation>([&](runtime::executor home) {
-            return probe_once(home, node, ha::look_for::life, tls);
+        const auto seen = run_blocking<ha::observation>([&](runtime::executor executor) {
+            return probe_once(executor, node, ha::look_for::life, tls);
         });
         if (seen.verdict == ha::verdict::answered) continue;
         found.push_back(finding(config::severity::error, place_of(node),

@@ -22,11 +22,13 @@ public:
 
     std::vector<config::diagnostic> take()
     {
-        const auto seen = evidence_of(of_, facts_);
-        const auto primary = std::ranges::find_if(seen.servers, &ha::server_evidence::is_writable);
-        const bool may_fail_over = of_.cluster.failover.promotes() && primary != seen.servers.end();
+        const auto evidence = evidence_of(of_, facts_);
+        const auto primary =
+            std::ranges::find_if(evidence.servers, &ha::server_evidence::is_writable);
+        const bool may_fail_over =
+            of_.cluster.failover.promotes() && primary != evidence.servers.end();
         for (const auto& each : facts_.servers) {
-            const auto& server = *seen.find(each.node);
+            const auto& server = *evidence.find(each.node);
             for (const auto& wrong : problems::find_slot_problems(of_, server, record_))
                 found_.push_back(as_finding(of_, wrong, of_.file));
             if (server.is_writable()) check_primary(each);

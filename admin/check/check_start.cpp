@@ -22,8 +22,8 @@ namespace {
 /// Returns why this process cannot write or create the file, or an empty string if it can.
 std::string write_failure(const std::filesystem::path& path)
 {
-    const auto may = [](const std::filesystem::path& of, int right) {
-        return ::faccessat(AT_FDCWD, of.c_str(), right, AT_EACCESS) == 0;
+    const auto may = [](const std::filesystem::path& file, int right) {
+        return ::faccessat(AT_FDCWD, file.c_str(), right, AT_EACCESS) == 0;
     };
     std::error_code ignored;
     if (std::filesystem::is_directory(path, ignored)) return std::strerror(EISDIR);

@@ -79,7 +79,7 @@ private:
     {
         found_.push_back(finding(level, path_, message, hint));
     }
-    void report(const problems::problem& what) { found_.push_back(as_finding(of_, what, path_)); }
+    void report(const problems::problem& item) { found_.push_back(as_finding(of_, item, path_)); }
 
     void refuse(int node, std::string_view cause, std::string_view remedy = {})
     {

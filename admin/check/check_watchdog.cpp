@@ -16,13 +16,13 @@ namespace {
 using config::severity;
 
 /// Checks a command that pgtorii runs because it lacks `capability`, or can't replace the command.
-std::optional<config::diagnostic> check_privileged(const std::string& file, const command& what,
+std::optional<config::diagnostic> check_privileged(const std::string& file, const command& cmd,
                                                    const runner& who, std::string_view capability,
                                                    bool has_it)
 {
-    const auto wrong = check_command(file, what, who);
+    const auto wrong = check_command(file, cmd, who);
     if (has_it) return wrong;
-    const auto program = std::filesystem::path{program_of(what.text).value_or("")};
+    const auto program = std::filesystem::path{program_of(cmd.text).value_or("")};
     const auto name = program.filename();
     if (name != "sudo" && name != "ip" && name != "arping") return wrong;
     // arping comes with a file capability. ip has none, but old recipes use a setuid copy.
@@ -33,7 +33,7 @@ std::optional<config::diagnostic> check_privileged(const std::string& file, cons
     return finding(
         severity::error, file,
         fmt::format("pgtorii lacks {} for the virtual IP, and {}", capability,
-                    wrong ? wrong->message : fmt::format("{} does not gain it", what.parameter)),
+                    wrong ? wrong->message : fmt::format("{} does not gain it", cmd.parameter)),
         "Run pgtorii with AmbientCapabilities=CAP_NET_ADMIN CAP_NET_RAW, as pgtorii.service does.");
 }
 

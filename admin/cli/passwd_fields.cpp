@@ -115,18 +115,18 @@ salt_on_servers(const config::settings& values, std::string_view user, const sec
     for (auto node : ha::cluster_config_of(values).nodes) {
         if (!node.is_configured) continue;
         node.login.user = user;
-        auto asked = run_blocking<server_challenge>(
-            [&](runtime::executor home) { return ask_for_challenge(home, node, tls); });
-        if (!asked.scram) continue;
+        auto challenge = run_blocking<server_challenge>(
+            [&](runtime::executor executor) { return ask_for_challenge(executor, node, tls); });
+        if (!challenge.scram) continue;
         node.login.password = password.view();
         node.health_login = node.login;
-        const auto probed = run_blocking<ha::observation>([&](runtime::executor home) {
-            return probe_once(home, node, ha::look_for::life, tls);
+        const auto probed = run_blocking<ha::observation>([&](runtime::executor executor) {
+            return probe_once(executor, node, ha::look_for::life, tls);
         });
         if (probed.sqlstate == "28P01")
             throw refused{fmt::format("password authentication failed on node {} for user {}",
                                       node.id, config::in_quotes(user))};
-        return std::move(asked.scram);
+        return std::move(challenge.scram);
     }
     return std::nullopt;
 }

@@ -65,25 +65,26 @@ private:
 
 }  // namespace
 
-runtime::awaitable<ha::observation> probe_once(runtime::executor home, const ha::node_config& node,
-                                               ha::look_for what, runtime::tls_context_ptr tls)
+runtime::awaitable<ha::observation> probe_once(runtime::executor executor,
+                                               const ha::node_config& node, ha::look_for what,
+                                               runtime::tls_context_ptr tls)
 {
-    ha::address_source names(home, node.hostname, node.port);
-    auto probed = co_await ha::look_at(home, node, what, names, tls);
+    ha::address_source names(executor, node.hostname, node.port);
+    auto probed = co_await ha::look_at(executor, node, what, names, tls);
     if (probed.connection) ha::disconnect(*probed.connection);
     co_return std::move(probed.seen);
 }
 
-runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, ha::node_config node,
-                                                       runtime::tls_context_ptr tls)
+runtime::awaitable<server_challenge>
+ask_for_challenge(runtime::executor executor, ha::node_config node, runtime::tls_context_ptr tls)
 {
     constexpr std::chrono::seconds limit{10};
     const auto until = clock::now() + limit;
-    ha::address_source names(home, node.hostname, node.port);
+    ha::address_source names(executor, node.hostname, node.port);
     const auto addresses = co_await names.resolve(until);
     auto nonce = protocol::scram_client::make_nonce();
     if (!addresses || !nonce) co_return server_challenge{};
-    const auto with = std::make_shared<runtime::control_connection>(home);
+    const auto with = std::make_shared<runtime::control_connection>(executor);
     challenge_conversation conversation{node.login, std::move(*nonce)};
     if (!co_await ha::connect(*with, *addresses, node.certificate_name(), tls, node.connect_timeout,
                               until))

@@ -11,8 +11,9 @@
 namespace pgtorii::admin {
 
 /// Logs in to `node`, runs the probe `what`, and disconnects. `node` must outlive the call.
-runtime::awaitable<ha::observation> probe_once(runtime::executor home, const ha::node_config& node,
-                                               ha::look_for what, runtime::tls_context_ptr tls);
+runtime::awaitable<ha::observation> probe_once(runtime::executor executor,
+                                               const ha::node_config& node, ha::look_for what,
+                                               runtime::tls_context_ptr tls);
 
 /// The authentication that a server requires of a user.
 struct server_challenge {
@@ -23,7 +24,7 @@ struct server_challenge {
 
 /// Begins a login as `node.login`, and disconnects before sending a password. The result is empty
 /// if the server is unreachable or rejects the connection at once.
-runtime::awaitable<server_challenge> ask_for_challenge(runtime::executor home, ha::node_config node,
-                                                       runtime::tls_context_ptr tls);
+runtime::awaitable<server_challenge>
+ask_for_challenge(runtime::executor executor, ha::node_config node, runtime::tls_context_ptr tls);
 
 }  // namespace pgtorii::admin

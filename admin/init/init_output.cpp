@@ -62,19 +62,19 @@ void created_files::write(const std::vector<new_file>& files)
     for (const auto& each : files) add(each, group);
 }
 
-void created_files::add(const new_file& what, std::optional<gid_t> service_group)
+void created_files::add(const new_file& spec, std::optional<gid_t> service_group)
 {
-    const auto path = directory_ / what.name;
+    const auto path = directory_ / spec.name;
     if (::mkdir(path.parent_path().c_str(), 0700) == 0) paths_.push_back(path.parent_path());
     const runtime::descriptor file{
         ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600)};
     if (!file.is_open()) fail_to_create(path, errno);
     paths_.push_back(path);
-    const bool is_shared = service_group && what.access != file_access::owner;
+    const bool is_shared = service_group && spec.access != file_access::owner;
     mode_t mode = is_shared ? 0640 : 0600;
-    if (what.access == file_access::everybody) mode = 0644;
-    if (what.access == file_access::script) mode = 0755;
-    const auto bytes = what.content.view();
+    if (spec.access == file_access::everybody) mode = 0644;
+    if (spec.access == file_access::script) mode = 0755;
+    const auto bytes = spec.content.view();
     errno = ENOSPC;  // reported after a short write, which does not set errno
     if (::write(file.get(), bytes.data(), bytes.size()) != std::ssize(bytes) ||
         (is_shared && ::fchown(file.get(), 0, *service_group) != 0) ||

@@ -37,7 +37,7 @@ public:
     void keep() { paths_.clear(); }
 
 private:
-    void add(const new_file& what, std::optional<gid_t> service_group);
+    void add(const new_file& spec, std::optional<gid_t> service_group);
 
     std::filesystem::path directory_;
     std::vector<std::filesystem::path> paths_;

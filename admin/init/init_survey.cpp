@@ -80,8 +80,8 @@ public:
     ha::observation look(const address& at) const
     {
         const auto node = node_at(at);
-        return run_blocking<ha::observation>([&](runtime::executor home) {
-            return probe_once(home, node, ha::look_for::role, tls_);
+        return run_blocking<ha::observation>([&](runtime::executor executor) {
+            return probe_once(executor, node, ha::look_for::role, tls_);
         });
     }
 
@@ -89,7 +89,7 @@ public:
     std::vector<std::string> ask(const address& at, const std::string& sql) const
     {
         auto row = run_blocking<std::vector<std::string>>(
-            [&](runtime::executor home) { return ask_once(home, at, sql); });
+            [&](runtime::executor executor) { return ask_once(executor, at, sql); });
         row.resize(4);
         return row;
     }
@@ -117,10 +117,10 @@ private:
         return node;
     }
 
-    runtime::awaitable<std::vector<std::string>> ask_once(runtime::executor home, const address& at,
-                                                          const std::string& sql) const
+    runtime::awaitable<std::vector<std::string>>
+    ask_once(runtime::executor executor, const address& at, const std::string& sql) const
     {
-        ha::sql_connection visit(home, node_at(at), tls_, server_limit);
+        ha::sql_connection visit(executor, node_at(at), tls_, server_limit);
         co_await visit.ask(sql);
         if (!visit.cause().empty())
             throw failure{fmt::format("{}: {}", at.text(), config::printable(visit.cause()))};

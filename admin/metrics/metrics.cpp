@@ -94,36 +94,36 @@ void add_process(metrics_page& page)
 void add_clients(metrics_page& page, const core::operations& gate)
 {
     using enum core::session_activity;
-    const auto& figures = gate.cluster()->figures();
+    const auto& stats = gate.cluster()->figures();
     page.begin("pgtorii_clients", "gauge", "Connected clients by state.");
-    page.add({{"state", "logging_in"}}, figures.session_count(logging_in));
-    page.add({{"state", "active"}}, figures.session_count(serving));
-    page.add({{"state", "idle"}}, figures.session_count(idle));
-    page.add({{"state", "idle_in_transaction"}}, figures.session_count(idle_in_transaction));
-    page.add({{"state", "leaving"}}, figures.session_count(leaving));
+    page.add({{"state", "logging_in"}}, stats.session_count(logging_in));
+    page.add({{"state", "active"}}, stats.session_count(serving));
+    page.add({{"state", "idle"}}, stats.session_count(idle));
+    page.add({{"state", "idle_in_transaction"}}, stats.session_count(idle_in_transaction));
+    page.add({{"state", "leaving"}}, stats.session_count(leaving));
     page.begin("pgtorii_rejected_clients_total", "counter", "Clients rejected at login, by limit.");
     using core::client_limit;
     for (const auto limit :
          {client_limit::total, client_limit::login, client_limit::user, client_limit::database})
-        page.add({{"limit", core::parameter_of(limit)}}, figures.rejected_count(limit));
+        page.add({{"limit", core::parameter_of(limit)}}, stats.rejected_count(limit));
     page.begin("pgtorii_cancel_requests_total", "counter",
                "Cancel requests of clients, by result.");
     for (std::uint8_t i = 0; const std::string_view name : core::cancel_result_names)
-        page.add({{"result", name}}, figures.count_of(core::cancel_result{i++}));
+        page.add({{"result", name}}, stats.count_of(core::cancel_result{i++}));
     page.begin("pgtorii_proxy_headers_total", "counter", "PROXY protocol headers, by result.");
     for (std::uint8_t i = 0; const std::string_view name : core::proxy_result_names)
-        page.add({{"result", name}}, figures.count_of(core::proxy_result{i++}));
-    const auto links = gate.cluster()->count_links();
+        page.add({{"result", name}}, stats.count_of(core::proxy_result{i++}));
+    const auto connections = gate.cluster()->count_links();
     page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
-    page.add({}, std::uint64_t{links.waiting_sessions});
+    page.add({}, std::uint64_t{connections.waiting_sessions});
     page.begin("pgtorii_failed_checkouts_total", "counter",
                "Statements and logins that got no server connection from a full pool.");
-    page.add({}, links.failed_checkouts);
+    page.add({}, connections.failed_checkouts);
     page.begin("pgtorii_paused", "gauge", "Whether new transactions are held by PAUSE or KILL.");
     page.add({}, std::uint64_t{gate.cluster()->paused() != nullptr});
     page.begin("pgtorii_client_wait_seconds", "histogram",
                "Time spent waiting for a server connection, for checkouts that had to wait.");
-    page.add({}, figures.turn_waits());
+    page.add({}, stats.turn_waits());
     page.begin("pgtorii_pinned_clients", "gauge",
                "Clients pinned to a server connection in transaction or statement pooling.");
     page.add({}, std::uint64_t{gate.cluster()->pins().size()});
@@ -209,11 +209,12 @@ void add_states(metrics_page& page, const core::operations& gate,
 void add_connections(metrics_page& page, const core::operations& gate,
                      const std::vector<labelled_node>& nodes)
 {
-    const auto links = gate.cluster()->count_links();
+    const auto connections = gate.cluster()->count_links();
     page.begin("pgtorii_server_connections", "gauge", "Open connections to a server.");
     for (const auto& [node, id] : nodes) {
-        const auto found = links.open.find(node->id);
-        page.add({{"server", id}}, std::uint64_t{found == links.open.end() ? 0 : found->second});
+        const auto found = connections.open.find(node->id);
+        page.add({{"server", id}},
+                 std::uint64_t{found == connections.open.end() ? 0 : found->second});
     }
     page.begin("pgtorii_server_busy_connections", "gauge",
                "Server connections that are executing a client request.");
@@ -221,7 +222,7 @@ void add_connections(metrics_page& page, const core::operations& gate,
         page.add({{"server", id}}, gate.cluster()->figures().busy_count(node->id));
     page.begin("pgtorii_server_connections_limit", "gauge",
                "Maximum number of connections per server: num_init_children * max_pool.");
-    page.add({}, std::uint64_t{links.open_max});
+    page.add({}, std::uint64_t{connections.open_max});
 }
 
 void add_work(metrics_page& page, const core::operations& gate,

@@ -20,7 +20,7 @@ struct scrape {
 };
 
 /// Returns the metrics under the names of pgpool2_exporter, for existing dashboards.
-std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody,
+std::string pgpool2_metrics_of(const core::operations& gate, const core::census& snapshot,
                                const scrape& this_one);
 
 }  // namespace pgtorii::admin

@@ -131,7 +131,7 @@ void add_backends(metrics_page& page, const result_table& of)
 
 }  // namespace
 
-std::string pgpool2_metrics_of(const core::operations& gate, const core::census& everybody,
+std::string pgpool2_metrics_of(const core::operations& gate, const core::census& snapshot,
                                const scrape& this_one)
 {
     const auto counters = gate.cluster()->counters();
@@ -140,7 +140,7 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
                               .settings = *gate.settings(),
                               .counters = counters,
                               .checks = checks,
-                              .everybody = &everybody,
+                              .everybody = &snapshot,
                               .cache = core::report_of(gate.cluster()->cache())};
     metrics_page page;
     page.begin("pgpool2_up", "gauge", "Whether pgtorii is running.");

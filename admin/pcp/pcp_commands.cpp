@@ -21,13 +21,13 @@ using ha::outcome;
 using ha::refusal;
 using runtime::awaitable;
 
-admin_source source_of(const core::operations& gate, const core::census* everybody = nullptr)
+admin_source source_of(const core::operations& gate, const core::census* snapshot = nullptr)
 {
     const auto* const cluster = gate.cluster();
     return {.view = cluster ? cluster->view() : std::make_shared<const ha::cluster_view>(),
             .settings = *gate.settings(),
             .counters = {},
-            .everybody = everybody,
+            .everybody = snapshot,
             .cache = core::report_of(cluster ? cluster->cache() : nullptr)};
 }
 
@@ -166,14 +166,14 @@ awaitable<outcome> reload_config(core::operations& gate, bool is_cluster_wide, s
 awaitable<outcome> tell_processes(core::operations& gate, const pcp_request& asked,
                                   std::string& out)
 {
-    std::optional<core::census> everybody{std::in_place};  // a witness has no sessions
-    if (gate.cluster()) everybody = co_await gate.cluster()->take_census();
-    if (!everybody) {
+    std::optional<core::census> snapshot{std::in_place};  // a witness has no sessions
+    if (gate.cluster()) snapshot = co_await gate.cluster()->take_census();
+    if (!snapshot) {
         co_return refusal{.message = asked.letter == 'P' ? "informing process info failed"
                                                          : "informing process count failed",
                           .detail = "could not collect the session list"};
     }
-    const auto source = source_of(gate, &*everybody);
+    const auto source = source_of(gate, &*snapshot);
     if (asked.letter == 'P') co_return add_process_info(out, source, asked.number, asked.text);
     add_process_count(out, source);
     co_return std::nullopt;

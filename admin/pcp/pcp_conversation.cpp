@@ -78,14 +78,14 @@ bool read_argument(argument what, std::string_view body, pcp_request& into)
 
 }  // namespace
 
-void add_pcp_error(std::string& to, const ha::refusal& told)
+void add_pcp_error(std::string& to, const ha::refusal& error)
 {
-    const auto severity = told.is_fatal ? "SFATAL" : "SERROR";
-    const auto message = "M" + told.message;
-    if (told.detail.empty()) {
+    const auto severity = error.is_fatal ? "SFATAL" : "SERROR";
+    const auto message = "M" + error.message;
+    if (error.detail.empty()) {
         protocol::add_pcp_packet(to, 'E', {severity, "CXX000", message, ""});
     } else {
-        protocol::add_pcp_packet(to, 'E', {severity, "CXX000", message, "D" + told.detail, ""});
+        protocol::add_pcp_packet(to, 'E', {severity, "CXX000", message, "D" + error.detail, ""});
     }
 }
 

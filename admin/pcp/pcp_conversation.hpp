@@ -25,7 +25,7 @@ struct pcp_request {
 };
 
 /// Appends an error packet (type E).
-void add_pcp_error(std::string& to, const ha::refusal& told);
+void add_pcp_error(std::string& to, const ha::refusal& error);
 
 /// Parses a client's packets and authenticates the client. Performs no socket I/O.
 class pcp_conversation {

@@ -121,8 +121,8 @@ awaitable<bool> pcp_server::take_step(client_state& client)
 /// Logs why the client is disconnected. After a wrong password, waits for auth_delay.
 awaitable<> pcp_server::tell_refusal(client_state& client, bool is_denial)
 {
-    const auto& told = client.conversation.told();
-    log_client(client, message_level::fatal, {.message = told.message, .detail = told.detail});
+    const auto& error = client.conversation.told();
+    log_client(client, message_level::fatal, {.message = error.message, .detail = error.detail});
     if (!is_denial) co_return;
     runtime::timer pause{gate_.admin_tasks().home(), gate_.settings()->auth_delay};
     const auto passed = co_await pause.async_wait(tuple_token);

@@ -66,17 +66,17 @@ std::string missing_password_text(const call& asked)
                        is_absent_file(file) ? "does not exist" : "has no usable line");
 }
 
-void ask_server(const program& what, const call& asked, const secret_prompt& ask, std::ostream& out,
+void ask_server(const program& prog, const call& asked, const secret_prompt& ask, std::ostream& out,
                 std::ostream& terminal)
 {
     const auto server = connect_to(asked.host, asked.port);
     auto* const trace = asked.is_debug ? &out : nullptr;
     const auto password = password_for(asked, server, ask, terminal);
     const config::secret empty;  // pcp.conf may allow an empty password
-    conversation exchange{asked.user, password ? *password : empty, make_request(what, asked)};
+    conversation exchange{asked.user, password ? *password : empty, make_request(prog, asked)};
     run_conversation(exchange, server.socket, trace);
     std::ostringstream answer;  // buffered, so that an invalid response prints nothing
-    if (exchange.failure().empty()) what.print(exchange.rows(), asked, answer);
+    if (exchange.failure().empty()) prog.print(exchange.rows(), asked, answer);
     out << answer.view();
     send_terminate(server.socket, trace);
     if (exchange.failure().empty()) return;
@@ -87,23 +87,23 @@ void ask_server(const program& what, const call& asked, const secret_prompt& ask
 
 }  // namespace
 
-int run(const program& what, std::span<const char* const> arguments, const secret_prompt& ask,
+int run(const program& prog, std::span<const char* const> arguments, const secret_prompt& ask,
         std::ostream& out, std::ostream& terminal)
 {
     try {
-        const auto asked = parse_call(what, arguments);
+        const auto asked = parse_call(prog, arguments);
         if (asked.wants_help) {
-            terminal << help_text(what);
+            terminal << help_text(prog);
             return 0;
         }
         if (asked.wants_version) {
-            terminal << fmt::format("{} (pgpool-II) {}\n", what.name, core::pgpool_version);
+            terminal << fmt::format("{} (pgpool-II) {}\n", prog.name, core::pgpool_version);
             return 0;
         }
         for (const auto& each : asked.ignored)
             terminal << fmt::format("{}: Warning: extra command-line argument \"{}\" ignored\n",
-                                    what.name, each);
-        ask_server(what, asked, ask, out, terminal);
+                                    prog.name, each);
+        ask_server(prog, asked, ask, out, terminal);
         return out.flush() ? 0 : 1;
     } catch (const refused& wrong) {
         out.flush();

@@ -50,18 +50,18 @@ std::string error_text(std::string_view body)
     return to_text(read_error(body));
 }
 
-request make_request(const program& what, const call& asked)
+request make_request(const program& prog, const call& asked)
 {
     const bool is_special =
-        what.special_request != 0 && (asked.is_graceful || asked.is_for_cluster);
-    return {.type = is_special ? what.special_request : what.request,
-            .body = what.body(asked),
-            .answer = what.answer};
+        prog.special_request != 0 && (asked.is_graceful || asked.is_for_cluster);
+    return {.type = is_special ? prog.special_request : prog.request,
+            .body = prog.body(asked),
+            .answer = prog.answer};
 }
 
-conversation::conversation(std::string user, const config::secret& password, request asked)
+conversation::conversation(std::string user, const config::secret& password, request to_send)
     : user_(std::move(user)),
-      asked_(std::move(asked))
+      asked_(std::move(to_send))
 {
     auto hash = protocol::pcp_stored_hash(password.view());
     stored_hash_ = config::secret{hash};

@@ -17,7 +17,7 @@ struct request {
     char answer;  ///< The type of the response packets.
 };
 
-request make_request(const program& what, const call& asked);
+request make_request(const program& prog, const call& asked);
 
 /// The client side of PCP, without I/O: logs in, sends one request and collects the response. It
 /// handles arbitrary bytes from the server safely.
@@ -31,7 +31,7 @@ public:
         failed,  ///< failure() has the error message.
     };
 
-    conversation(std::string user, const config::secret& password, request asked);
+    conversation(std::string user, const config::secret& password, request to_send);
 
     /// Processes bytes from the server. Ignores them in the states `done` and `failed`.
     state take(std::string_view bytes);

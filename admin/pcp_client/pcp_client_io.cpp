@@ -62,9 +62,9 @@ std::string socket_path(std::string_view directory, int port)
     return fmt::format("{}/.s.PGSQL.{}", directory, port);
 }
 
-[[noreturn]] void refuse(std::string_view what, std::string_view name, std::string_view why)
+[[noreturn]] void refuse(std::string_view kind, std::string_view name, std::string_view why)
 {
-    throw refused{fmt::format("ERROR: connection to {} \"{}\" failed with error \"{}\"", what,
+    throw refused{fmt::format("ERROR: connection to {} \"{}\" failed with error \"{}\"", kind,
                               config::printable(name), why)};
 }
 

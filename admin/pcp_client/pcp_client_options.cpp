@@ -46,41 +46,41 @@ constexpr option_row option_table[] = {
     {'?', '?', "help", nullptr, "show this help"},
 };
 
-std::vector<option_row> options_of(const program& what)
+std::vector<option_row> options_of(const program& prog)
 {
     std::vector<option_row> own;
     std::ranges::copy_if(option_table, std::back_inserter(own), [&](const option_row& each) {
         return common_keys.find(each.key) != common_keys.npos ||
-               what.options.find(each.key) != what.options.npos;
+               prog.options.find(each.key) != prog.options.npos;
     });
     return own;
 }
 
-std::string advice(const program& what)
+std::string advice(const program& prog)
 {
-    return fmt::format("Try \"{} --help\" for more information.\n", what.name);
+    return fmt::format("Try \"{} --help\" for more information.\n", prog.name);
 }
 
-std::int64_t read_number(const program& what, const number_rule& rule, const std::string& text)
+std::int64_t read_number(const program& prog, const number_rule& rule, const std::string& text)
 {
     const auto value = ha::number_from<std::int64_t>(text, 10);
     if (!value || *value < rule.min || *value > rule.max)
         throw refused{
-            fmt::format("{}: Invalid {} \"{}\", {}", what.name, rule.name, text, rule.must)};
+            fmt::format("{}: Invalid {} \"{}\", {}", prog.name, rule.name, text, rule.must)};
     return *value;
 }
 
 /// Accepts one of `words` or its first letter, and returns that letter.
-char read_word(const program& what, std::string_view name, const std::string& text,
+char read_word(const program& prog, std::string_view name, const std::string& text,
                std::initializer_list<std::string_view> words, std::string_view must)
 {
     for (const auto each : words) {
         if (text == each || text == each.substr(0, 1)) return each.front();
     }
-    throw refused{fmt::format("{}: Invalid {} \"{}\", {}", what.name, name, text, must)};
+    throw refused{fmt::format("{}: Invalid {} \"{}\", {}", prog.name, name, text, must)};
 }
 
-void apply(const program& what, char key, const std::string& value, call& asked)
+void apply(const program& prog, char key, const std::string& value, call& asked)
 {
     constexpr number_rule port{.name = "port number",
                                .min = port_min,
@@ -89,20 +89,20 @@ void apply(const program& what, char key, const std::string& value, call& asked)
     switch (key) {
     case 'U': asked.user = value; break;
     case 'h': asked.host = value; break;
-    case 'p': asked.port = static_cast<int>(read_number(what, port, value)); break;
+    case 'p': asked.port = static_cast<int>(read_number(prog, port, value)); break;
     case 'w': asked.never_asks = true; break;
     case 'W': asked.always_asks = true; break;
     case 'n':
     case 'N':
-    case 'P': asked.number = read_number(what, *what.number, value); break;
+    case 'P': asked.number = read_number(prog, *prog.number, value); break;
     case 'a':
     case 'A': asked.shows_all = true; break;
     case 'm':
-        asked.stop_mode = read_word(what, "shutdown mode", value, {"smart", "fast", "immediate"},
+        asked.stop_mode = read_word(prog, "shutdown mode", value, {"smart", "fast", "immediate"},
                                     "must be either \"smart\" \"immediate\" or \"fast\"");
         break;
     case 's':
-        asked.is_for_cluster = read_word(what, "command scope", value, {"cluster", "local"},
+        asked.is_for_cluster = read_word(prog, "command scope", value, {"cluster", "local"},
                                          "must be either \"cluster\" or \"local\"") == 'c';
         break;
     case 'g': asked.is_graceful = true; break;
@@ -114,9 +114,9 @@ void apply(const program& what, char key, const std::string& value, call& asked)
     }
 }
 
-void read_options(const program& what, std::vector<char*>& words, call& asked)
+void read_options(const program& prog, std::vector<char*>& words, call& asked)
 {
-    const auto own = options_of(what);
+    const auto own = options_of(prog);
     std::string short_options;
     std::vector<::option> long_options;
     for (const auto& each : own) {
@@ -134,50 +134,50 @@ void read_options(const program& what, std::vector<char*>& words, call& asked)
         const int found =
             ::getopt_long(count, words.data(), short_options.c_str(), long_options.data(), &index);
         if (found == -1) return;
-        if (found == '?' && index < 0) throw refused{advice(what)};
+        if (found == '?' && index < 0) throw refused{advice(prog)};
         const auto row =
             index >= 0 ? own.begin() + index
                        : std::ranges::find(own, static_cast<char>(found), &option_row::letter);
-        apply(what, row->key, optarg != nullptr ? optarg : "", asked);
+        apply(prog, row->key, optarg != nullptr ? optarg : "", asked);
     }
 }
 
 }  // namespace
 
-call parse_call(const program& what, std::span<const char* const> arguments)
+call parse_call(const program& prog, std::span<const char* const> arguments)
 {
     std::vector<char*> words;  // getopt_long reorders the pointers, but never changes the strings
     for (const char* each : arguments) words.push_back(const_cast<char*>(each));
     words.push_back(nullptr);
     call asked;
-    asked.program_name = what.name;
+    asked.program_name = prog.name;
     asked.wants_help = arguments.size() > 1 && arguments[1] == std::string_view{"-?"};
     if (asked.wants_help) return asked;
-    read_options(what, words, asked);
+    read_options(prog, words, asked);
     if (asked.wants_help || asked.wants_version) return asked;
     for (auto word = words.begin() + optind; *word != nullptr; ++word) {
-        if (what.number != nullptr && !asked.number)
-            asked.number = read_number(what, *what.number, *word);
+        if (prog.number != nullptr && !asked.number)
+            asked.number = read_number(prog, *prog.number, *word);
         else
             asked.ignored.emplace_back(*word);
     }
-    if (what.needs_number && !asked.number)
+    if (prog.needs_number && !asked.number)
         throw refused{
-            fmt::format("{}: missing {}\n{}", what.name, what.number->name, advice(what))};
+            fmt::format("{}: missing {}\n{}", prog.name, prog.number->name, advice(prog))};
     if (asked.user.empty()) asked.user = own_account().name;
     if (asked.user.size() > user_bytes_max)
         throw refused{"ERROR: PCP authorization failed. username too long."};
     return asked;
 }
 
-std::string help_text(const program& what)
+std::string help_text(const program& prog)
 {
-    std::string text = fmt::format("{} - {}\n\nUsage:\n  {} [OPTION]...{}\n\nOptions:\n", what.name,
-                                   what.purpose, what.name,
-                                   what.number == nullptr ? ""
-                                   : what.needs_number    ? fmt::format(" {}", what.number->name)
-                                                       : fmt::format(" [{}]", what.number->name));
-    for (const auto& each : options_of(what)) {
+    std::string text = fmt::format("{} - {}\n\nUsage:\n  {} [OPTION]...{}\n\nOptions:\n", prog.name,
+                                   prog.purpose, prog.name,
+                                   prog.number == nullptr ? ""
+                                   : prog.needs_number    ? fmt::format(" {}", prog.number->name)
+                                                       : fmt::format(" [{}]", prog.number->name));
+    for (const auto& each : options_of(prog)) {
         const auto name = each.argument != nullptr ? fmt::format("{}={}", each.name, each.argument)
                                                    : std::string(each.name);
         text += fmt::format("  -{}, --{:<18} {}\n", each.letter, name, each.meaning);

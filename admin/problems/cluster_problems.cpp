@@ -94,10 +94,10 @@ std::optional<problem> find_lag(const ha::delay_config& limits, const ha::node_v
 class cluster_inspector {
 public:
     cluster_inspector(const configuration& of, const ha::cluster_view& view,
-                      const ha::cluster_evidence& seen, const ha::cluster_record& record)
+                      const ha::cluster_evidence& evidence, const ha::cluster_record& record)
         : of_(of),
           view_(view),
-          seen_(seen),
+          seen_(evidence),
           record_(record)
     {
     }
@@ -265,10 +265,10 @@ private:
 }  // namespace
 
 std::vector<problem> find_cluster_problems(const configuration& of, const ha::cluster_view& view,
-                                           const ha::cluster_evidence& seen,
+                                           const ha::cluster_evidence& evidence,
                                            const ha::cluster_record& record)
 {
-    return cluster_inspector{of, view, seen, record}.take();
+    return cluster_inspector{of, view, evidence, record}.take();
 }
 
 }  // namespace pgtorii::admin::problems

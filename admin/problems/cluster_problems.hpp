@@ -14,7 +14,7 @@ namespace pgtorii::admin::problems {
 /// server_problems.hpp and login_problems.hpp, and adds problems from the node statuses and from
 /// blocked failovers.
 std::vector<problem> find_cluster_problems(const configuration& of, const ha::cluster_view& view,
-                                           const ha::cluster_evidence& seen,
+                                           const ha::cluster_evidence& evidence,
                                            const ha::cluster_record& record);
 
 }  // namespace pgtorii::admin::problems

@@ -60,13 +60,13 @@ private:
 
 }  // namespace
 
-runtime::awaitable<lookup_test> test_lookup(runtime::executor home,
+runtime::awaitable<lookup_test> test_lookup(runtime::executor executor,
                                             std::vector<ha::node_view> servers, ha::check_login as,
                                             std::string auth_query, runtime::tls_context_ptr tls)
 {
     lookup_test test;
     for (const auto& server : servers) {
-        const auto connection = std::make_shared<runtime::control_connection>(home);
+        const auto connection = std::make_shared<runtime::control_connection>(executor);
         lookup_talk talk{as};
         const ha::login_target target{server.addresses,       server.hostname, server.port, tls,
                                       server.connect_timeout, server.ssl_name};

@@ -12,7 +12,7 @@ namespace pgtorii::admin::problems {
 
 /// Logs in to the first of `servers` that accepts the login, and runs `auth_query`, unless that is
 /// empty, for the login's own user. A server that is down or full does not count as a failure.
-runtime::awaitable<lookup_test> test_lookup(runtime::executor home,
+runtime::awaitable<lookup_test> test_lookup(runtime::executor executor,
                                             std::vector<ha::node_view> servers, ha::check_login as,
                                             std::string auth_query, runtime::tls_context_ptr tls);
 

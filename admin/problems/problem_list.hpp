@@ -31,7 +31,7 @@ private:
         bool is_listed = false;
     };
 
-    static key key_of(const problem& what) { return {what.code, what.node, what.subject}; }
+    static key key_of(const problem& item) { return {item.code, item.node, item.subject}; }
 
     std::map<key, entry> entries_;
     std::vector<problem> current_;

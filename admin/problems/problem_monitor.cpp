@@ -52,7 +52,7 @@ std::optional<problem> find_reload_problem(const core::reload_result& last)
 
 /// Omits the faults of removed servers, and the rejections by servers that have stopped since.
 std::vector<problem> find_password_problems(const ha::password_source& passwords,
-                                            const ha::cluster_evidence& seen)
+                                            const ha::cluster_evidence& evidence)
 {
     std::vector<problem> found;
     for (const auto& fault : passwords.faults()) {
@@ -61,16 +61,16 @@ std::vector<problem> find_password_problems(const ha::password_source& passwords
                    each.config.port == fault.key.port &&
                    (!each.is_absent || !fault.failure.empty());
         };
-        if (std::ranges::any_of(seen.servers, is_affected))
+        if (std::ranges::any_of(evidence.servers, is_affected))
             found.push_back(password_command_problem(fault));
     }
     return found;
 }
 
-std::string log_name_of(const problem& what)
+std::string log_name_of(const problem& item)
 {
-    return what.node < 0 ? fmt::format("problem {}", what.code)
-                         : fmt::format("problem {} on node {}", what.code, what.node);
+    return item.node < 0 ? fmt::format("problem {}", item.code)
+                         : fmt::format("problem {} on node {}", item.code, item.node);
 }
 
 void log_changes(const problem_list::changes& changed)
@@ -188,11 +188,11 @@ void problem_monitor::report_impairment()
 runtime::awaitable<> problem_monitor::test_pcp_conf()
 {
     constexpr std::chrono::seconds period{10};
-    const auto home = process_.admin_tasks().home();
-    runtime::timer pause{home};
+    const auto executor = process_.admin_tasks().home();
+    runtime::timer pause{executor};
     for (;;) {
         runtime::errand<std::optional<problem>> reading{
-            home, [path = pcp_file_] { return find_unreadable_pcp_conf(path); }};
+            executor, [path = pcp_file_] { return find_unreadable_pcp_conf(path); }};
         co_await reading.wait(clock::time_point::max());
         if (auto found = reading.take()) pcp_file_error_ = std::move(*found);
         pause.expires_after(pcp_file_error_ ? refresh_period : period);
@@ -206,8 +206,8 @@ runtime::awaitable<> problem_monitor::test_server_files()
 {
     constexpr std::chrono::seconds period_min{10};
     constexpr std::chrono::seconds query_limit{5};
-    const auto home = process_.admin_tasks().home();
-    runtime::timer pause{home};
+    const auto executor = process_.admin_tasks().home();
+    runtime::timer pause{executor};
     for (;;) {
         pause.expires_after(std::max(period_min, process_.settings()->sr_check_period));
         const auto woken = co_await pause.async_wait(runtime::tuple_token);
@@ -219,7 +219,7 @@ runtime::awaitable<> problem_monitor::test_server_files()
         for (const auto& each : servers) {
             if (!each.config.is_configured || !each.answers || !each.facts.may_alter_system)
                 continue;
-            ha::sql_connection server{home, each.config, process_.tls().servers, query_limit};
+            ha::sql_connection server{executor, each.config, process_.tls().servers, query_limit};
             const auto error = co_await server.ask(ha::reload_error_query);
             if (!error.empty()) found.push_back(unreloadable_server(each.id(), shortened(error)));
         }
@@ -231,8 +231,8 @@ runtime::awaitable<> problem_monitor::test_server_files()
 /// password, because it stays open.
 runtime::awaitable<> problem_monitor::test_lookups()
 {
-    const auto home = process_.admin_tasks().home();
-    runtime::timer pause{home};
+    const auto executor = process_.admin_tasks().home();
+    runtime::timer pause{executor};
     for (;;) {
         pause.expires_after(refresh_period);
         const auto woken = co_await pause.async_wait(runtime::tuple_token);
@@ -255,7 +255,7 @@ runtime::awaitable<> problem_monitor::test_lookups()
         }
         lookup_due_ = clock::now() + *period;
         lookup_ =
-            co_await test_lookup(home, std::move(servers), core::login_of_directory(*settings_),
+            co_await test_lookup(executor, std::move(servers), core::login_of_directory(*settings_),
                                  settings_->auth_query, process_.tls().servers);
     }
 }

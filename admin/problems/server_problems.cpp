@@ -79,11 +79,11 @@ bool is_candidate(const ha::server_evidence& server)
     return server.is_standby() && server.config.failover_priority > 0;
 }
 
-std::vector<problem> find_extra_primaries(const ha::cluster_evidence& seen,
+std::vector<problem> find_extra_primaries(const ha::cluster_evidence& evidence,
                                           const ha::cluster_record& record)
 {
     server_list writable;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : evidence.servers) {
         if (each.is_writable()) writable.push_back(&each);
     }
     std::vector<problem> found;
@@ -268,10 +268,10 @@ std::optional<problem> find_read_only_primary(const ha::server_evidence& server)
                        "Managed services turn it on when the disk is nearly full."};
 }
 
-std::optional<problem> find_zero_priorities(const ha::cluster_evidence& seen)
+std::optional<problem> find_zero_priorities(const ha::cluster_evidence& evidence)
 {
-    if (std::ranges::none_of(seen.servers, &ha::server_evidence::is_standby) ||
-        std::ranges::any_of(seen.servers, is_candidate))
+    if (std::ranges::none_of(evidence.servers, &ha::server_evidence::is_standby) ||
+        std::ranges::any_of(evidence.servers, is_candidate))
         return std::nullopt;
     return problem{.code = "no_failover_candidate",
                    .message = "no standby will be promoted automatically",

@@ -16,7 +16,7 @@ namespace pgtorii::admin::problems {
 bool is_candidate(const ha::server_evidence& server);
 
 /// Reports the servers that run as primaries beside the real one.
-std::vector<problem> find_extra_primaries(const ha::cluster_evidence& seen,
+std::vector<problem> find_extra_primaries(const ha::cluster_evidence& evidence,
                                           const ha::cluster_record& record);
 
 /// Roles are the same on all servers of a cluster, so one server is enough.
@@ -42,7 +42,7 @@ std::vector<problem> find_slot_problems(const configuration& of, const ha::serve
                                         const ha::cluster_record& record);
 
 /// Reports that all running standbys have failover priority 0.
-std::optional<problem> find_zero_priorities(const ha::cluster_evidence& seen);
+std::optional<problem> find_zero_priorities(const ha::cluster_evidence& evidence);
 
 std::optional<problem> find_paused_failover(const configuration& of,
                                             const ha::cluster_record& record);

@@ -60,16 +60,16 @@ pid_t fork_into(pid_t group)
     ::_exit(0);
 }
 
-[[noreturn]] void execute(command& what)
+[[noreturn]] void execute(command& cmd)
 {
     ::unsetenv("LC_ALL");
     ::setenv("LC_MESSAGES", "C", 1);
-    for (const auto& [name, value] : what.environment) ::setenv(name.c_str(), value.c_str(), 1);
+    for (const auto& [name, value] : cmd.environment) ::setenv(name.c_str(), value.c_str(), 1);
     std::vector<char*> words;
-    for (auto& each : what.words) words.push_back(each.data());
+    for (auto& each : cmd.words) words.push_back(each.data());
     words.push_back(nullptr);
     static_cast<void>(std::signal(SIGPIPE, SIG_DFL));
-    if (::chdir(what.directory.c_str()) == 0) ::execv(words.front(), words.data());
+    if (::chdir(cmd.directory.c_str()) == 0) ::execv(words.front(), words.data());
     std::perror(words.front());
     ::_exit(127);
 }
@@ -93,15 +93,15 @@ std::string read_available(runtime::descriptor& from)
     return {};
 }
 
-std::string program_name(const command& what)
+std::string program_name(const command& cmd)
 {
-    if (!what.name.empty()) return what.name;
-    return std::filesystem::path{what.words.front()}.filename();
+    if (!cmd.name.empty()) return cmd.name;
+    return std::filesystem::path{cmd.words.front()}.filename();
 }
 
 }  // namespace
 
-child_process::child_process(command what) : command_(std::move(what))
+child_process::child_process(command cmd) : command_(std::move(cmd))
 {
     auto lifeline = open_pipe();
     supervisor_ = fork_into(0);
@@ -162,12 +162,12 @@ command_result child_process::finish()
     return std::move(result_);
 }
 
-command_result run_checked(const command& what)
+command_result run_checked(const command& cmd)
 {
-    auto result = child_process{what}.finish();
+    auto result = child_process{cmd}.finish();
     if (result.succeeded) return result;
-    const bool is_shown = what.progress || result.errors.empty();
-    throw failure{program_name(what) + " failed" + (is_shown ? "" : ": " + result.errors)};
+    const bool is_shown = cmd.progress || result.errors.empty();
+    throw failure{program_name(cmd) + " failed" + (is_shown ? "" : ": " + result.errors)};
 }
 
 }  // namespace pgtorii::admin::rejoin

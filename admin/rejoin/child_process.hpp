@@ -32,7 +32,7 @@ struct command_result {
 /// is destroyed or this process dies, even by SIGKILL. Requires a process without other threads.
 class child_process {
 public:
-    explicit child_process(command what);
+    explicit child_process(command cmd);
     ~child_process();
     child_process(const child_process&) = delete;
     child_process& operator=(const child_process&) = delete;
@@ -55,6 +55,6 @@ private:
 };
 
 /// Runs a program to its end. Throws `failure` unless it succeeds.
-command_result run_checked(const command& what);
+command_result run_checked(const command& cmd);
 
 }  // namespace pgtorii::admin::rejoin

@@ -95,10 +95,10 @@ awaitable<web_answer> get_overview(web_call& call)
     namespace json = boost::json;
     using enum core::session_activity;
     const auto& gate = call.house.gate;
-    const auto& figures = gate.cluster()->figures();
+    const auto& stats = gate.cluster()->figures();
     std::uint64_t queries = 0;
     std::uint64_t transactions = 0;
-    for (const auto& each : figures.databases()) {
+    for (const auto& each : stats.databases()) {
         queries += each.queries;
         transactions += each.transactions;
     }
@@ -106,7 +106,7 @@ awaitable<web_answer> get_overview(web_call& call)
     json::array routes;
     for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
         const auto why = static_cast<routing::reason>(i);
-        const auto count = figures.reason_count(why);
+        const auto count = stats.reason_count(why);
         if (count == 0) continue;
         routes.push_back(json::object{{"reason", json_text(routing::name_of(why))},
                                       {"why", json_text(routing::text_of(why))},
@@ -117,12 +117,11 @@ awaitable<web_answer> get_overview(web_call& call)
         {"ready", unreadiness_of(call.house).empty()},
         {"degraded", !listed.empty()},
         {"problems", listed},
-        {"clients",
-         json::object{{"logging_in", figures.session_count(logging_in)},
-                      {"active", figures.session_count(serving)},
-                      {"idle", figures.session_count(idle)},
-                      {"idle_in_transaction", figures.session_count(idle_in_transaction)},
-                      {"waiting", gate.cluster()->count_links().waiting_sessions}}},
+        {"clients", json::object{{"logging_in", stats.session_count(logging_in)},
+                                 {"active", stats.session_count(serving)},
+                                 {"idle", stats.session_count(idle)},
+                                 {"idle_in_transaction", stats.session_count(idle_in_transaction)},
+                                 {"waiting", gate.cluster()->count_links().waiting_sessions}}},
         {"paused", gate.cluster()->paused() != nullptr},
         {"queries", queries},
         {"transactions", transactions},
@@ -175,9 +174,9 @@ awaitable<web_answer> get_metrics(web_call& call)
                              .type = type};
     if (format->second != "pgpool2") co_return web_error(400, "format must be pgpool2");
     const scrape this_one{.number = ++call.house.scrape_count, .began = clock::now()};
-    const auto everybody = co_await call.house.gate.cluster()->take_census();
-    if (!everybody) co_return web_error(503, "could not collect the session list");
-    co_return web_answer{.body = pgpool2_metrics_of(gate, *everybody, this_one), .type = type};
+    const auto snapshot = co_await call.house.gate.cluster()->take_census();
+    if (!snapshot) co_return web_error(503, "could not collect the session list");
+    co_return web_answer{.body = pgpool2_metrics_of(gate, *snapshot, this_one), .type = type};
 }
 
 awaitable<web_answer> get_page(web_call&)

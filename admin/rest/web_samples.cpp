@@ -20,15 +20,18 @@ load_sample take_load_sample(const core::cluster_operations& cluster)
     }
     const auto counters = cluster.counters();
     const auto& view = *cluster.view();
-    const auto seen = cluster.details().seen;
+    const auto evidence = cluster.details().seen;
     // If the primary or the standby does not respond, the view has only an outdated lag.
-    const auto answers = [&seen](int id) { return seen.find(id) && seen.find(id)->answers; };
+    const auto answers = [&evidence](int id) {
+        return evidence.find(id) && evidence.find(id)->answers;
+    };
     for (const auto& node : view.nodes) {
-        if (!seen.find(node.id)) continue;  // an unused node ID
+        if (!evidence.find(node.id)) continue;  // an unused node ID
         const auto& statements = counters[static_cast<std::size_t>(node.id)].statements;
         sample.servers[node.id] = {.statements = std::reduce(statements.begin(), statements.end()),
                                    .has_lag = answers(view.primary) && answers(node.id) &&
-                                              seen.find(node.id)->is_standby() && !node.is_several,
+                                              evidence.find(node.id)->is_standby() &&
+                                              !node.is_several,
                                    .lag_bytes = node.replication_delay,
                                    .lag_time = node.replication_delay_time};
     }

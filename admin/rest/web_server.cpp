@@ -138,10 +138,10 @@ awaitable<bool> web_server::take_step(client_state& client)
     client.connection.is_busy = true;
     auto request = client.reader.request();
     request.local_address = core::local_address_of(client.connection.fd());
-    const auto told = co_await answer(client, request);
+    const auto response = co_await answer(client, request);
     client.connection.is_busy = false;
     client.connection.arm(idle_limit);
-    client.out = to_bytes(told, request.keeps_alive, request.method == "HEAD");
+    client.out = to_bytes(response, request.keeps_alive, request.method == "HEAD");
     const bool is_sent = co_await client.connection.send(client.out);
     co_return is_sent&& request.keeps_alive;
 }

@@ -53,12 +53,13 @@ void add_delay(json::object& server, const ha::node_view& node, const config::se
 }
 
 /// Returns why the node is down. For an unreachable server, an earlier reason is outdated.
-std::string_view down_reason_of(const ha::node_view& node, const ha::server_evidence& seen)
+std::string_view down_reason_of(const ha::node_view& node, const ha::server_evidence& evidence)
 {
     using enum ha::down_reason;
     const auto why = node.why_down;
-    const bool is_outdated = seen.is_absent && (why == stale_timeline || why == second_primary ||
-                                                why == foreign_system || why == remembered);
+    const bool is_outdated =
+        evidence.is_absent && (why == stale_timeline || why == second_primary ||
+                               why == foreign_system || why == remembered);
     return word_of(is_outdated ? unreachable : why);
 }
 
@@ -71,25 +72,25 @@ std::string_view known_role_of(const ha::node_view& node, const admin_source& so
     return is_unknown ? "unknown" : role;
 }
 
-void add_stream(json::object& server, const ha::node_view& node, const ha::server_evidence& seen,
-                const core::cluster_details& details)
+void add_stream(json::object& server, const ha::node_view& node,
+                const ha::server_evidence& evidence, const core::cluster_details& details)
 {
-    const auto* const sender = ha::sender_of(details.record, details.seen, seen);
+    const auto* const sender = ha::sender_of(details.record, details.seen, evidence);
     server["upstream"] = id_or_null(sender ? sender->id() : -1);
-    server["streaming"] = json_optional(seen.is_standby() && !seen.facts.is_receiver_unknown,
-                                        seen.facts.is_receiving);
+    server["streaming"] = json_optional(
+        evidence.is_standby() && !evidence.facts.is_receiver_unknown, evidence.facts.is_receiving);
     server["synchronous"] =
         node.replication_sync_state == "sync" || node.replication_sync_state == "quorum";
 }
 
 json::object server_of(const ha::node_view& node, const admin_source& source,
-                       const core::cluster_details& details, const core::link_counts& links,
+                       const core::cluster_details& details, const core::link_counts& connections,
                        std::uint64_t busy_count)
 {
     const auto& counts = source.counters[static_cast<std::size_t>(node.id)];
-    const auto open = links.open.find(node.id);
-    const auto& seen = *details.seen.find(node.id);
-    const auto why = down_reason_of(node, seen);
+    const auto open = connections.open.find(node.id);
+    const auto& evidence = *details.seen.find(node.id);
+    const auto why = down_reason_of(node, evidence);
     json::object server{
         {"id", node.id},
         {"name", json_text(node_name_of(*source.view, node.id))},
@@ -102,18 +103,18 @@ json::object server_of(const ha::node_view& node, const admin_source& source,
         {"replication_state", json_text(node.replication_state)},
         {"sync_state", json_text(node.replication_sync_state)},
         {"timeline", node.timeline},
-        {"connections", open == links.open.end() ? 0 : open->second},
+        {"connections", open == connections.open.end() ? 0 : open->second},
         {"busy_connections", busy_count},
-        {"connections_max", links.open_max},
+        {"connections_max", connections.open_max},
         {"statements", counts_of(counts)},
         {"errors", errors_of(counts)},
         {"last_status_change", json_time(node.last_status_change)},
     };
     const auto* const primary = details.seen.find(details.seen.primary);
-    const bool is_compared =
-        primary && primary->answers && seen.answers && (node.is_valid() || seen.is_standby());
-    add_delay(server, node, source.settings, primary == &seen || is_compared);
-    add_stream(server, node, seen, details);
+    const bool is_compared = primary && primary->answers && evidence.answers &&
+                             (node.is_valid() || evidence.is_standby());
+    add_delay(server, node, source.settings, primary == &evidence || is_compared);
+    add_stream(server, node, evidence, details);
     return server;
 }
 
@@ -149,14 +150,14 @@ awaitable<web_answer> get_servers(web_call& call)
     const auto& gate = call.house.gate;
     const auto& view = gate.cluster()->view();
     const auto counters = gate.cluster()->counters();
-    const auto links = gate.cluster()->count_links();
+    const auto connections = gate.cluster()->count_links();
     const admin_source source{.view = view, .settings = *gate.settings(), .counters = counters};
     const auto details = gate.cluster()->details();
     json::array servers;
     for (const auto& node : view->nodes) {
         if (!details.seen.find(node.id)) continue;  // an unused node ID
-        servers.push_back(
-            server_of(node, source, details, links, gate.cluster()->figures().busy_count(node.id)));
+        servers.push_back(server_of(node, source, details, connections,
+                                    gate.cluster()->figures().busy_count(node.id)));
     }
     co_return json_answer(
         json::object{{"primary", id_or_null(view->primary)},

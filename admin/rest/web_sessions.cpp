@@ -91,10 +91,10 @@ awaitable<web_answer> signal_session(web_call& call, core::session_signal what)
 {
     auto& cluster = *call.house.gate.cluster();
     const auto pid = static_cast<std::uint32_t>(call.id);
-    const auto everybody = co_await cluster.take_census();
-    if (!everybody) co_return not_counted();
+    const auto snapshot = co_await cluster.take_census();
+    if (!snapshot) co_return not_counted();
     // Sessions that are logging in have no pid yet.
-    if (pid == 0 || std::ranges::count(everybody->sessions, pid, &core::session_facts::pid) == 0)
+    if (pid == 0 || std::ranges::count(snapshot->sessions, pid, &core::session_facts::pid) == 0)
         co_return web_error(404, fmt::format("session {} does not exist", pid));
     cluster.signal_session(pid, what);
     co_return answer_of(std::nullopt);
@@ -104,10 +104,10 @@ awaitable<web_answer> signal_session(web_call& call, core::session_signal what)
 
 awaitable<web_answer> get_pools(web_call& call)
 {
-    const auto everybody = co_await call.house.gate.cluster()->take_census();
-    if (!everybody) co_return not_counted();
+    const auto snapshot = co_await call.house.gate.cluster()->take_census();
+    if (!snapshot) co_return not_counted();
     std::map<std::pair<std::string, std::string>, pool_sum> sums;
-    for (const auto& each : everybody->sessions) {
+    for (const auto& each : snapshot->sessions) {
         const bool is_waiting = each.wait == core::session_wait::pool;
         if (each.activity == core::session_activity::logging_in && !is_waiting) continue;
         auto& sum = sums[{each.database, each.user}];
@@ -115,7 +115,7 @@ awaitable<web_answer> get_pools(web_call& call)
         ++sum.clients[each.activity];
         for (const auto& link : each.links) ++sum.links[link.node].first;
     }
-    for (const auto& each : everybody->parked)
+    for (const auto& each : snapshot->parked)
         ++sums[{each.database, each.user}].links[each.link.node].second;
     json::array pools;
     for (const auto& [key, sum] : sums) pools.push_back(pool_of(key, sum));
@@ -132,16 +132,16 @@ awaitable<web_answer> get_sessions(web_call& call)
     const auto order = call.request.query.find("order");
     const bool has_order = order != call.request.query.end();
     if (has_order && order->second != "pool") co_return web_error(400, "order must be pool");
-    auto everybody = co_await call.house.gate.cluster()->take_census();
-    if (!everybody) co_return not_counted();
-    if (has_order) std::ranges::sort(everybody->sessions, core::precedes_in_pool);
+    auto snapshot = co_await call.house.gate.cluster()->take_census();
+    if (!snapshot) co_return not_counted();
+    if (has_order) std::ranges::sort(snapshot->sessions, core::precedes_in_pool);
     json::array sessions;
-    for (const auto& each : everybody->sessions) {
+    for (const auto& each : snapshot->sessions) {
         if (sessions.size() == *limit) break;
         sessions.push_back(session_of(each));
     }
     co_return json_answer(
-        json::object{{"total", everybody->sessions.size()}, {"sessions", std::move(sessions)}});
+        json::object{{"total", snapshot->sessions.size()}, {"sessions", std::move(sessions)}});
 }
 
 awaitable<web_answer> cancel_session(web_call& call)

@@ -20,11 +20,11 @@ constexpr std::chrono::seconds send_limit{30};
 }  // namespace
 
 admin_connection::admin_connection(runtime::descriptor from, core::peer_address where,
-                                   const runtime::executor& home)
+                                   const runtime::executor& executor)
     : socket_(std::move(from)),
       address_(std::move(where)),
-      watched_(home, socket_.get()),
-      timer_(home)
+      watched_(executor, socket_.get()),
+      timer_(executor)
 {
 }
 

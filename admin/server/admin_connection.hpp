@@ -23,7 +23,7 @@ namespace pgtorii::admin {
 class admin_connection : public std::enable_shared_from_this<admin_connection> {
 public:
     admin_connection(runtime::descriptor from, core::peer_address where,
-                     const runtime::executor& home);
+                     const runtime::executor& executor);
     ~admin_connection();
     admin_connection(const admin_connection&) = delete;
     admin_connection& operator=(const admin_connection&) = delete;

@@ -108,17 +108,17 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
         refuse(out, fmt::format("invalid command 'SHOW {}', use SHOW HELP;", what));
         co_return;
     }
-    std::optional<core::census> everybody;
+    std::optional<core::census> snapshot;
     if (command->needs_census) {
-        everybody = co_await gate_.cluster()->take_census();
-        if (!everybody) {
+        snapshot = co_await gate_.cluster()->take_census();
+        if (!snapshot) {
             refuse(out, "could not collect the session list");
             co_return;
         }
     }
     auto table = command->make(
         {.gate = gate_,
-         .everybody = everybody ? &*everybody : nullptr,
+         .everybody = snapshot ? &*snapshot : nullptr,
          .averages = period_.averages(gate_.cluster()->figures().databases(), clock::now())});
     table.tag = "SHOW";
     encode(table, out);

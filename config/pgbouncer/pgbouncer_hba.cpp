@@ -22,9 +22,9 @@ std::string hba_name(std::string_view name)
     const auto token = name.starts_with('/')
                            ? fmt::format("/^{}$", RE2::QuoteMeta({name.data(), name.size()}))
                            : std::string{name};
-    std::string made{'"'};
-    for (const char c : token) made += c == '"' ? std::string("\"\"") : std::string(1, c);
-    return made + '"';
+    std::string quoted{'"'};
+    for (const char c : token) quoted += c == '"' ? std::string("\"\"") : std::string(1, c);
+    return quoted + '"';
 }
 
 /// Returns the pool_hba.conf method for an auth_type.

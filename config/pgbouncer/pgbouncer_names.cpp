@@ -55,11 +55,12 @@ private:
 
     /// Returns `name`, and reports an error if a list parameter would misread it. That could grant
     /// access to another database.
-    std::string checked(const pgbouncer_database& of, std::string_view name)
+    std::string checked(const pgbouncer_database& database, std::string_view name)
     {
         if (name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
             made_.fail(
-                *of.entry, fmt::format("cannot write the name {} to pgpool.conf", in_quotes(name)),
+                *database.entry,
+                fmt::format("cannot write the name {} to pgpool.conf", in_quotes(name)),
                 "Remove the line. A name cannot contain a comma, colon, quote or backslash.");
         }
         return std::string{name};
