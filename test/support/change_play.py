@@ -230,6 +230,8 @@ class Player:
             own.tested.query("ROLLBACK")
             return
         self._counts["changes"] += 1
+        if "staff" in sql or "DROP ROLE" in sql:
+            self._replan_open_statements()
         for client, session in self._sessions.items():
             session.may_end |= CLIENTS[client] in step.may_end
             session.may_lack_role |= step.may_revoke_role and session.has_set_role
@@ -237,3 +239,10 @@ class Player:
         if step.password:
             for user in step.may_end:
                 self._passwords[user].append(step.password)
+
+    def _replan_open_statements(self) -> None:
+        """Makes all servers plan again at the same step, since a pooled statement may be planned at any time."""
+        if any("notes" in sql for session in self._sessions.values() for sql in session.statements):
+            for server in self._servers:
+                server.run("ALTER FOREIGN DATA WRAPPER unused NO HANDLER", dbname=DATABASE)  # it takes no table lock
+            self._cluster.wait_for_replay()

@@ -15,7 +15,7 @@ TABLES = ("public.items", "other.items")
 TYPES = ("int2", "int4", "int4", "int8", "float4", "float4", "float8", "text")
 
 SCHEMA = """
-    CREATE ROLE staff; CREATE ROLE auditors;
+    CREATE ROLE staff; CREATE ROLE auditors; CREATE FOREIGN DATA WRAPPER unused;
     CREATE SCHEMA other; GRANT USAGE ON SCHEMA other TO PUBLIC;
     CREATE TABLE salaries AS SELECT 100 AS amount; GRANT SELECT ON salaries TO auditors;
     CREATE TABLE notes AS SELECT unnest('{a,b,c}'::text[]) AS tenant, timestamptz '2020-01-02 23:30+00' AS written;
