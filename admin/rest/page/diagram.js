@@ -19,7 +19,7 @@ function clientBox({clients}, {address, has_address, address_trouble, leader, me
   const count = `${(clients.active + clients.idle + clients.idle_in_transaction).toLocaleString()} on this node`;
   const box = {key: "clients", depth: 0, inputs: []};
   if (!address) return {...box, tone: "note", title: "Clients", lines: [count, `${clients.waiting} waiting`]};
-  // Only the leader knows whether it has brought the address up.
+  // Only the leader knows whether it holds the virtual IP.
   const isRemote = members.some((each) => each.id === leader && !each.is_local);
   const [tone, place] = has_address ? ["good", "up on this node"]
     : isRemote ? ["note", "assigned to the leader"] : ["wrong", "not up here"];

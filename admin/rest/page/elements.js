@@ -2,7 +2,7 @@
 
 const $ = (id) => document.getElementById(id);
 
-// Texts of servers and clients only ever become text nodes.
+// Strings from servers and clients become text nodes, and are never parsed as HTML.
 function make(name, options = {}, ...children) {
   const {className, ...rest} = options;
   const made = document.createElement(name);

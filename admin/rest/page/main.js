@@ -40,7 +40,7 @@ async function act(question, path, body = {}) {
   await refresh();
 }
 
-// A request may hang, and a hidden page sends none.
+// Marks old data as stale before polling, because a request may hang and a hidden page does not poll.
 function tick() {
   if (updatedAt && Date.now() - updatedAt > staleAfter && !$("inside").classList.contains("stale"))
     showStale("out of date", updatedAt);
