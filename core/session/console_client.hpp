@@ -6,6 +6,6 @@
 namespace pgtorii::core {
 
 /// Serves a client of the PgBouncer-style admin console until it disconnects.
-runtime::task<> serve_console(client& asker);
+runtime::task<> serve_console(client& client);
 
 }  // namespace pgtorii::core

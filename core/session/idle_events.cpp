@@ -42,9 +42,10 @@ bool lose_idle_link(connection_parts session, server_link& link)
     }
     const int node = link.node();
     const bool has_transaction = session.transaction().status() != 'I';
-    const bool is_told_why = work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
+    const bool has_specific_error =
+        work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
     if (is_main && has_transaction && !is_bound(session.lease(), session.pinning()) &&
-        !is_told_why) {
+        !has_specific_error) {
         session.cluster().report_trouble(node);
         lose_idle_transaction(session, link);
         return true;

@@ -18,9 +18,9 @@ namespace {
 /// catalog cache and the query cache.
 class command_watch {
 public:
-    explicit command_watch(const client& who) : who_(who)
+    explicit command_watch(const client& client) : who_(client)
     {
-        for (const auto& [name, value] : protocol::startup_settings(who.pool->key))
+        for (const auto& [name, value] : protocol::startup_settings(client.pool->key))
             runs_sql_ |= name == "replication" && value == "database";
     }
 
@@ -49,28 +49,28 @@ private:
 };
 
 /// Returns true if bytes were forwarded, in which case more may be waiting.
-bool pass_to_server(client& who, server_link& link)
+bool pass_to_server(client& client, server_link& link)
 {
     if (link.output.size() >= server_link::output_bytes_max) return false;
-    if (who.input.is_empty() && who.socket.is_readable()) (void)who.read(1);
-    if (who.input.is_empty()) return false;
-    link.send(who.input.bytes());
-    who.input.consume(who.input.size());
+    if (client.input.is_empty() && client.socket.is_readable()) (void)client.read(1);
+    if (client.input.is_empty()) return false;
+    link.send(client.input.bytes());
+    client.input.consume(client.input.size());
     return true;
 }
 
 /// Returns false if the server has closed the connection and all its output has been forwarded.
-bool pass_to_client(client& who, server_link& link, command_watch& commands)
+bool pass_to_client(client& client, server_link& link, command_watch& commands)
 {
-    for (int round = 0; who.output.is_empty() && link.transport.is_readable(); ++round) {
-        const auto scratch = who.home.loop.scratch();
-        const auto got = link.transport.read(scratch);
-        if (got.has_error()) return false;
-        if (*got == 0) return true;
-        commands.read(scratch.first(*got));
-        who.send(scratch.first(*got));
+    for (int round = 0; client.output.is_empty() && link.transport.is_readable(); ++round) {
+        const auto scratch = client.home.loop.scratch();
+        const auto bytes_read = link.transport.read(scratch);
+        if (bytes_read.has_error()) return false;
+        if (*bytes_read == 0) return true;
+        commands.read(scratch.first(*bytes_read));
+        client.send(scratch.first(*bytes_read));
         if (round == 16) {  // let the worker's other sessions run
-            who.events.yield(event_link_in);
+            client.events.yield(event_link_in);
             return true;
         }
     }
@@ -81,24 +81,24 @@ bool pass_to_client(client& who, server_link& link, command_watch& commands)
 
 /// Replication commands are not SQL, and the WAL stream is opaque to a proxy. So nothing is parsed,
 /// and the connection is never reused.
-task<> serve_replication(client& who, lease& links)
+task<> serve_replication(client& client, lease& lease)
 {
-    auto& link = *links.links.front();
-    command_watch commands{who};
+    auto& link = *lease.links.front();
+    command_watch commands{client};
     link.residue.add(residue::broken);
     link.residue.add(residue::closing);  // only the client sends Terminate
-    while (!who.is_over() && !who.is_finishing && !links.is_dead(link)) {
-        if (std::exchange(who.wants_cancel, false) && link.cancels_under_way == 0)
-            links.cancel_now(link);
-        if (!link.flush() || !who.flush()) break;
-        const bool has_sent = pass_to_server(who, link);
-        const bool is_open = pass_to_client(who, link, commands);
+    while (!client.is_over() && !client.is_finishing && !lease.is_dead(link)) {
+        if (std::exchange(client.wants_cancel, false) && link.cancels_under_way == 0)
+            lease.cancel_now(link);
+        if (!link.flush() || !client.flush()) break;
+        const bool has_sent = pass_to_server(client, link);
+        const bool is_open = pass_to_client(client, link, commands);
         if (!is_open) break;
-        if (has_sent) who.events.yield(event_client_in);  // let the worker's other sessions run
-        who.note(co_await who.wait());
+        if (has_sent) client.events.yield(event_client_in);  // let the worker's other sessions run
+        client.note(co_await client.wait());
     }
     // Forward the client's last messages, such as CopyDone or Terminate.
-    if (who.is_gone) (void)pass_to_server(who, link);
+    if (client.is_gone) (void)pass_to_server(client, link);
 }
 
 }  // namespace pgtorii::core

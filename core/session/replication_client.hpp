@@ -7,6 +7,6 @@
 namespace pgtorii::core {
 
 /// Serves a replication client on the connection of its login, until either side closes.
-runtime::task<> serve_replication(client& who, lease& links);
+runtime::task<> serve_replication(client& client, lease& lease);
 
 }  // namespace pgtorii::core

@@ -55,7 +55,7 @@ namespace {
 /// coroutine of its own, so that an idle client costs no memory for what a request needs.
 ///
 /// A stage that rarely waits has two functions: a plain one for the usual case, and a coroutine.
-task<bool> serve_request(session_state& session, unit what)
+task<bool> serve_request(session_state& session, unit request)
 {
     auto& client = session.client;
     auto& work = *session.work;
@@ -63,21 +63,21 @@ task<bool> serve_request(session_state& session, unit what)
     auto& route = result.route;
     begin_request(session);
     std::shared_ptr<const routing::analyzed_text> long_statement;
-    if (what.bytes > inline_analysis_bytes_max) [[unlikely]] {
-        long_statement = co_await analyze_long_statement(client, what.bytes);
-        result.take(co_await fail_if_canceled(session, what));
+    if (request.bytes > inline_analysis_bytes_max) [[unlikely]] {
+        long_statement = co_await analyze_long_statement(client, request.bytes);
+        result.take(co_await fail_if_canceled(session, request));
     }
     if (result.is_pending() && must_hold(session.transaction, session.lease))
-        result.take(co_await hold_request(session, what));
+        result.take(co_await hold_request(session, request));
 
     // Analyze and route.
     if (result.is_pending()) {
-        const auto analyzed = analyze_request(session, what);
+        const auto analyzed = analyze_request(session, request);
         begin_routing(session);
-        route = route_request(session, what, analyzed);
+        route = route_request(session, request, analyzed);
         if (must_wait(session, route)) {
-            route = co_await wait_to_route(session, what);
-            result.take(co_await refuse_after_routing_wait(session, what));
+            route = co_await wait_to_route(session, request);
+            result.take(co_await refuse_after_routing_wait(session, request));
         } else if (is_session_over(session)) {
             result.take(request_outcome::session_ended);
         }
@@ -86,30 +86,30 @@ task<bool> serve_request(session_state& session, unit what)
     // Answer locally.
     if (work.way.is_command && result.is_pending()) [[unlikely]] {
         result.was_in_transaction = session.transaction.status() != 'I';
-        result.take(co_await answer_leading_command(session, what));
+        result.take(co_await answer_leading_command(session, request));
         if (result.is_pending()) co_return true;
     }
     if (result.is_pending()) {
         result.was_in_transaction = session.transaction.status() != 'I';
-        client.log_received(client.input.bytes().first(what.bytes));
+        client.log_received(client.input.bytes().first(request.bytes));
         const auto* const cache = session.cluster().cache;
         if (route.choice.target == routing::target::local)
-            result.take(co_await answer_command(session, what));
+            result.take(co_await answer_command(session, request));
         else if (cache && session.causal.is_cluster_wide())
-            result.take(co_await answer_after_snapshot(session, what, route));
+            result.take(co_await answer_after_snapshot(session, request, route));
         else if (cache && cache->shared)
-            result.take(co_await answer_with_memcached(session, what, route));
-        else if (cache && answer_from_cache(session, what, route))
+            result.take(co_await answer_with_memcached(session, request, route));
+        else if (cache && answer_from_cache(session, request, route))
             result.take(request_outcome::cache_hit);
         else if (cache && awaits_replay(session.caching))
-            result.take(co_await wait_to_record(session, what));
+            result.take(co_await wait_to_record(session, request));
     }
 
     if (result.is_pending() && session.transaction.is_deferred()) {
-        if (end_deferred(session, what))
+        if (end_deferred(session, request))
             result.take(request_outcome::answered_locally);
         else
-            route_deferred(session, what, route);
+            route_deferred(session, request, route);
     }
 
     // Or check out a connection.
@@ -120,19 +120,19 @@ task<bool> serve_request(session_state& session, unit what)
         if (result.was_in_transaction && route.choice.target == routing::target::balanced)
             avoid_congested_standby(session, route);
         work.way.reason = route.choice.reason;
-        link = check_out_at_once(session, what, route);
+        link = check_out_at_once(session, request, route);
         // On a full pool every request queues. Waiting here saves the coroutine frame of
         // check_out().
         bool has_slot = link || session.lease.has_slot_for(route.node) ||
-                        (work.process_ids && take_slot_for_signal(session, what));
+                        (work.process_ids && take_slot_for_signal(session, request));
         if (!has_slot) {
             has_slot = has_taken_slot(client, co_await take_slot(session, route));
-            if (has_slot) link = check_out_after_queue(session, what, route);
+            if (has_slot) link = check_out_after_queue(session, request, route);
         }
-        if (has_slot && !link) link = co_await check_out(session, what, route);
+        if (has_slot && !link) link = co_await check_out(session, request, route);
         if (!link || client.is_over())
-            result.take(co_await fail_request(session, what));
-        else if (session.transaction.may_defer_begin() && defer_begin(session, *link, what))
+            result.take(co_await fail_request(session, request));
+        else if (session.transaction.may_defer_begin() && defer_begin(session, *link, request))
             result.take(request_outcome::answered_locally);
     }
 
@@ -144,11 +144,11 @@ task<bool> serve_request(session_state& session, unit what)
         work.timer.wait_time = client.home.loop.now() - client.state_since;
         result.watch.emplace(client.home.figures, link->node(), route.choice,
                              client.home.loop.now());
-        send_request(session, *link, what);
+        send_request(session, *link, request);
         relay_state state{link};
         while (state.is_running()) {
-            if (auto detour = relay(session, state, what))
-                co_await detour;
+            if (auto pending_step = relay(session, state, request))
+                co_await pending_step;
             else if (state.is_running())
                 take_relay_events(session, state, co_await client.wait());
         }
@@ -191,8 +191,8 @@ task<bool> serve_pipeline(session_state& session)
             !state.link->residue.has(residue::lost))
             state.now = relay_state::status::done;
         while (state.is_running()) {
-            if (auto detour = relay(session, state, what))
-                co_await detour;
+            if (auto pending_step = relay(session, state, what))
+                co_await pending_step;
             else if (state.is_running())
                 take_relay_events(session, state, co_await client.wait());
         }

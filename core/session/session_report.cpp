@@ -31,10 +31,10 @@ void report_pinning(report_parts session, session_facts& facts)
         facts.bound_node = session.transaction().node();
         facts.bound_by = bound_by_transaction;
     } else if (session.transaction().is_in_unit()) {
-        const bool may_go_on = session.work().now.is_segmented() ||
-                               session.work().now.node() == session.transaction().unit_node();
+        const bool may_use_primary = session.work().now.is_segmented() ||
+                                     session.work().now.node() == session.transaction().unit_node();
         facts.bound_node =
-            may_go_on ? session.transaction().unit_node() : session.work().now.node();
+            may_use_primary ? session.transaction().unit_node() : session.work().now.node();
         // State stays on the primary while a standby serves a read.
         if (session.pinning().has_state()) facts.bound_node = session.pinning().state_node();
         facts.bound_by = bound_by_statement;

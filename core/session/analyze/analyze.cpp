@@ -19,9 +19,9 @@ namespace {
 prepared_ptr known_statement(const session_record& record, std::string_view name)
 {
     auto known = record.prepared.find(std::string{significant_part(name)});
-    const bool is_as_made = known && !known->is_sql && !known->is_cut &&
-                            !known->is_read_anew(record.settings.search_path_now());
-    return is_as_made ? std::move(known) : nullptr;
+    const bool is_reusable = known && !known->is_sql && !known->is_cut &&
+                             !known->is_read_anew(record.settings.search_path_now());
+    return is_reusable ? std::move(known) : nullptr;
 }
 
 /// Matches messages against the sequence [Parse] Bind [Describe] Execute.
@@ -115,9 +115,9 @@ bool read_single_statement(analysis_parts session, std::size_t length, bool take
 }
 
 analyzed_request analyze_query(const client& client, session_record& record, unit_at_work& work,
-                               const unit& what)
+                               const unit& request)
 {
-    if (!what.is_whole) {
+    if (!request.is_whole) {
         work.facts = client.home.unreadable_facts;
         return {analyzed_request::kind::long_query};
     }
@@ -125,8 +125,8 @@ analyzed_request analyze_query(const client& client, session_record& record, uni
     work.names.clear();
     work.way.has_end = true;
     // Like the server, ignore everything after the first zero byte.
-    const auto bytes = client.input.bytes().first(what.bytes);
-    std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
+    const auto bytes = client.input.bytes().first(request.bytes);
+    std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, request.bytes - 5};
     sql = sql.substr(0, sql.find('\0'));
     const auto& facts = *analyze(client, work, sql);
     if (!facts.is_plain_read) {
@@ -137,7 +137,7 @@ analyzed_request analyze_query(const client& client, session_record& record, uni
     return {analyzed_request::kind::query, sql};
 }
 
-analyzed_request analyze_extended(analysis_parts session, const unit& what)
+analyzed_request analyze_extended(analysis_parts session, const unit& request)
 {
     auto& work = session.work();
     work.needed_statements.clear();
@@ -148,9 +148,10 @@ analyzed_request analyze_extended(analysis_parts session, const unit& what)
 
     work.names.clear();
     work.portals.forget_journal();
-    const bool is_whole = what.type == unit::kind::extended && what.is_whole && what.has_end;
+    const bool is_whole =
+        request.type == unit::kind::extended && request.is_whole && request.has_end;
     if (!is_whole || session.transaction().status() == 'E' ||
-        !read_single_statement(session, what.bytes)) {
+        !read_single_statement(session, request.bytes)) {
         work.items.clear();
         return {analyzed_request::kind::messages};
     }
@@ -163,30 +164,32 @@ analyzed_request analyze_extended(analysis_parts session, const unit& what)
 
 }  // namespace
 
-analyzed_request analyze_request(analysis_parts session, const unit& what)
+analyzed_request analyze_request(analysis_parts session, const unit& request)
 {
     auto& work = session.work();
     work.items.clear();
     work.question = nullptr;
     work.way.plain_read = nullptr;
     work.way.is_command = false;
-    return what.type == unit::kind::query
-               ? analyze_query(session.client(), session.record(), work, what)
-               : analyze_extended(session, what);
+    return request.type == unit::kind::query
+               ? analyze_query(session.client(), session.record(), work, request)
+               : analyze_extended(session, request);
 }
 
-std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& what)
+std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& request)
 {
     auto& work = session.work();
-    if (what.type == unit::kind::query) {
-        auto sql = protocol::as_text(
-            session.client().input.bytes().first(what.bytes).subspan(protocol::frame_header::size));
+    if (request.type == unit::kind::query) {
+        auto sql = protocol::as_text(session.client()
+                                         .input.bytes()
+                                         .first(request.bytes)
+                                         .subspan(protocol::frame_header::size));
         sql = sql.substr(0, sql.find('\0'));
         analyze(session.client(), work, sql);
         return sql;
     }
     work.items.reserve(std::string_view{"PBDES"}.size());
-    if (!read_single_statement(session, what.bytes, true)) return std::nullopt;
+    if (!read_single_statement(session, request.bytes, true)) return std::nullopt;
     const auto& statement = *work.items.front().statement;
     work.facts = statement.facts;
     work.way.is_single_statement = true;
@@ -202,10 +205,10 @@ const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work
 
 void need_statements_of_query(const client& client, session_record& record, unit_at_work& work)
 {
-    const auto present = client.input.bytes();
-    const auto header = protocol::peek_header(present);
-    if (!header || header->type != 'Q' || present.size() < header->total()) return;
-    const std::string_view body{reinterpret_cast<const char*>(present.data()) + 5,
+    const auto buffered = client.input.bytes();
+    const auto header = protocol::peek_header(buffered);
+    if (!header || header->type != 'Q' || buffered.size() < header->total()) return;
+    const std::string_view body{reinterpret_cast<const char*>(buffered.data()) + 5,
                                 header->total() - 5};
     for (const auto& each : analyze(client, work, body.substr(0, body.find('\0')))->statements)
         need_statement(client, record, work, each);

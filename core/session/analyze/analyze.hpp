@@ -26,10 +26,10 @@ struct analyzed_request {
 };
 
 /// Analyzes a request, or the next segment of the current one. May be called again after a wait.
-analyzed_request analyze_request(analysis_parts session, const unit& what);
+analyzed_request analyze_request(analysis_parts session, const unit& request);
 /// Analyzes a complete request that follows the current one into the empty `items`, `facts` and
 /// `way` of unit_at_work. Returns its text, or nullopt unless it is a Query or a single statement.
-std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& what);
+std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& request);
 
 /// Returns the facts of a text, and makes them those of the current request.
 const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,

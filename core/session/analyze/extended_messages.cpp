@@ -154,14 +154,14 @@ unit_item read_item_head(const client& client, const session_record& record,
     if (first_end == std::string_view::npos) return item;
     item.name_bytes = static_cast<std::uint32_t>(first_end);
     if (header.type == 'P') {
-        auto made = std::make_shared<prepared_statement>();
-        made->id = client.home.statement_ids.next();
-        made->name = significant_part(text.substr(0, first_end));
+        auto statement = std::make_shared<prepared_statement>();
+        statement->id = client.home.statement_ids.next();
+        statement->name = significant_part(text.substr(0, first_end));
         const auto sql = text.substr(first_end + 1);
-        made->text = runtime::log::beginning_of(sql.substr(0, sql.find('\0')));
-        made->is_cut = true;
-        if (item.name_bytes > 0) note_conflict(record, work, item, made->name);
-        item.statement = std::move(made);
+        statement->text = runtime::log::beginning_of(sql.substr(0, sql.find('\0')));
+        statement->is_cut = true;
+        if (item.name_bytes > 0) note_conflict(record, work, item, statement->name);
+        item.statement = std::move(statement);
     } else if (const auto bind = protocol::read_bind_names(head); bind && header.type == 'B') {
         item.names_portal = true;
         item.name = significant_part(bind->portal);

@@ -59,8 +59,8 @@ routing::query_facts_ptr prepared_facts(const session_record& record,
     if (first.kind != statement_kind::execute && first.kind != statement_kind::deallocate)
         return nullptr;
     if (first.name.empty()) return nullptr;  // DEALLOCATE ALL
-    const auto made = record.prepared.find(first.name);
-    return made ? made->facts : nullptr;
+    const auto prepared = record.prepared.find(first.name);
+    return prepared ? prepared->facts : nullptr;
 }
 
 bool names_statements(const unit_item& item)
@@ -73,23 +73,24 @@ bool names_statements(const unit_item& item)
 }
 
 void for_each_part(const session_record& record, const unit_at_work& work,
-                   const routing::statement_facts& facts, const part_visitor& look, int depth)
+                   const routing::statement_facts& facts, const part_visitor& visit, int depth)
 {
     constexpr int depth_max = 10;  // limits nested EXECUTE
-    look(facts);
+    visit(facts);
     if (depth == depth_max) return;
-    const auto look_at = [&](const routing::query_facts_ptr& made) {
-        const auto content = made ? routing::content_of(made) : nullptr;
+    const auto visit_content = [&](const routing::query_facts_ptr& prepared) {
+        const auto content = prepared ? routing::content_of(prepared) : nullptr;
         if (!content) return;
         for (const auto& each : content->statements)
-            for_each_part(record, work, each, look, depth + 1);
+            for_each_part(record, work, each, visit, depth + 1);
     };
-    const auto look_at_named = [&](const std::string& name) {
-        if (const auto made = statement_named(record, work, name)) look_at(made->facts);
+    const auto visit_named = [&](const std::string& name) {
+        if (const auto prepared = statement_named(record, work, name))
+            visit_content(prepared->facts);
     };
-    if (facts.inner) look_at(facts.inner);
-    if (facts.kind == statement_kind::execute) look_at_named(facts.name);
-    for (const auto& name : facts.executed) look_at_named(name);
+    if (facts.inner) visit_content(facts.inner);
+    if (facts.kind == statement_kind::execute) visit_named(facts.name);
+    for (const auto& name : facts.executed) visit_named(name);
 }
 
 prepared_ptr as_read_now(const client& client, session_record& record, prepared_ptr known)
@@ -97,16 +98,17 @@ prepared_ptr as_read_now(const client& client, session_record& record, prepared_
     if (!known || known->is_cut) return known;
     auto search_path = record.settings.search_path_now();
     if (!known->is_read_anew(search_path)) return known;
-    auto made = std::make_shared<prepared_statement>(*known);
-    made->is_unread = made->may_be_misread = false;
-    made->text_settings = record.settings.text_settings_now();
-    made->search_path = std::move(search_path);
-    if (known->shared_name.empty()) return made;
+    auto statement = std::make_shared<prepared_statement>(*known);
+    statement->is_unread = statement->may_be_misread = false;
+    statement->text_settings = record.settings.text_settings_now();
+    statement->search_path = std::move(search_path);
+    if (known->shared_name.empty()) return statement;
     // The statement under the old shared name may have been parsed with other settings.
-    made->id = client.home.statement_ids.next();
-    made->content = content_of(client, record, *made);
-    made->shared_name = made->content == 0 ? std::string{} : shared_name_of(made->content);
-    return made;
+    statement->id = client.home.statement_ids.next();
+    statement->content = content_of(client, record, *statement);
+    statement->shared_name =
+        statement->content == 0 ? std::string{} : shared_name_of(statement->content);
+    return statement;
 }
 
 prepared_ptr statement_of(const client& client, session_record& record, const lease& lease,
@@ -127,32 +129,32 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
             known->search_path == record.settings.search_path_now())
             return known;
     }
-    auto made = std::make_shared<prepared_statement>();
-    made->id = client.home.statement_ids.next();
-    made->name = significant_part(parse.statement);
-    made->text = parse.query;
+    auto statement = std::make_shared<prepared_statement>();
+    statement->id = client.home.statement_ids.next();
+    statement->name = significant_part(parse.statement);
+    statement->text = parse.query;
     for (std::size_t i = 0; i < parse.type_count; ++i)
-        made->declared_types.push_back(parse.type(i));
-    made->infers_types = has_undeclared_parameter(made->text, made->declared_types);
-    made->facts = client.home.facts.find_or_analyze(parse.query, client.text_rules);
+        statement->declared_types.push_back(parse.type(i));
+    statement->infers_types = has_undeclared_parameter(statement->text, statement->declared_types);
+    statement->facts = client.home.facts.find_or_analyze(parse.query, client.text_rules);
     if (parse.type_count > 0)
-        made->facts =
-            client.home.declared_types.add_to(std::move(made->facts), made->declared_types);
-    made->text_settings = record.settings.text_settings_now();
-    made->search_path = record.settings.search_path_now();
+        statement->facts = client.home.declared_types.add_to(std::move(statement->facts),
+                                                             statement->declared_types);
+    statement->text_settings = record.settings.text_settings_now();
+    statement->search_path = record.settings.search_path_now();
     // A statement that names or lists prepared statements is not shared. Shared statements are
     // closed to hide them from it, and it must not be among them.
-    if (!parse.statement.empty() && lease.shares_links() && !made->facts->names_statements) {
-        made->content = content_of(client, record, *made);
-        if (made->content != 0) made->shared_name = shared_name_of(made->content);
+    if (!parse.statement.empty() && lease.shares_links() && !statement->facts->names_statements) {
+        statement->content = content_of(client, record, *statement);
+        if (statement->content != 0) statement->shared_name = shared_name_of(statement->content);
     }
     if (parse.statement.empty()) {
         auto& last = record.last_unnamed;
         if (!last) last = std::make_unique<session_record::unnamed_statement>();
-        last->made = made;
+        last->made = statement;
         if (last->rules != client.rules()) last->rules = client.rules();
     }
-    return made;
+    return statement;
 }
 
 void need_statement(const client& client, session_record& record, unit_at_work& work,
@@ -200,7 +202,7 @@ void note_text_setting_changed(session_record& record, const lease& lease)
     record.last_unnamed = nullptr;
     // A later statement with the same text must not reuse one that may be parsed differently.
     for (const auto& link : lease.links) {
-        for (auto& [name, there] : link->statements) there.content = 0;
+        for (auto& [name, entry] : link->statements) entry.content = 0;
     }
 }
 
@@ -214,17 +216,17 @@ void close_everywhere(const lease& lease, const std::string& name)
 void note_prepared(const client& client, session_record& record, server_link& link,
                    const std::string& name, std::string_view text)
 {
-    auto made = std::make_shared<prepared_statement>();
-    made->id = client.home.statement_ids.next();
-    made->name = name;
-    made->text = text;
-    made->is_sql = true;
-    made->infers_types = read_prepare_command(text).infers_types;
-    made->facts = client.home.facts.find_or_analyze(text, client.text_rules);
-    made->text_settings = record.settings.text_settings_now();
-    made->search_path = record.settings.search_path_now();
-    link.statements[name] = {made->id, 0};
-    record.prepared.add_undescribed(std::move(made));
+    auto statement = std::make_shared<prepared_statement>();
+    statement->id = client.home.statement_ids.next();
+    statement->name = name;
+    statement->text = text;
+    statement->is_sql = true;
+    statement->infers_types = read_prepare_command(text).infers_types;
+    statement->facts = client.home.facts.find_or_analyze(text, client.text_rules);
+    statement->text_settings = record.settings.text_settings_now();
+    statement->search_path = record.settings.search_path_now();
+    link.statements[name] = {statement->id, 0};
+    record.prepared.add_undescribed(std::move(statement));
 }
 
 void note_closed(session_record& record, const lease& lease, const prepared_statement& closed)
@@ -240,9 +242,9 @@ void forget_statements(session_record& record, const lease& lease, unit_at_work&
 {
     const auto forget = [&](const std::string& each) {
         const auto known = record.prepared.find(each);
-        const auto there = link.statements.find(each);
-        const bool is_there = there != link.statements.end();
-        if (is_there && known && there->second.id == known->id) link.statements.erase(there);
+        const auto entry = link.statements.find(each);
+        const bool is_on_server = entry != link.statements.end();
+        if (is_on_server && known && entry->second.id == known->id) link.statements.erase(entry);
         record.prepared.remove(each);
         work.names.forget(each);
         close_everywhere(lease, each);
@@ -257,8 +259,8 @@ void forget_statements(session_record& record, const lease& lease, unit_at_work&
     }
     for (const auto& each : names) forget(each);
     // The statements of this connection's earlier sessions are gone too.
-    for (auto& [known, there] : link.statements) {
-        if (!known.empty()) there = {};
+    for (auto& [known, entry] : link.statements) {
+        if (!known.empty()) entry = {};
     }
     record.prepared.clear_named();
     work.names.forget_named();

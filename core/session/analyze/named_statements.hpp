@@ -27,10 +27,10 @@ routing::query_facts_ptr prepared_facts(const session_record& record,
 /// Returns true if the item runs or prepares SQL that names prepared statements.
 bool names_statements(const unit_item& item);
 using part_visitor = std::function<void(const routing::statement_facts&)>;
-/// Calls `look` with a statement and with the prepared statements that it names. Skips unknown
+/// Calls `visit` with a statement and with the prepared statements that it names. Skips unknown
 /// names, which the server does not know either.
 void for_each_part(const session_record& record, const unit_at_work& work,
-                   const routing::statement_facts& facts, const part_visitor& look, int depth = 0);
+                   const routing::statement_facts& facts, const part_visitor& visit, int depth = 0);
 /// Returns the statement as the server would use it now. After a change of search_path PostgreSQL
 /// parses the text again under the current settings, so the result is that of a new Parse.
 /// note_reading() replaces the old statement once the server has done so.

@@ -70,9 +70,9 @@ void on_parameter_description(pin_parts session, server_link& link, std::uint32_
     learn_parameter_types(session.client(), statement, description);
     // A description of many thousands of parameters is streamed, so its types are not recorded.
     if (!statement.inferred.are_known()) pin(session, "a long statement");
-    const auto there = link.statements.find(statement.link_name());
-    if (there != link.statements.end() && there->second.id == statement.id)
-        there->second.types = statement.inferred.hash();
+    const auto entry = link.statements.find(statement.link_name());
+    if (entry != link.statements.end() && entry->second.id == statement.id)
+        entry->second.types = statement.inferred.hash();
 }
 
 }  // namespace pgtorii::core

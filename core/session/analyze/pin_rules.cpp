@@ -32,16 +32,16 @@ bool may_end_pin(const routing::statement_facts& facts)
 }
 
 /// pin_unknown_functions = trust covers only functions, not statements with unknown effects.
-bool is_trusted(const client& client, doubt why)
+bool is_trusted(const client& client, doubt cause)
 {
-    return why <= doubt::unseen_function &&
+    return cause <= doubt::unseen_function &&
            client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
 }
 
 /// Returns the reason that SHOW POOL_PINS displays.
-const char* cause_of(doubt why)
+const char* cause_of(doubt cause)
 {
-    switch (why) {
+    switch (cause) {
     case doubt::no_facts:
     case doubt::unresolved_name: return "a function behind a table, perhaps";
     case doubt::event_trigger: return "a trigger, perhaps";
@@ -69,38 +69,39 @@ void pin_for_state(pin_parts session, const verdict& found)
         pin(session, "a function whose effect stays with its session");
 }
 
-void pin_for_doubt(pin_parts session, doubt why)
+void pin_for_doubt(pin_parts session, doubt cause)
 {
     const auto& work = session.work();
     const bool is_long = work.facts == session.home().unreadable_facts;
-    const bool is_asked = routing::is_unlikely(why) ||
-                          (why == doubt::unparsed && is_trusted(session.client(), doubt::function));
-    pin(session, is_long ? "a text longer than long_statement_size_max" : cause_of(why),
-        is_asked ? pin_end::audit : end_of_unknown(session.client()));
+    const bool uses_state_check =
+        routing::is_unlikely(cause) ||
+        (cause == doubt::unparsed && is_trusted(session.client(), doubt::function));
+    pin(session, is_long ? "a text longer than long_statement_size_max" : cause_of(cause),
+        uses_state_check ? pin_end::audit : end_of_unknown(session.client()));
 }
 
 /// Records that the connection may have settings that the session has not recorded.
-void put_in_doubt(const lease& lease, pending_effects& effects, server_link& link, doubt why)
+void put_in_doubt(const lease& lease, pending_effects& effects, server_link& link, doubt cause)
 {
-    link.residue.add_unknown_state(why, link.node() != lease.main_node());
+    link.residue.add_unknown_state(cause, link.node() != lease.main_node());
     effects.note_unknown_state();
 }
 
-void note_unknown_state(pin_parts session, server_link& link, doubt why)
+void note_unknown_state(pin_parts session, server_link& link, doubt cause)
 {
     link.doubt_mark_statement();
-    if (routing::is_unlikely(why) && !needs_verdicts(session.client(), session.lease())) return;
-    link.residue.add(routing::is_unlikely(why) ? residue::names_by_triggers
-                                               : residue::names_by_code);
-    if (is_trusted(session.client(), why)) return;
+    if (routing::is_unlikely(cause) && !needs_verdicts(session.client(), session.lease())) return;
+    link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
+                                                 : residue::names_by_code);
+    if (is_trusted(session.client(), cause)) return;
     session.work().now.has_only_doubt = !session.pinning().is_pinned() &&
                                         !session.effects().search_path_may_differ() &&
                                         !is_in_doubt(session.lease(), session.effects());
-    put_in_doubt(session.lease(), session.effects(), link, why);
+    put_in_doubt(session.lease(), session.effects(), link, cause);
     link.residue.add(residue::hidden_settings);
-    if (!routing::is_unlikely(why) || why == doubt::no_facts)
+    if (!routing::is_unlikely(cause) || cause == doubt::no_facts)
         session.effects().note_private_plans();
-    pin_for_doubt(session, why);
+    pin_for_doubt(session, cause);
     if (!needs_verdicts(session.client(), session.lease())) return;
     session.effects().note_search_path_change();
     if (link.node() == session.lease().main_node())
@@ -184,18 +185,18 @@ bool may_change_literals(session_record& record, const routing::statement_facts&
 
 }  // namespace
 
-void pin(pin_parts session, const char* why, pin_end until, std::uint8_t traces)
+void pin(pin_parts session, const char* reason, pin_end until, std::uint8_t traces)
 {
     if (!session.lease().shares_links()) return;
     session.work().now.pins = true;
-    session.pinning().pin(why, until, traces);
+    session.pinning().pin(reason, until, traces);
 }
 
 pin_end end_of_unknown(const client& client)
 {
-    const bool is_asked =
+    const bool uses_state_check =
         client.settings->pin_unknown_functions == config::unknown_function_policy::audit;
-    return is_asked ? pin_end::audit : pin_end::discard;
+    return uses_state_check ? pin_end::audit : pin_end::discard;
 }
 
 void note_hidden_pin(pin_parts session)
@@ -206,12 +207,12 @@ void note_hidden_pin(pin_parts session)
 
 void list_reads_pin(const client& client, const session_record& record, pinning& pinning)
 {
-    const char* why = record.tracker.pinned_by();
-    if (!why && !record.settings.is_certain()) why = "settings that cannot be replayed";
-    const bool is_of_use =
+    const char* reason = record.tracker.pinned_by();
+    if (!reason && !record.settings.is_certain()) reason = "settings that cannot be replayed";
+    const bool is_relevant =
         client.mode != config::pool_mode::session ||
         (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
-    pinning.list_unless_pinned(is_of_use ? why : nullptr);
+    pinning.list_unless_pinned(is_relevant ? reason : nullptr);
 }
 
 void note_verdict(pin_parts session, server_link& link, const verdict& found)
@@ -261,9 +262,10 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
     if (found.catalog == routing::catalog_effect::unknown ||
         (found.catalog == routing::catalog_effect::changes && found.doubt != doubt::none))
         effects.catalog.note_unknown_change();
-    const bool is_by_facts = found.writes == routing::extent::tables || found.runs_code;
-    if (is_by_facts) effects.catalog.rely_on_names(found.used_names & ~routing::dependent_objects);
-    if ((is_by_facts || found.changed_names != 0) && !effects.catalog.has_reliance())
+    const bool relies_on_catalog = found.writes == routing::extent::tables || found.runs_code;
+    if (relies_on_catalog)
+        effects.catalog.rely_on_names(found.used_names & ~routing::dependent_objects);
+    if ((relies_on_catalog || found.changed_names != 0) && !effects.catalog.has_reliance())
         effects.catalog.rely_on_revision(
             session.client().catalog().floor_for(session.work().way.catalog_revision));
 }
@@ -291,12 +293,12 @@ void note_temporary_ddl(session_record& record, const routing::query_facts& text
     for (const auto& each : text.statements) note_altered_tables(record.temporary, each);
 }
 
-void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& run)
+void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& executed)
 {
     // The text has no such names, so note_names_told() has already asked for a confirmation.
-    for (const auto& name : run.bound_names)
+    for (const auto& name : executed.bound_names)
         link.unconfirmed_names.add(name, session.client().identity());
-    const std::span<const routing::assignment> assignments = run.bound_assignments;
+    const std::span<const routing::assignment> assignments = executed.bound_assignments;
     note_custom_names(session, link, assignments);
     if (std::ranges::any_of(assignments, is_of_texts, &routing::assignment::name))
         session.effects().note_private_plans();
@@ -305,7 +307,7 @@ void note_bound_settings(pin_parts session, server_link& link, const prepared_st
 bool close_verdicts(pin_parts session, server_link& link, char status)
 {
     auto& effects = session.effects();
-    auto& now = session.work().now;
+    auto& progress = session.work().now;
     auto& catalog = session.client().catalog();
     // The statement may have run newer code than the cached facts described.
     const auto [relied_on, used] = effects.catalog.take_reliance();
@@ -327,14 +329,14 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
         catalog.has_changed_since(relied_on,
                                   effects.catalog.changed_names() & ~routing::dependent_objects))
         effects.catalog.add_ddl(effects.catalog.scope(), routing::tree_members);
-    const bool is_overtaken =
+    const bool has_concurrent_ddl =
         used != 0 && (precedes_own_ddl || catalog.has_changed_since(relied_on, used) ||
                       !link.plan_age.is_current(catalog.name_hidden_at(), false));
-    if (is_overtaken) {
+    if (has_concurrent_ddl) {
         session.cluster().invalidate_results(session.client().database());
         effects.catalog.note_concurrent_ddl();
     }
-    if (is_overtaken ||
+    if (has_concurrent_ddl ||
         (effects.commit_may_run_code() && !link.residue.has(residue::unknown_state)))
         note_unknown_state(session, link, doubt::no_facts);
     if (status == 'I') effects.end_transaction();
@@ -344,11 +346,11 @@ bool close_verdicts(pin_parts session, server_link& link, char status)
         session.record().temporary.forget();
     }
     if (!effects.facts_may_be_stale()) return false;
-    const bool can_check = status == 'I' && link.ledger.is_idle() && !now.is_open_ended() &&
+    const bool can_check = status == 'I' && link.ledger.is_idle() && !progress.is_open_ended() &&
                            !session.client().is_over() && !session.work().own.is_at_work &&
                            !has_queued(session.work());
     if (can_check)
-        now.hold_ready_for_catalog_check();
+        progress.hold_ready_for_catalog_check();
     else if (effects.catalog.has_unknown_change())
         session.cluster().suspect_catalog(catalog);
     return can_check;
@@ -422,43 +424,43 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
     if (link.statements.empty() || (!facts.names_statements && !facts.runs_hidden_code)) {
         return found;
     }
-    const auto is_foreign = [&](const std::string& name, const placed_statement& there) {
-        if (name.empty() || there.is_closed) return false;  // SQL cannot name the unnamed statement
-        if (!lease.shares_links() && name != mark_statement_name && there.id != catalog_statement)
+    const auto is_foreign = [&](const std::string& name, const placed_statement& entry) {
+        if (name.empty() || entry.is_closed) return false;  // SQL cannot name the unnamed statement
+        if (!lease.shares_links() && name != mark_statement_name && entry.id != catalog_statement)
             return false;
         const auto known = record.prepared.find(name);
-        if (known && known->id == there.id) return false;
+        if (known && known->id == entry.id) return false;
         const auto& made = work.names.made(name);
-        return !made || made->id != there.id;
+        return !made || made->id != entry.id;
     };
     const auto add_if_foreign = [&](const std::string& name) {
-        const auto there = link.statements.find(name);
-        if (there != link.statements.end() && is_foreign(name, there->second))
+        const auto entry = link.statements.find(name);
+        if (entry != link.statements.end() && is_foreign(name, entry->second))
             found.push_back(name);
     };
-    bool means_all = false;
-    bool may_mean_any = false;
-    const auto look = [&](const routing::statement_facts& each) {
+    bool refers_to_all = false;
+    bool may_refer_to_any = false;
+    const auto visit = [&](const routing::statement_facts& each) {
         const bool is_deallocate = each.kind == statement_kind::deallocate;
-        means_all |= each.effects_unknown || each.lists_statements || each.runs_texts ||
-                     (is_deallocate && (each.name.empty() || each.name == "all"));
-        may_mean_any |= each.calls_unknown_function || each.kind == statement_kind::unparsed;
+        refers_to_all |= each.effects_unknown || each.lists_statements || each.runs_texts ||
+                         (is_deallocate && (each.name.empty() || each.name == "all"));
+        may_refer_to_any |= each.calls_unknown_function || each.kind == statement_kind::unparsed;
         if (names_one(each.kind)) add_if_foreign(each.name);
         for (const auto& name : each.executed) add_if_foreign(name);
     };
-    for (const auto& each : facts.statements) for_each_part(record, work, each, look);
-    if (!means_all && !may_mean_any) return found;
+    for (const auto& each : facts.statements) for_each_part(record, work, each, visit);
+    if (!refers_to_all && !may_refer_to_any) return found;
     found.clear();
-    for (const auto& [name, there] : link.statements) {
+    for (const auto& [name, entry] : link.statements) {
         // No application refers to the names that pgtorii generates for shared statements.
-        const bool is_meant = means_all || !name.starts_with(shared_name_prefix);
-        if (is_meant && is_foreign(name, there)) found.push_back(name);
+        const bool is_referenced = refers_to_all || !name.starts_with(shared_name_prefix);
+        if (is_referenced && is_foreign(name, entry)) found.push_back(name);
     }
     return found;
 }
 
 void pin_for_completed(pin_parts session, const server_link& link,
-                       const routing::statement_facts& facts, bool is_made)
+                       const routing::statement_facts& facts, bool has_taken_effect)
 {
     struct cause {
         bool is_so;
@@ -467,8 +469,8 @@ void pin_for_completed(pin_parts session, const server_link& link,
     };
     const bool listens = facts.kind == statement_kind::listen;
     const std::array causes{
-        cause{is_made && listens, "LISTEN", pinning::listening},
-        cause{is_made && !listens, "LOAD", pinning::anything},
+        cause{has_taken_effect && listens, "LISTEN", pinning::listening},
+        cause{has_taken_effect && !listens, "LOAD", pinning::anything},
         cause{facts.creates_temp && !facts.drops_at_commit, "temporary tables",
               pinning::temporary_tables},
         cause{facts.calls_set_config, "set_config()", pinning::anything},

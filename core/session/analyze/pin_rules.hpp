@@ -13,7 +13,7 @@ namespace pgtorii::core {
 using pin_end = pinning::pin_end;
 
 /// Pins the session. Called when a statement is sent, since even a failed one may leave a lock.
-void pin(pin_parts session, const char* why, pin_end until = pin_end::discard,
+void pin(pin_parts session, const char* reason, pin_end until = pin_end::discard,
          std::uint8_t traces = pinning::anything);
 /// Returns what ends a pin for unknown code, according to pin_unknown_functions.
 pin_end end_of_unknown(const client& client);
@@ -28,7 +28,7 @@ void note_verdict(pin_parts session, server_link& link, const routing::verdict& 
 /// Records the custom settings that a statement defines on `link`, and whether it may end a pin.
 void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts);
 /// Records the custom settings that set_config() defines through Bind parameters.
-void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& run);
+void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& executed);
 
 /// Records what a query does to the session's temporary tables. Call it after note_verdict().
 void note_temporary_ddl(session_record& record, const routing::query_facts& text);
@@ -53,8 +53,8 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
                                             const routing::query_facts& facts);
 
 /// Pins the session for state that a completed statement has left on this server only.
-/// `is_made`: a LISTEN or LOAD has taken effect.
+/// `has_taken_effect`: a LISTEN or LOAD has taken effect.
 void pin_for_completed(pin_parts session, const server_link& link,
-                       const routing::statement_facts& facts, bool is_made);
+                       const routing::statement_facts& facts, bool has_taken_effect);
 
 }  // namespace pgtorii::core

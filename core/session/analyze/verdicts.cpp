@@ -107,21 +107,21 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
     constexpr int depth_max = 10;  // limits nested EXECUTE
     if (!text || depth > depth_max) return {};
     const bool has_names = gains_from_facts(session.cluster(), *text);
-    const bool asks = has_names && needs_verdicts(session.client(), session.lease());
-    const routing::catalog_facts* known = nullptr;
-    const bool do_hold =
+    const bool requests_facts = has_names && needs_verdicts(session.client(), session.lease());
+    const routing::catalog_facts* catalog = nullptr;
+    const bool facts_apply =
         has_names && do_facts_hold(session.record(), session.effects(), *text, is_on_primary);
     if (has_names)
-        known = asks && do_hold && !resembles_dump(session, *text)
-                    ? find_or_request_facts(session, text)
-                    : facts_of(session, text);
-    if (!do_hold ||
-        (known && routing::overlap(known->names, session.effects().catalog.changed_names())))
-        known = nullptr;
+        catalog = requests_facts && facts_apply && !resembles_dump(session, *text)
+                      ? find_or_request_facts(session, text)
+                      : facts_of(session, text);
+    if (!facts_apply ||
+        (catalog && routing::overlap(catalog->names, session.effects().catalog.changed_names())))
+        catalog = nullptr;
     std::unique_ptr<routing::catalog_facts> own_facts;
-    if (known && is_on_primary && session.effects().may_have_temporary()) {
-        own_facts = with_temporary(session.record().temporary, *known);
-        known = own_facts.get();
+    if (catalog && is_on_primary && session.effects().may_have_temporary()) {
+        own_facts = with_temporary(session.record().temporary, *catalog);
+        catalog = own_facts.get();
     }
     routing::verdict_by_name by_name;
     if (text->names_statements || text->is_multi() ||
@@ -147,9 +147,9 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
     // Only the query cache and EXPLAIN (ROUTE) use the list of tables.
     const bool is_brief = text->is_self_contained && !session.cluster().cache &&
                           session.work().facts && session.work().facts->is_self_contained;
-    if (is_brief && (!known || known->temporary_tables.empty()))
-        return routing::verdict_of(text->first(), known);
-    return routing::verdict_of(*text, known, by_name);
+    if (is_brief && (!catalog || catalog->temporary_tables.empty()))
+        return routing::verdict_of(text->first(), catalog);
+    return routing::verdict_of(*text, catalog, by_name);
 }
 
 }  // namespace
@@ -192,13 +192,13 @@ bool needs_verdicts(const client& client, const lease& lease)
 bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
 {
     // The lookup might take and reset the connection that has the value for currval().
-    const bool tells_numbers = text->first().tells_numbers && session.lease().shares_links();
+    const bool reads_sequences = text->first().tells_numbers && session.lease().shares_links();
     // Only a transaction whose reads are proven to be plain can move to another server.
     const bool may_move =
         session.transaction().status() == 'T' && text->first().kind == statement_kind::select &&
         session.work().reads.has_only_read() && session.cluster().view->nodes.size() > 1;
     return (needs_verdicts(session.client(), session.lease()) || may_move) &&
-           gains_from_facts(session.cluster(), *text) && !tells_numbers &&
+           gains_from_facts(session.cluster(), *text) && !reads_sequences &&
            session.transaction().status() != 'E' && !session.lease().is_exclusive &&
            do_facts_hold(session.record(), session.effects(), *text, true) &&
            !facts_of(session, text) && !resembles_dump(session, *text);
@@ -239,14 +239,14 @@ bool request_catalog_check(analysis_parts session)
     return session.cluster().catalog().ask(asker_of(session), nullptr, session.client().id);
 }
 
-void note_namespace(analysis_parts session, const routing::effect_check& said)
+void note_namespace(analysis_parts session, const routing::effect_check& check)
 {
     auto& settings = session.record().settings;
     settings.observe_namespace({});
-    if (session.cluster().catalog().has_signature(asker_of(session), said.signature)) return;
+    if (session.cluster().catalog().has_signature(asker_of(session), check.signature)) return;
     std::vector<std::string> statements;
-    statements.reserve(said.names_settings.size());
-    for (const auto& [name, value] : said.names_settings)
+    statements.reserve(check.names_settings.size());
+    for (const auto& [name, value] : check.names_settings)
         statements.push_back(statement_to_set(name, value));
     settings.observe_namespace(std::move(statements));
 }

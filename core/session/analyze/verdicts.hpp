@@ -33,7 +33,7 @@ bool is_catalog_confirmed(analysis_parts session);
 /// Requests a catalog check. Returns true if event_catalog will follow.
 bool request_catalog_check(analysis_parts session);
 /// Records how the primary resolves names.
-void note_namespace(analysis_parts session, const routing::effect_check& said);
+void note_namespace(analysis_parts session, const routing::effect_check& check);
 /// Returns true if pooling, load balancing, the query cache or other sessions of the database need
 /// to know the effects of this session's statements. Otherwise no server is queried for them.
 bool needs_verdicts(const client& client, const lease& lease);

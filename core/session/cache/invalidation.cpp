@@ -26,16 +26,16 @@ pending_writes& writes_of(cache_state& caching)
 /// Calls `use(database, table)` for each cache version that the writes invalidate. An empty table
 /// means the whole database, and an empty database means the whole cluster.
 template <class Use>
-void for_each_written(const client& client, const routing::verdict& found, Use use)
+void for_each_written(const client& client, const routing::verdict& verdict, Use use)
 {
     const std::string_view database = client.database();
     // Other instances detect DDL by the cluster-wide version.
-    const bool is_all = found.writes == extent::cluster ||
-                        (found.ddl != routing::ddl_scope::none && client.cluster().cache->shared);
+    const bool is_all = verdict.writes == extent::cluster ||
+                        (verdict.ddl != routing::ddl_scope::none && client.cluster().cache->shared);
     if (is_all) use({}, {});
-    if (is_all || found.writes == extent::database) use(database, {});
-    if (found.writes != extent::tables) return;
-    for (const auto& each : found.written) {
+    if (is_all || verdict.writes == extent::database) use(database, {});
+    if (verdict.writes != extent::tables) return;
+    for (const auto& each : verdict.written) {
         // Older releases that share the memcached have no versions for inheritance trees.
         const bool is_tree = client.cluster().cache->shared && routing::is_tree_name(each);
         use(database, is_tree ? std::string_view{} : each);
@@ -43,9 +43,10 @@ void for_each_written(const client& client, const routing::verdict& found, Use u
 }
 
 /// Returns the facts of the statements that the request runs. An unknown statement yields null.
-std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work, const unit& what)
+std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work,
+                                                       const unit& request)
 {
-    if (what.type == unit::kind::query) return {work.facts};
+    if (request.type == unit::kind::query) return {work.facts};
     std::vector<routing::query_facts_ptr> texts;
     for (const auto& item : work.items) {
         if (item.type != 'E' && item.type != 'B') continue;
@@ -84,15 +85,15 @@ task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_f
 }
 
 /// Returns the combined effects of a request, as far as other instances need to know them.
-task<routing::verdict> verdict_of_request(cache_parts session, const unit& what)
+task<routing::verdict> verdict_of_request(cache_parts session, const unit& request)
 {
-    if (!what.is_whole) co_return routing::verdict{};
+    if (!request.is_whole) co_return routing::verdict{};
     // The next segment is announced when it arrives.
     if (!session.transaction().is_in_unit() && only_describes(session.work().items))
         co_return routing::verdict::harmless();
     // DDL in the rest of the request is announced after it has run: see end_writes().
-    if (!what.has_end || what.type == unit::kind::function_call) co_return routing::verdict{};
-    const auto texts = texts_of_request(session.work(), what);
+    if (!request.has_end || request.type == unit::kind::function_call) co_return routing::verdict{};
+    const auto texts = texts_of_request(session.work(), request);
     auto all = routing::verdict::harmless();
     const bool has_names = std::ranges::any_of(texts, [](const routing::query_facts_ptr& each) {
         return each && (each->names_statements || routing::needs_catalog(*each));
@@ -117,11 +118,11 @@ task<routing::verdict> verdict_of_request(cache_parts session, const unit& what)
     co_return all;
 }
 
-task<> announce(client& client, cache_state& caching, const routing::verdict& found)
+task<> announce(client& client, cache_state& caching, const routing::verdict& verdict)
 {
     auto& shared = *client.cluster().cache->shared;
     std::vector<std::string> tables;
-    for_each_written(client, found, [&](std::string_view database, std::string_view table) {
+    for_each_written(client, verdict, [&](std::string_view database, std::string_view table) {
         auto name = table_versions::name_of(database, table);
         const bool is_new = std::ranges::find(tables, name) == tables.end() &&
                             !(caching.writes && caching.writes->is_announced(name));
@@ -149,19 +150,19 @@ void watch_for_overtaking_ddl(const client& client, std::uint32_t version, share
 
 }  // namespace
 
-void note_written(cache_parts session, const routing::verdict& found)
+void note_written(cache_parts session, const routing::verdict& verdict)
 {
-    add_writes(session.client(), session.work().written, found);
+    add_writes(session.client(), session.work().written, verdict);
     auto* const cache = session.cluster().cache;
     if (!cache) return;
-    for_each_written(session.client(), found,
+    for_each_written(session.client(), verdict,
                      [&](std::string_view database, std::string_view table) {
                          writes_of(session.caching()).add(cache->tables.of(database, table));
                      });
-    const bool is_ddl = found.ddl != routing::ddl_scope::none;
+    const bool is_ddl = verdict.ddl != routing::ddl_scope::none;
     if (is_ddl)
         writes_of(session.caching()).suspend(cache->tables.of(session.client().database(), {}));
-    if (is_ddl || found.writes == extent::cluster)
+    if (is_ddl || verdict.writes == extent::cluster)
         session.effects().shared_cache.note_cluster_write();
     // Outside a transaction block every statement commits, even one that the configuration declares
     // a read.
@@ -184,9 +185,9 @@ void end_writes(const client& client, pending_effects& effects, cache_state& cac
     const auto version = effects.shared_cache.take_version();
     if (!caching.writes || caching.writes->is_empty()) return;
     auto* const shared = client.cluster().cache->shared.get();
-    const bool is_untold = effects.shared_cache.take_cluster_write() && shared &&
-                           !caching.writes->is_announced(table_versions::name_of({}, {}));
-    if (is_untold) invalidate_shared(*shared, {});
+    const bool is_unannounced = effects.shared_cache.take_cluster_write() && shared &&
+                                !caching.writes->is_announced(table_versions::name_of({}, {}));
+    if (is_unannounced) invalidate_shared(*shared, {});
     if (version && shared) watch_for_overtaking_ddl(client, *version, *shared);
     caching.writes->end(client.cluster().causal.request());
 }
@@ -213,13 +214,13 @@ void leave_writes(cache_parts session, const server_link& link)
         session.cluster().unfinished().keep(affects_cache ? std::move(cached) : nullptr, link);
 }
 
-task<> announce_writes(cache_parts session, const unit& what, bool is_for_primary)
+task<> announce_writes(cache_parts session, const unit& request, bool is_for_primary)
 {
-    const auto found = co_await verdict_of_request(session, what);
+    const auto found = co_await verdict_of_request(session, request);
     // A read that a standby refuses is announced when it is run again.
-    const bool is_mere_doubt =
+    const bool only_lacks_facts =
         found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
-    if (is_for_primary || !is_mere_doubt)
+    if (is_for_primary || !only_lacks_facts)
         co_await announce(session.client(), session.caching(), found);
 }
 
@@ -240,9 +241,9 @@ task<shared_results::sight> look_up_in_memcached(cache_parts session,
     co_return found;
 }
 
-void suspend_results(const client& client, const routing::verdict& found, pending_writes& guard)
+void suspend_results(const client& client, const routing::verdict& verdict, pending_writes& guard)
 {
-    for_each_written(client, found, [&](std::string_view database, std::string_view table) {
+    for_each_written(client, verdict, [&](std::string_view database, std::string_view table) {
         guard.suspend(client.cluster().cache->tables.of(database, table));
     });
     guard.begin();

@@ -27,9 +27,9 @@ bool is_as_left(const session_record& record, const transaction& transaction, co
     const bool is_free = transaction.status() == 'I' && link.status == 'I' &&
                          link.ledger.is_idle() && link.cancels_under_way == 0 &&
                          !link.residue.has(residue::late_cancel);
-    const bool is_brought = link.settings_version == record.settings.version() &&
-                            link.custom_names == record.custom_names;
-    return is_free && is_brought &&
+    const bool has_session_state = link.settings_version == record.settings.version() &&
+                                   link.custom_names == record.custom_names;
+    return is_free && has_session_state &&
            (link.node() == lease.main_node() || link.isolation == link_isolation::read_committed);
 }
 
@@ -53,16 +53,16 @@ void report_lost_link(loss_parts session, server_link& link)
 
 }  // namespace
 
-task<request_outcome> hold_request(connection_parts session, unit& what)
+task<request_outcome> hold_request(connection_parts session, unit& request)
 {
     if (session.transaction().status() == 'I' && session.lease().is_held_back()) {
         co_await session.lease().wait_for_resume();
-        const auto outcome = co_await fail_if_canceled(session, what);
+        const auto outcome = co_await fail_if_canceled(session, request);
         if (outcome != request_outcome::pending) co_return outcome;
     }
-    if (session.transaction().is_displaced() && !co_await move_before_request(session, what))
+    if (session.transaction().is_displaced() && !co_await move_before_request(session, request))
         co_return unless_over(session, request_outcome::refused);
-    if (!session.transaction().is_lost() || co_await replace_lost_transaction(session, what))
+    if (!session.transaction().is_lost() || co_await replace_lost_transaction(session, request))
         co_return request_outcome::pending;
     co_return unless_over(session, request_outcome::refused);
 }
@@ -83,32 +83,33 @@ request_outcome check_pinned_node(client& client, const lease& lease, const pinn
     return request_outcome::session_ended;
 }
 
-server_link* check_out_at_once(connection_parts session, const unit& what, const unit_route& route)
+server_link* check_out_at_once(connection_parts session, const unit& request,
+                               const unit_route& route)
 {
     auto& lease = session.lease();
     if (lease.shares_links() && !lease.has_slot_for(route.node))
         (void)lease.take_idle(lease.budget_of(route.node));
     auto* link = route.node >= 0 ? lease.link_to(route.node) : nullptr;
     if (!link) return nullptr;
-    const bool is_plain =
-        session.work().way.plain_read && what.type == unit::kind::query && !session.cluster().cache;
+    const bool is_plain = session.work().way.plain_read && request.type == unit::kind::query &&
+                          !session.cluster().cache;
     if (!is_plain || !is_as_left(session.record(), session.transaction(), lease, *link) ||
         must_discard_plans(session.client(), lease, session.work(), *link)) {
         link = ready_link(session, route.node);
-        if (!link || must_check_result_type(session, what, *link)) return nullptr;
+        if (!link || must_check_result_type(session, request, *link)) return nullptr;
     }
     return has_moved(session.client(), session.transaction(), lease, route, *link) ? nullptr : link;
 }
 
-server_link* check_out_after_queue(connection_parts session, const unit& what,
+server_link* check_out_after_queue(connection_parts session, const unit& request,
                                    const unit_route& route)
 {
     session.work().way.plain_read = nullptr;  // the view may have changed during the wait
     if (session.client().is_over() || session.client().wants_cancel) return nullptr;
-    return check_out_at_once(session, what, route);
+    return check_out_at_once(session, request, route);
 }
 
-task<server_link*> check_out(connection_parts session, const unit& what, unit_route& route)
+task<server_link*> check_out(connection_parts session, const unit& request, unit_route& route)
 {
     auto& client = session.client();
     session.work().way.carries_begin = false;  // replayed state must follow the BEGIN
@@ -121,7 +122,7 @@ task<server_link*> check_out(connection_parts session, const unit& what, unit_ro
             client.send_refusal({});
             co_return nullptr;
         }
-        if (!must_check_result_type(session, what, *link)) co_return link;
+        if (!must_check_result_type(session, request, *link)) co_return link;
         if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
         if (link->is_broken()) {
             // Do not retry after a second loss, which the statement itself may have caused.

@@ -15,21 +15,22 @@ inline bool must_hold(const transaction& transaction, const lease& lease)
            transaction.is_displaced();
 }
 /// Waits for RESUME, and moves or replaces a lost transaction. Runs before the request is routed.
-runtime::task<request_outcome> hold_request(connection_parts session, unit& what);
+runtime::task<request_outcome> hold_request(connection_parts session, unit& request);
 
 /// Ends the session if its temporary tables, LISTEN or similar state are on a server that is no
 /// longer the primary. Going on without them would give wrong answers.
 request_outcome check_pinned_node(client& client, const lease& lease, const pinning& pinning,
                                   const unit_route& route);
 /// Returns a connection that needs no wait, as for almost every request, or null.
-server_link* check_out_at_once(connection_parts session, const unit& what, const unit_route& route);
+server_link* check_out_at_once(connection_parts session, const unit& request,
+                               const unit_route& route);
 /// Works like check_out_at_once() after a wait for a pool slot, which usually comes with a ready
 /// connection.
-server_link* check_out_after_queue(connection_parts session, const unit& what,
+server_link* check_out_after_queue(connection_parts session, const unit& request,
                                    const unit_route& route);
 /// Waits for a pool slot and a server, and replays the session's state. May change `route`.
 /// Returns null if the client is gone or has received an error.
-runtime::task<server_link*> check_out(connection_parts session, const unit& what,
+runtime::task<server_link*> check_out(connection_parts session, const unit& request,
                                       unit_route& route);
 
 }  // namespace pgtorii::core

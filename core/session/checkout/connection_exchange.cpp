@@ -18,13 +18,13 @@ namespace {
 task<bool> repeat_transaction(replay_parts session, server_link& link)
 {
     auto& record = session.record();
-    bool goes_on = co_await replay_settings(session, link);
-    if (goes_on && lacks_run(session.client(), session.lease(), link))
-        goes_on = co_await learn_run(session, link);
-    if (goes_on && lacks_name(session.client(), link))
-        goes_on = co_await run_internal(session, link, name_statement(session.client()));
-    if (goes_on) co_await replay_names(session, link);
-    if (!goes_on) co_return false;
+    bool can_continue = co_await replay_settings(session, link);
+    if (can_continue && lacks_run(session.client(), session.lease(), link))
+        can_continue = co_await learn_run(session, link);
+    if (can_continue && lacks_name(session.client(), link))
+        can_continue = co_await run_internal(session, link, name_statement(session.client()));
+    if (can_continue) co_await replay_names(session, link);
+    if (!can_continue) co_return false;
     if (session.transaction().status() != 'E') co_return co_await replay_transaction(session, link);
     if (!co_await run_internal(session, link, record.tracker.modes().begin_statement(false)))
         co_return false;
@@ -42,12 +42,12 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
     auto& client = session.client();
     const int node = link.node();
     // A standby holds no state of a transaction except the portals that were opened there.
-    const bool is_spare =
+    const bool is_replaceable =
         node != lease.main_node()
             ? link.status == 'I' || !needs_portal_on(session.work(), node)
             : link.status == 'I' && session.transaction().status() == 'I' &&
                   !may_have_state(session.record(), lease, session.pinning(), link);
-    if (is_spare) {
+    if (is_replaceable) {
         lease.log_foreign_names();
         drop_link(client, lease, session.work(), link);
         co_return nullptr;

@@ -38,13 +38,13 @@ task<bool> wait_for_server(route_parts session, clock::time_point until, bool is
 /// Works like lease::obtain(). If a new connection to the primary would not have the session's
 /// default settings, waits briefly for an existing one.
 task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_unused,
-                          bool is_blind)
+                          bool ignores_custom_settings)
 {
     auto& cluster = client.cluster();
     const auto& pool = *client.pool;
     const bool is_primary = node == cluster.view->primary;
     if (!is_primary || !pool.cannot_grow()) {
-        auto outcome = co_await lease.obtain(node, must_be_unused, is_blind);
+        auto outcome = co_await lease.obtain(node, must_be_unused, ignores_custom_settings);
         if (!is_primary || outcome.what != opening::outcome::other_defaults) co_return outcome;
     }
     const auto until = clock::now() + std::chrono::seconds{1};
@@ -55,7 +55,7 @@ task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_u
         cluster.loop.arm(pause, std::chrono::milliseconds{2});
         client.note(co_await client.wait());
     }
-    co_return co_await lease.obtain(node, must_be_unused, is_blind);
+    co_return co_await lease.obtain(node, must_be_unused, ignores_custom_settings);
 }
 
 /// The requirements and the progress of a search for a server connection.

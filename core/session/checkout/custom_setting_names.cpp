@@ -248,10 +248,10 @@ task<> learn_names(replay_parts session, server_link& link)
     const bool has_run_code = link.residue.remove(residue::names_by_code);
     if (!link.residue.remove(residue::names_by_triggers) && !has_run_code) co_return;
     const auto known = co_await ask_custom_settings(session, link);
-    const std::string question = known ? known->names_sql : "";
+    const std::string query = known ? known->names_sql : "";
     if (!known || known->are_too_many || may_hide_names(*known, link))
         add_defined(session, link, {});
-    if (question.empty() || !co_await run_state_query(session, link, question)) co_return;
+    if (query.empty() || !co_await run_state_query(session, link, query)) co_return;
     for (std::string_view rest = session.work().own.value; !rest.empty();) {
         const auto name = rest.substr(0, rest.find('\x01'));
         add_defined(session, link, name);

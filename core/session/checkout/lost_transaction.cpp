@@ -45,42 +45,42 @@ bool commits_and_goes_on(const unit_at_work& work)
 
 }  // namespace
 
-task<bool> replace_lost_transaction(connection_parts session, unit& what)
+task<bool> replace_lost_transaction(connection_parts session, unit& request)
 {
     auto& client = session.client();
     auto& transaction = session.transaction();
-    (void)analyze_and_route(session, what);
-    const bool is_query = what.type == unit::kind::query && what.is_whole;
+    (void)analyze_and_route(session, request);
+    const bool is_query = request.type == unit::kind::query && request.is_whole;
     const auto* const end = is_query ? plain_end(session.work()) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
     // A COMMIT must get an error, or the client could assume that it has succeeded.
-    const bool must_tell = transaction.has_unreported_loss() &&
-                           ((end && !is_rollback) || commits_and_goes_on(session.work()));
-    if (end || must_tell) {
-        client.log_received(client.input.bytes().first(what.bytes));
+    const bool must_report = transaction.has_unreported_loss() &&
+                             ((end && !is_rollback) || commits_and_goes_on(session.work()));
+    if (end || must_report) {
+        client.log_received(client.input.bytes().first(request.bytes));
         const auto lost = transaction.take_unreported_loss();
-        if (must_tell)
+        if (must_report)
             client.add_error(rolled_back_error(*lost));
         else
             session.home().replies.command_complete("ROLLBACK");
         if (end) transaction.end_lost();
         client.send_replies();
         if (is_query) end_unnamed(session.record(), session.work());
-        skip_request(session, what);
+        skip_request(session, request);
         co_return false;
     }
     const auto unreported = transaction.begin_replacement();
     auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
     auto* const link = co_await check_out_link(session, route);
-    bool is_made = false;
+    bool is_replaced = false;
     if (link && !client.is_over()) {
         (void)co_await run_internal(session, *link,
                                     session.record().tracker.modes().begin_statement(false));
         if (!link->is_broken()) (void)co_await run_internal(session, *link, failing_statement);
-        is_made = !link->is_broken() && link->status == 'E';
+        is_replaced = !link->is_broken() && link->status == 'E';
     }
     if (client.is_over()) co_return false;
-    if (is_made) {
+    if (is_replaced) {
         session.record().tracker.ready('E');
         transaction.end_replacement(link->node(), unreported);
         co_return true;
@@ -90,20 +90,20 @@ task<bool> replace_lost_transaction(connection_parts session, unit& what)
         drop_link(client, session.lease(), session.work(), *link);
         client.send_error(rolled_back_error(route.node));
     }
-    skip_request(session, what);
+    skip_request(session, request);
     co_return false;
 }
 
-task<bool> move_before_request(connection_parts session, unit& what)
+task<bool> move_before_request(connection_parts session, unit& request)
 {
-    (void)analyze_and_route(session, what);
-    const auto* const end = what.is_whole ? sole_end(session.work()) : nullptr;
+    (void)analyze_and_route(session, request);
+    const auto* const end = request.is_whole ? sole_end(session.work()) : nullptr;
     if (end && end->kind == routing::statement_kind::rollback) {
         lose_transaction(session, session.work().reads.lost_node);
         co_return true;
     }
     if (co_await move_transaction(session)) co_return true;
-    if (!session.client().is_over()) skip_request(session, what);
+    if (!session.client().is_over()) skip_request(session, request);
     co_return false;
 }
 

@@ -63,29 +63,30 @@ task<> drain(connection_parts session, server_link& link)
     // A partly sent message cannot be completed. A missing Sync must not be added, because it would
     // commit work that the client never asked to commit. Closing the connection rolls that work
     // back.
-    bool goes_on = link.transport.is_open() && session.stream().passing_bytes() == 0 &&
-                   !link.ledger.awaits_sync();
+    bool can_continue = link.transport.is_open() && session.stream().passing_bytes() == 0 &&
+                        !link.ledger.awaits_sync();
     work.now.stop_sending();
     bool has_ended_copy = false;
-    while (goes_on && (!link.ledger.is_idle() || link.cancels_under_way > 0) && !client.is_ending) {
+    while (can_continue && (!link.ledger.is_idle() || link.cancels_under_way > 0) &&
+           !client.is_ending) {
         // The CopyInResponse may arrive after the client has left.
         if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
             session.home().replies.copy_fail("client disconnected");
             link.ledger.copy_ended();
             send_built(session.home(), link);
         }
-        goes_on = pump_internal(session, link) && !link.ledger.awaits_sync();
+        can_continue = pump_internal(session, link) && !link.ledger.awaits_sync();
         // With a direct connection, the server would notice the disconnect at its next write.
         if (work.drained_bytes > drained_bytes_max && link.cancels_under_way == 0) {
             work.drained_bytes = 0;
             session.lease().cancel(link);
         }
-        if (!goes_on || (link.ledger.is_idle() && link.cancels_under_way == 0)) break;
+        if (!can_continue || (link.ledger.is_idle() && link.cancels_under_way == 0)) break;
         if (link.ledger.is_copying_in() && !has_ended_copy) continue;
         client.note(co_await client.wait());
-        if (client.is_timed_out()) goes_on = false;
+        if (client.is_timed_out()) can_continue = false;
     }
-    if (!goes_on || !link.ledger.is_idle()) link.residue.add(residue::broken);
+    if (!can_continue || !link.ledger.is_idle()) link.residue.add(residue::broken);
 }
 
 /// Cancels the running statement. A busy server does not notice a closed connection, and would
@@ -210,10 +211,10 @@ task<> reset_and_release_links(connection_parts session)
     auto& loop = session.home().loop;
     for (std::size_t i = 0; i < lease.links.size();) {
         auto& link = *lease.links[i];
-        const bool is_reader_at_work =
+        const bool is_read_running =
             !link.ledger.is_idle() && session.record().tracker.unit_is_read();
         scoped_timeout timeout{client};
-        if (is_reader_at_work) {
+        if (is_read_running) {
             // The rows of a read are no longer needed. A write runs to completion, as on a direct
             // connection.
             lease.cancel(link);

@@ -19,8 +19,9 @@ namespace {
 /// Returns true unless the SQLSTATE indicates a failure of the server or the connection.
 bool is_statement_error(std::string_view sqlstate)
 {
-    constexpr std::array<std::string_view, 5> troubles{"08", "53", "57", "58", "XX"};
-    return std::ranges::find(troubles, sqlstate.substr(0, 2)) == troubles.end();
+    constexpr std::array<std::string_view, 5> server_failure_classes{"08", "53", "57", "58", "XX"};
+    return std::ranges::find(server_failure_classes, sqlstate.substr(0, 2)) ==
+           server_failure_classes.end();
 }
 
 /// Returns true if a healthy server has rejected the replay of the session's state.
@@ -59,20 +60,21 @@ bool resets(const unit_at_work& work, const std::vector<std::string>& names)
 /// another role than it has chosen.
 bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
 {
-    auto told = *work.own.error;
-    told.severity = "ERROR";
+    auto error = *work.own.error;
+    error.severity = "ERROR";
     if (!work.own.refused_setting.empty()) {
         const auto lost = record.settings.give_up(work.own.refused_setting);
         if (resets(work, lost)) {
             if (lost.empty()) record.settings.forget_identity();
             return true;
         }
-        told.hint = lost.empty() ? "The session can no longer use this role. Run RESET ROLE, RESET "
-                                   "SESSION AUTHORIZATION or DISCARD ALL."
-                                 : "The setting could not be restored on another server "
-                                   "connection, and has been reset to its default.";
+        error.hint = lost.empty()
+                         ? "The session can no longer use this role. Run RESET ROLE, RESET "
+                           "SESSION AUTHORIZATION or DISCARD ALL."
+                         : "The setting could not be restored on another server "
+                           "connection, and has been reset to its default.";
     }
-    client.send_refusal(told);
+    client.send_refusal(error);
     return false;
 }
 
@@ -83,25 +85,25 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
     auto& lease = session.lease();
     auto& client = session.client();
     if (client.is_over()) return false;
-    const bool is_reader = route.node != lease.main_node();
+    const bool is_standby = route.node != lease.main_node();
     const bool has_transaction = session.transaction().status() != 'I';
     const bool has_room = outcome.what != opening::outcome::no_room;
     if (!has_room && !has_transaction && (client.wants_cancel || !lease.can_use_primary())) {
         client.send_refusal(outcome.error);
         return false;
     }
-    if (has_room && (is_reader || !has_transaction)) lease.avoid(route.node);
-    if (is_reader) {
+    if (has_room && (is_standby || !has_transaction)) lease.avoid(route.node);
+    if (is_standby) {
         route = resolve(session, {routing::target::primary, routing::reason::no_standby});
         return true;
     }
-    auto told = outcome.error;
-    if (told.message.empty()) {
-        told = {.sqlstate = "08006",
-                .message = fmt::format("failed to create a backend {} connection", route.node)};
+    auto error = outcome.error;
+    if (error.message.empty()) {
+        error = {.sqlstate = "08006",
+                 .message = fmt::format("failed to create a backend {} connection", route.node)};
     }
     if (outcome.what == opening::outcome::other_defaults) {
-        client.send_fatal(told);
+        client.send_fatal(error);
         client.is_ending = true;
         return false;
     }
@@ -112,7 +114,7 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
     }
     if (has_transaction || lease.is_exclusive || outcome.rejects_user()) {
         // The transaction's work was lost with its connection. A rejected user must log in again.
-        client.send_fatal(told);
+        client.send_fatal(error);
         client.is_ending = true;
         return false;
     }
@@ -123,8 +125,8 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
         session.transaction().move_unit(-1);
         return true;
     }
-    told.severity = "ERROR";
-    client.send_error(told);
+    error.severity = "ERROR";
+    client.send_error(error);
     return false;
 }
 

@@ -34,8 +34,9 @@ task<> notice_lost_primary(connection_parts session, const unit_route& route)
     (void)co_await finish_internal(session, *link);
     if (!link->is_broken()) co_return;
     // Any error other than a shutdown, such as a timeout, must fail the transaction.
-    const auto& said = session.work().own.error;
-    if (said && !said->sqlstate.starts_with("57P0")) session.work().reads.note_effect();
+    const auto& server_error = session.work().own.error;
+    if (server_error && !server_error->sqlstate.starts_with("57P0"))
+        session.work().reads.note_effect();
     drop_link_at_checkout(session, *link);
 }
 
@@ -57,11 +58,11 @@ bool is_role_dropped(const client& client, const protocol::pg_error& error)
 
 }  // namespace
 
-task<unit_route> wait_to_route(connection_parts session, unit& what)
+task<unit_route> wait_to_route(connection_parts session, unit& request)
 {
     auto& work = session.work();
     auto& client = session.client();
-    auto route = analyze_and_route(session, what);
+    auto route = analyze_and_route(session, request);
     auto start = session.home().loop.now();
     auto replay_start = start;  // a lookup does not use up the wait for a standby
     bool is_causal_waiter = false;
@@ -91,18 +92,18 @@ task<unit_route> wait_to_route(connection_parts session, unit& what)
             session.cluster().add_causal_waiter(client.id);
             is_causal_waiter = true;
         }
-        route = analyze_and_route(session, what);
+        route = analyze_and_route(session, request);
     }
     work.way.has_waited = true;
-    if (must_answer_locally(work, route)) route = analyze_and_route(session, what);
+    if (must_answer_locally(work, route)) route = analyze_and_route(session, request);
     if (work.question && !client.is_over()) co_await notice_lost_primary(session, route);
     co_return route;
 }
 
-task<request_outcome> refuse_after_routing_wait(connection_parts session, const unit& what)
+task<request_outcome> refuse_after_routing_wait(connection_parts session, const unit& request)
 {
     if (session.client().is_over() || !has_check_failed_transaction(session))
-        co_return co_await fail_if_canceled(session, what);
+        co_return co_await fail_if_canceled(session, request);
     auto& client = session.client();
     const auto& error = *session.work().own.error;
     // The next role check would end the session. Its statement is not at fault.
@@ -111,11 +112,11 @@ task<request_outcome> refuse_after_routing_wait(connection_parts session, const 
                            .message = "terminating connection due to administrator command",
                            .detail = "The role of the session has been dropped."});
         client.is_ending = true;
-        co_return co_await fail_if_canceled(session, what);
+        co_return co_await fail_if_canceled(session, request);
     }
     client.send_refusal(error);
     session.record().tracker.ready('E');
-    co_return refuse_request(session, what);
+    co_return refuse_request(session, request);
 }
 
 }  // namespace pgtorii::core

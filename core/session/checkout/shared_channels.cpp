@@ -148,14 +148,14 @@ task<bool> share_channels(check_parts session, server_link& link)
     auto channels = co_await read_shareable_channels(session, listener, link);
     const bool is_shareable = !channels.empty();
     if (is_shareable) {
-        const auto made = std::make_shared<subscription>(
+        const auto created = std::make_shared<subscription>(
             client.pool, std::move(channels), [home = &client.home, id = client.id] {
                 home->loop.post([home, id] { home->wake(id, event_notification); });
             });
-        hub->subscribe(made, link.node());
-        replace_subscription(client, listener, made);
-        co_await wait_for_subscription(client, *made, subscription::status::pending);
-        if (made->state() == subscription::status::active)
+        hub->subscribe(created, link.node());
+        replace_subscription(client, listener, created);
+        co_await wait_for_subscription(client, *created, subscription::status::pending);
+        if (created->state() == subscription::status::active)
             listener.is_shared = co_await switch_to_subscription(session, listener, link);
     }
     listener.is_pin_brief = false;

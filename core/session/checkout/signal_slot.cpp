@@ -19,12 +19,12 @@ bool only_signals(const routing::query_facts_ptr& facts, std::string_view sql)
            uses.own_ids.empty();
 }
 
-bool is_signal_request(const client& client, const unit_at_work& work, const unit& what)
+bool is_signal_request(const client& client, const unit_at_work& work, const unit& request)
 {
-    if (!what.is_whole || !what.has_end) return false;
-    if (what.type == unit::kind::query) {
+    if (!request.is_whole || !request.has_end) return false;
+    if (request.type == unit::kind::query) {
         const auto text = protocol::as_text(
-            client.input.bytes().first(what.bytes).subspan(protocol::frame_header::size));
+            client.input.bytes().first(request.bytes).subspan(protocol::frame_header::size));
         return only_signals(work.facts, text.substr(0, text.find('\0')));
     }
     return !work.items.empty() && work.items.back().type == 'S' &&
@@ -36,11 +36,12 @@ bool is_signal_request(const client& client, const unit_at_work& work, const uni
 
 }  // namespace
 
-bool take_slot_for_signal(connection_parts session, const unit& what)
+bool take_slot_for_signal(connection_parts session, const unit& request)
 {
     auto& lease = session.lease();
     if (lease.has_slot() || session.transaction().is_open() || lease.listener() ||
-        session.pinning().is_pinned() || !is_signal_request(session.client(), session.work(), what))
+        session.pinning().is_pinned() ||
+        !is_signal_request(session.client(), session.work(), request))
         return false;
     if (!lease.take_turn_now()) lease.take_extra_turn();
     return lease.has_turn() || lease.has_extra_turn();

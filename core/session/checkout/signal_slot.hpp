@@ -7,7 +7,7 @@
 namespace pgtorii::core {
 
 /// Returns true if the request only signals other sessions, and has got a slot without waiting.
-bool take_slot_for_signal(connection_parts session, const unit& what);
+bool take_slot_for_signal(connection_parts session, const unit& request);
 /// Closes the connection of an extra slot after that request.
 void release_signal_slot(connection_parts session);
 

@@ -100,9 +100,9 @@ task<lease::turn_outcome> take_slot_for_standby(route_parts session, unit_route&
             if (outcome != withdrawn) co_return outcome;
             if (is_fit(session.cluster(), lease, route.node)) continue;
         } else {
-            const clock::duration patience =
+            const clock::duration max_wait =
                 may_wait ? fixed_limits.standby_slot : clock::duration{};
-            if (co_await lease.try_standby_slot(route.node, patience)) co_return taken;
+            if (co_await lease.try_standby_slot(route.node, max_wait)) co_return taken;
         }
         if (client.is_over() || client.wants_cancel) co_return missed;
         read_from_primary(session, route);

@@ -71,13 +71,13 @@ constexpr std::string_view settings_and_names =
 /// Returns the query for the kinds of state in `traces`. The other parts of its result are empty.
 std::string state_query(std::uint8_t traces, std::string_view settings_sql)
 {
-    const bool asks_all = (traces & pinning::anything) != 0;
+    const bool checks_all = (traces & pinning::anything) != 0;
     std::string sql = "SELECT pg_catalog.concat_ws(', '";
     for (const auto& each : looks) {
-        if (asks_all || (traces & each.what) != 0) sql += each.sql;
+        if (checks_all || (traces & each.what) != 0) sql += each.sql;
     }
     sql += ')';
-    if (asks_all) return sql + fmt::format(fmt::runtime(settings_and_names), settings_sql);
+    if (checks_all) return sql + fmt::format(fmt::runtime(settings_and_names), settings_sql);
     return sql + " OPERATOR(pg_catalog.||) E'\\n\\n'";
 }
 
@@ -99,10 +99,10 @@ state_report parts_of(const std::string& value)
 }
 
 /// Returns the cache key of the expected settings, which depend on the pool and on the query.
-std::string audited_identity(const client& client, const std::string& question)
+std::string audited_identity(const client& client, const std::string& query)
 {
     return fmt::format("{}\n{}\n{}", client.pool->key, client.pool->defaults_id.load(),
-                       std::hash<std::string>{}(question));
+                       std::hash<std::string>{}(query));
 }
 
 /// Returns SQL that reads the session's recorded custom settings, which code may have changed or
@@ -139,7 +139,7 @@ void insert_settings(std::string& value, std::string_view list)
 task<std::optional<std::string>>
 learn_expected_settings(query_parts session, server_link& link,
                         const session_settings::link_settings_ptr& settings,
-                        const std::string& question)
+                        const std::string& query)
 {
     const bool is_nested = link.status != 'I';
     if (!co_await run_internal(session, link, is_nested ? "SAVEPOINT pgtorii_audit" : "BEGIN"))
@@ -147,22 +147,22 @@ learn_expected_settings(query_parts session, server_link& link,
     const auto* const reset = settings->empty()
                                   ? "RESET ROLE; RESET ALL"
                                   : "RESET SESSION AUTHORIZATION; RESET ROLE; RESET ALL";
-    bool goes_on = co_await run_internal(session, link, reset);
+    bool can_continue = co_await run_internal(session, link, reset);
     for (const auto& each : *settings) {
         // A rollback does not undo SET seed, and pg_settings does not show it.
-        if (goes_on && each.name != "seed")
-            goes_on = co_await run_internal(session, link, each.sql);
+        if (can_continue && each.name != "seed")
+            can_continue = co_await run_internal(session, link, each.sql);
     }
-    std::optional<std::string> look;
-    if (goes_on && co_await run_internal(session, link, question))
-        look = parts_of(session.work().own.value).settings;
+    std::optional<std::string> expected;
+    if (can_continue && co_await run_internal(session, link, query))
+        expected = parts_of(session.work().own.value).settings;
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
     if (link.is_broken() || !co_await run_internal(session, link, end)) co_return std::nullopt;
-    if (look)
-        session.cluster().audited.learn(audited_identity(session.client(), question), *settings,
-                                        *look);
-    co_return look;
+    if (expected)
+        session.cluster().audited.learn(audited_identity(session.client(), query), *settings,
+                                        *expected);
+    co_return expected;
 }
 
 /// Returns true if a state check may find a role or custom settings on a new connection.
@@ -175,8 +175,7 @@ bool has_visible_defaults(const client& client)
 }
 
 task<std::optional<std::string>> expected_settings(replay_parts session, server_link& link,
-                                                   const std::string& question,
-                                                   std::string_view found)
+                                                   const std::string& query, std::string_view found)
 {
     auto settings = session.record().settings.link_settings();
     if (!settings) {
@@ -188,9 +187,9 @@ task<std::optional<std::string>> expected_settings(replay_parts session, server_
         settings = std::make_shared<audited_settings::settings>();
     }
     if (const auto* const known =
-            session.cluster().audited.find(audited_identity(session.client(), question), *settings))
+            session.cluster().audited.find(audited_identity(session.client(), query), *settings))
         co_return *known;
-    co_return co_await learn_expected_settings(session, link, settings, question);
+    co_return co_await learn_expected_settings(session, link, settings, query);
 }
 
 bool has_foreign_statements(const server_link& link, std::string_view statements)
@@ -238,12 +237,12 @@ task<finding> check_all_state(check_parts session, server_link& link)
                                 : link.node() != session.lease().main_node();
     // Code that is seen to call set_config() goes to the primary.
     const bool may_hide_more = may_hide_names(*custom, link) && !is_standby;
-    const auto question = full_state_query(session.record(), *custom);
-    if (!co_await run_state_query(session, link, question)) co_return finding::no_answer;
+    const auto query = full_state_query(session.record(), *custom);
+    if (!co_await run_state_query(session, link, query)) co_return finding::no_answer;
     const auto answer = parts_of(session.work().own.value);
     const bool has_tables = answer.found.starts_with("temporary tables");
     if (!is_standby) session.effects().confirm_temporary(has_tables);
-    const auto expected = co_await expected_settings(session, link, question, answer.settings);
+    const auto expected = co_await expected_settings(session, link, query, answer.settings);
     link.listed_settings.note_checked(answer.settings == expected);
     if (!expected || answer.settings.empty()) co_return finding::no_answer;
     if (!co_await check_sql_statements(session, link)) co_return finding::no_answer;
@@ -400,10 +399,10 @@ task<> check_session_state(check_parts session)
     auto& record = session.record();
     session.pinning().note_asked();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
-    const bool asks_all = (session.pinning().traces() & pinning::anything) != 0;
+    const bool checks_all = (session.pinning().traces() & pinning::anything) != 0;
     // While temporary tables keep the session pinned, the full check is not worth its cost.
     if (auto* const primary = lease.main_link();
-        primary && asks_all && !session.effects().search_path_may_differ() &&
+        primary && checks_all && !session.effects().search_path_may_differ() &&
         has_lasting_tables(session.pinning(), session.effects())) {
         // The effect check has found the tables.
         if (!session.work().own.prefetched.empty()) co_return;
@@ -427,8 +426,8 @@ task<> check_session_state(check_parts session)
                                   link.node() != lease.main_node() &&
                                   link.node() != session.pinning().state_node();
         if (is_untouched) continue;
-        worst = std::max(worst, asks_all ? co_await check_all_state(session, link)
-                                         : co_await check_pin_causes(session, link));
+        worst = std::max(worst, checks_all ? co_await check_all_state(session, link)
+                                           : co_await check_pin_causes(session, link));
         if (worst == finding::channels && !with_channels) with_channels = &link;
     }
     end_doubts(session);

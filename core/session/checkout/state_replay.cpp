@@ -51,11 +51,11 @@ bool must_fix_transaction(const transaction& transaction, const unit_at_work& wo
 {
     if (transaction.status() != 'T' || transaction.has_snapshot() || !work.facts) return false;
     const auto& first = work.facts->first();
-    const bool changes_it =
+    const bool changes_modes =
         first.kind == routing::statement_kind::set_transaction ||
         first.kind == routing::statement_kind::begin ||
         (first.kind == routing::statement_kind::set && routing::is_transaction_setting(first.name));
-    return changes_it && transaction.has_read_elsewhere();
+    return changes_modes && transaction.has_read_elsewhere();
 }
 
 constexpr std::string_view isolation_query = "SHOW default_transaction_isolation";
@@ -177,10 +177,10 @@ server_link* ready_link(connection_parts session, int node)
     if (work.facts &&
         !foreign_statements(session.record(), lease, work, *link, *work.facts).empty())
         return nullptr;
-    const bool is_away = link->node() != lease.main_node();
-    if (is_away ? !is_standby_ready(session.record(), session.transaction(), work, *link)
-                : (session.transaction().is_deferred() && !work.way.carries_begin) ||
-                      must_fix_transaction(session.transaction(), work))
+    const bool is_on_standby = link->node() != lease.main_node();
+    if (is_on_standby ? !is_standby_ready(session.record(), session.transaction(), work, *link)
+                      : (session.transaction().is_deferred() && !work.way.carries_begin) ||
+                            must_fix_transaction(session.transaction(), work))
         return nullptr;
     if (!work.needed_statements.empty()) {
         // The Query that sets application_name drops the unnamed statement, which may be needed.
@@ -195,10 +195,12 @@ task<bool> replay_settings(replay_parts session, server_link& link)
     auto& record = session.record();
     const auto wanted = record.settings.version();
     const auto settings = record.settings.link_settings();
-    const bool is_others = link.settings_version == server_link::unknown_version ||
-                           (record.settings.is_certain() && !record.settings.is_in_order());
-    auto statements = is_others ? session_settings::statements_between(link.settings, settings)
-                                : record.settings.statements_after(link.settings_version);
+    const bool needs_full_comparison =
+        link.settings_version == server_link::unknown_version ||
+        (record.settings.is_certain() && !record.settings.is_in_order());
+    auto statements = needs_full_comparison
+                          ? session_settings::statements_between(link.settings, settings)
+                          : record.settings.statements_after(link.settings_version);
     if (link.residue.has(residue::foreign_plans) &&
         (statements.empty() || statements.back() != "DISCARD PLANS"))
         statements.emplace_back("DISCARD PLANS");
@@ -209,7 +211,8 @@ task<bool> replay_settings(replay_parts session, server_link& link)
     }
     const bool discards_plans = statements.back() == "DISCARD PLANS";
     const bool discards_all = statements.front() == "DISCARD ALL";
-    if (!is_others || !session_settings::have_same_characteristics(link.settings, settings))
+    if (!needs_full_comparison ||
+        !session_settings::have_same_characteristics(link.settings, settings))
         link.isolation = link_isolation::unknown;
     bool is_replayed = co_await replay_together(session, link, statements);
     if (!is_replayed) is_replayed = co_await replay_singly(session, link, discards_all);
@@ -229,20 +232,20 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     work.own.error.reset();
     work.own.refused_setting.clear();
     // Wait for pending internal work, such as a ROLLBACK or a cancel request.
-    const bool is_of_unit = session.transaction().is_in_unit() && link.ledger.awaits_sync();
-    const auto is_free = [&link, is_of_unit] {
-        const bool has_answered = is_of_unit ? link.ledger.is_settled() : link.ledger.is_idle();
+    const bool serves_request = session.transaction().is_in_unit() && link.ledger.awaits_sync();
+    const auto is_free = [&link, serves_request] {
+        const bool has_answered = serves_request ? link.ledger.is_settled() : link.ledger.is_idle();
         return has_answered && link.cancels_under_way == 0;
     };
     while (!is_free()) {
-        const bool goes_on =
-            is_of_unit ? pump_replies(session, link) : pump_internal(session, link);
-        if (!goes_on || client.is_over()) co_return readiness_of_link::lost;
+        const bool can_continue =
+            serves_request ? pump_replies(session, link) : pump_internal(session, link);
+        if (!can_continue || client.is_over()) co_return readiness_of_link::lost;
         if (is_free()) break;
         client.note(co_await client.wait());
     }
     // A connection that has served a part of this request already has the session's state.
-    if (is_of_unit) co_return readiness_of_link::ready;
+    if (serves_request) co_return readiness_of_link::ready;
     if (is_left_in_transaction(session.transaction(), session.lease(), link)) {
         (void)co_await run_internal(session, link, "ROLLBACK");
         if (link.is_broken() || link.status != 'I') co_return readiness_of_link::lost;
@@ -272,9 +275,9 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
         co_return readiness_of_link::ready;
     }
     const bool is_known = co_await learn_isolation(session, link);
-    const bool is_sound = !link.is_broken() && link.ledger.is_idle();
-    if (!is_known || !is_sound)
-        co_return is_sound ? readiness_of_link::not_shareable : readiness_of_link::lost;
+    const bool is_healthy = !link.is_broken() && link.ledger.is_idle();
+    if (!is_known || !is_healthy)
+        co_return is_healthy ? readiness_of_link::not_shareable : readiness_of_link::lost;
     const bool may_join = link.isolation == link_isolation::read_committed;
     // A setting that fails there keeps the rest of the transaction on the primary.
     if ((link.residue.has(residue::read_transaction) ||

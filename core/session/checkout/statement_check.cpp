@@ -30,8 +30,8 @@ runtime::task<bool> check_sql_statements(check_parts session, server_link& link)
     std::string tests;
     session.record().prepared.for_each_named([&](const prepared_ptr& each) {
         if (!each->is_sql || !is_ascii_sql(each->name) || names.size() == checked_count_max) return;
-        const auto there = link.statements.find(each->name);
-        if (there == link.statements.end() || there->second.id != each->id) return;
+        const auto entry = link.statements.find(each->name);
+        if (entry == link.statements.end() || entry->second.id != each->id) return;
         tests.append(names.empty() ? "" : ", ").append(is_unchanged_sql(*each));
         names.push_back(each->name);
     });

@@ -35,14 +35,14 @@ const prepared_statement* other_shape(const unit_at_work& work, const server_lin
 {
     for (const auto& item : work.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
-        const auto there = link.statements.find(item.statement->link_name());
-        if (there == link.statements.end() || there->second.shape == item.statement->shape)
+        const auto entry = link.statements.find(item.statement->link_name());
+        if (entry == link.statements.end() || entry->second.shape == item.statement->shape)
             continue;
-        const bool is_told_now = is_described_in_request(work, item);
+        const bool is_described = is_described_in_request(work, item);
         const bool is_own = item.statement->is_sql || item.statement->is_cut;
-        if (there->second.shape == 0 && (is_told_now || is_own)) continue;
+        if (entry->second.shape == 0 && (is_described || is_own)) continue;
         const bool is_new = std::ranges::find(renewed, item.statement->id) != renewed.end();
-        if (!is_told_now || !is_new) return item.statement.get();
+        if (!is_described || !is_new) return item.statement.get();
     }
     return nullptr;
 }
@@ -120,7 +120,7 @@ task<bool> replay_statements(loss_parts session, server_link& link)
     auto& client = session.client();
     const auto facts = session.work().facts;
     const bool is_single = facts && !facts->is_multi();
-    const bool runs_it = is_single && facts->first().kind == statement_kind::execute;
+    const bool is_execute = is_single && facts->first().kind == statement_kind::execute;
     const bool only_names = is_single && only_names_one(*facts);
     const auto needed = session.work().needed_statements;
     const bool are_listed = is_single && facts->first().lists_statements;
@@ -140,13 +140,13 @@ task<bool> replay_statements(loss_parts session, server_link& link)
         }
         // A statement that is replayed only because user code might run it must not fail the
         // client's transaction.
-        const bool is_run = runs_it && each->name == facts->first().name;
+        const bool is_run = is_execute && each->name == facts->first().name;
         const bool is_guarded = link.status == 'T' && !is_run;
         prepare_by_name(session.home(), session.record(), session.transaction(), link, *each,
                         is_guarded);
-        const bool is_there = co_await finish_internal(session, link);
+        const bool is_prepared = co_await finish_internal(session, link);
         if (client.is_over() || link.is_broken()) co_return true;
-        if (is_there) {
+        if (is_prepared) {
             link.statements[each->name] = placed_statement::replayed(*each);
         } else if (is_guarded) {
             (void)co_await run_internal(session, link, "ROLLBACK TO pgtorii; RELEASE pgtorii");
@@ -166,9 +166,9 @@ task<bool> describe_sql_statements(check_parts session)
     for (const auto& statement : statements) {
         const auto& links = session.lease().links;
         const auto holder = std::ranges::find_if(links, [&statement](const auto& link) {
-            const auto there = link->statements.find(statement->name);
-            return !link->is_broken() && there != link->statements.end() &&
-                   there->second.id == statement->id;
+            const auto entry = link->statements.find(statement->name);
+            return !link->is_broken() && entry != link->statements.end() &&
+                   entry->second.id == statement->id;
         });
         if (holder == links.end() || statement->inferred.are_known()) continue;
         auto& link = **holder;
@@ -180,9 +180,9 @@ task<bool> describe_sql_statements(check_parts session)
     co_return true;
 }
 
-bool must_check_result_type(analysis_parts session, const unit& what, server_link& link)
+bool must_check_result_type(analysis_parts session, const unit& request, server_link& link)
 {
-    if (what.type != unit::kind::extended) return false;
+    if (request.type != unit::kind::extended) return false;
     const auto is_from_elsewhere = [&link](const unit_item& item) {
         return item.type == 'B' && item.statement && item.statement->shape != 0 &&
                item.statement->described_on != link.connected_at;
@@ -214,10 +214,10 @@ task<bool> replay_and_describe(loss_parts session, server_link& link)
         }
         prepare_and_describe(session, link, *wanted);
         const auto statement = *wanted;  // the request stays valid even if the client disconnects
-        const bool is_there = co_await finish_internal(session, link);
+        const bool is_prepared = co_await finish_internal(session, link);
         if (client.is_over()) co_return false;
         if (link.is_broken()) co_return true;
-        if (!is_there) {
+        if (!is_prepared) {
             co_await report_replay_failure(session);
             co_return false;
         }

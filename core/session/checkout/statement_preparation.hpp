@@ -14,7 +14,7 @@ runtime::task<bool> replay_statements(loss_parts session, server_link& link);
 /// transaction is open, which an error of the Describe would abort. Always returns true.
 runtime::task<bool> describe_sql_statements(check_parts session);
 /// Returns true if the client relies on an earlier description of a result, unverified on `link`.
-bool must_check_result_type(analysis_parts session, const unit& what, server_link& link);
+bool must_check_result_type(analysis_parts session, const unit& request, server_link& link);
 /// Prepares and describes the statements whose result type is unverified. Returns false if that
 /// fails or a result type has changed; the client then has the error that PostgreSQL would give.
 /// The caller must check whether the connection was lost.

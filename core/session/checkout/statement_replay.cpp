@@ -161,14 +161,14 @@ settings_detour detour_with_saved_values(const session_settings::text_settings_p
 bool lacks_statement(session_record& record, server_link& link, const prepared_statement& wanted,
                      const std::string& name)
 {
-    const auto there = link.statements.find(name);
-    if (there == link.statements.end() || !there->second.serves_as(wanted)) return true;
-    if (there->second.is_unread &&
+    const auto entry = link.statements.find(name);
+    if (entry == link.statements.end() || !entry->second.serves_as(wanted)) return true;
+    if (entry->second.is_unread &&
         !session_settings::are_equal(wanted.text_settings, record.settings.text_settings_now())) {
         return true;
     }
     // Adopt the statement, which may have been prepared for another session or name.
-    there->second.id = wanted.id;
+    entry->second.id = wanted.id;
     return false;
 }
 
@@ -192,16 +192,16 @@ settings_detour detour_for(session_record& record, const transaction& transactio
 {
     if (wanted.facts && !wanted.facts->is_multi() && may_run_alone(wanted.facts->first()))
         return {};
-    const auto& now = record.settings.text_settings_now();
+    const auto& current = record.settings.text_settings_now();
     // After a change of search_path, PostgreSQL would parse the text again under the current
     // settings.
     if (wanted.search_path != record.settings.search_path_now()) return {};
     if (!routing::is_unlikely(link.residue.doubt()))
-        return detour_with_saved_values(now, wanted.text_settings, transaction.status() != 'I');
+        return detour_with_saved_values(current, wanted.text_settings, transaction.status() != 'I');
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;
-    return {.there = session_settings::statements_between(now, wanted.text_settings, until),
-            .back = session_settings::statements_between(wanted.text_settings, now, until)};
+    return {.there = session_settings::statements_between(current, wanted.text_settings, until),
+            .back = session_settings::statements_between(wanted.text_settings, current, until)};
 }
 
 void replay_within(session_home& home, session_record& record, const transaction& transaction,
@@ -241,10 +241,10 @@ void close_forgotten(session_home& home, const session_record& record, server_li
 {
     bool is_closed = false;
     for (const auto& name : std::exchange(link.names_to_close, {})) {
-        const auto there = link.statements.find(name);
-        if (there == link.statements.end()) continue;
-        const auto now = record.prepared.find(name);
-        if (now && now->id == there->second.id) continue;
+        const auto entry = link.statements.find(name);
+        if (entry == link.statements.end()) continue;
+        const auto current = record.prepared.find(name);
+        if (current && current->id == entry->second.id) continue;
         close_on_link(home, link, name);
         is_closed = true;
     }
@@ -261,11 +261,11 @@ bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
     };
     // A plain read names no other statement, and advances no sequence.
     const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
-    const bool asks_more = facts && !facts->is_plain_read;
-    if (asks_more && !link.ledger.is_skipping()) {
+    const bool needs_checks = facts && !facts->is_plain_read;
+    if (needs_checks && !link.ledger.is_skipping()) {
         // For a portal, this was done before its Bind.
-        const bool is_of_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
-        if (!is_of_portal) {
+        const bool uses_portal = item.type == 'E' || (item.type == 'D' && item.names_portal);
+        if (!uses_portal) {
             for (const auto& name : foreign_statements(session.record(), session.lease(),
                                                        session.work(), link, *facts)) {
                 write_before();
@@ -296,7 +296,7 @@ bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
         write_before();
         replay_portal(session.home(), link, *item.statement, *arguments);
     }
-    if (asks_more && item.type == 'E' &&
+    if (needs_checks && item.type == 'E' &&
         must_discard_sequences(session, link, item.statement->facts)) {
         write_before();
         discard_sequences_within(session.home(), link);

@@ -57,16 +57,17 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
     };
     constexpr std::string_view unanswered = "The primary did not report the transaction's status.";
     if (!co_await ask_primary(session, link, primary_run::sql())) co_return failure(unanswered);
-    const auto now = take_run(session, link);
+    const auto current_run = take_run(session, link);
     // The report takes a transaction ID, and must not wait for standbys.
     auto sql = "BEGIN; " + xid_report::sql(work.commit.mark().xid) + "; ROLLBACK";
-    if (!now || !co_await ask_primary(session, link, std::move(sql))) co_return failure(unanswered);
+    if (!current_run || !co_await ask_primary(session, link, std::move(sql)))
+        co_return failure(unanswered);
     const auto report = xid_report::read(work.own.value);
     const auto found =
-        judge_commit(work.commit.mark(), work.commit.effects(), before, *now, report);
+        judge_commit(work.commit.mark(), work.commit.effects(), before, *current_run, report);
     // If the primary changes again, compare the next one with this run, which has the marked
     // transaction.
-    before = *now;
+    before = *current_run;
     if (found.outcome != commit_outcome::committed) co_return found;
 
     // A standby that confirms a later commit has this one, too.

@@ -72,16 +72,16 @@ bool is_answered_already(const client& client, const client_stream& stream,
 }
 
 /// Sends the client the result of a request whose connection is lost, without ReadyForQuery.
-void end_lost_request(refusal_parts session, const loss_situation& now,
-                      const protocol::pg_error& told)
+void end_lost_request(refusal_parts session, const loss_situation& situation,
+                      const protocol::pg_error& error)
 {
     auto& work = session.work();
-    const bool may_be_done = work.now.is_query() && loss_of(now) == loss::rolled_back;
+    const bool may_be_done = work.now.is_query() && loss_of(situation) == loss::rolled_back;
     const auto* const end = may_be_done ? plain_end(work) : nullptr;
     if (end && end->kind == statement_kind::rollback)
         session.home().replies.command_complete("ROLLBACK");
     else if (!work.now.has_failed())
-        session.client().add_error(told);
+        session.client().add_error(error);
     session.client().send_replies();
     work.now.fail();
     drop_unended_parts(session);
@@ -104,7 +104,7 @@ task<bool> is_gone(client& client, lease& lease, int node)
 {
     auto& home = client.home;
     client.cluster().report_trouble(node);
-    const auto is_away = [&, node] {
+    const auto is_down = [&, node] {
         const auto& view = *client.cluster().view;
         return !view.is_valid(node) || lease.lets_nobody_in(node) ||
                view.nodes[static_cast<std::size_t>(node)].is_doubtful;
@@ -112,11 +112,11 @@ task<bool> is_gone(client& client, lease& lease, int node)
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, node_status_wait);
     lease.waits_for_view = true;
-    while (!is_away() && !client.is_over() && !pause.has_passed())
+    while (!is_down() && !client.is_over() && !pause.has_passed())
         client.note(co_await client.wait());
     lease.waits_for_view = false;
 
-    co_return is_away();
+    co_return is_down();
 }
 
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)
@@ -191,14 +191,15 @@ task<bool> lose_link(connection_parts session, server_link& link)
     const bool is_cut = link.skip_bytes > 0 && link.skip_is_forwarded;
     const bool was_joined = link.residue.has(residue::read_transaction) && !is_main;
     const bool is_open = is_main && tracker.unit_is_open();
-    const auto said = std::exchange(work.lost_error, nullptr);
+    const auto server_error = std::exchange(work.lost_error, nullptr);
     const bool is_conflict =
-        said && !is_main && classify_standby_error(said->sqlstate) == standby_error::conflict;
+        server_error && !is_main &&
+        classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     if (is_conflict) remember_interrupted_fetch(client, session.record(), work);
     const auto lost_at = session.home().loop.now();
     leave_writes(session, link);
     bool is_by_hand = false;
-    if (!said) {
+    if (!server_error) {
         session.cluster().report_trouble(node);
     } else if (is_main) {
         is_by_hand = !co_await is_gone(client, session.lease(), node);
@@ -207,15 +208,15 @@ task<bool> lose_link(connection_parts session, server_link& link)
     // The warning also reveals the commit of a statement that was taken for a read.
     const bool has_committed =
         std::exchange(work.now.commit_wait, {}).strongest() == commit_wait::sign::warning;
-    loss_situation now{.is_main = is_main,
-                       .is_bound = is_bound(session.lease(), session.pinning()),
-                       .is_by_hand = is_by_hand,
-                       .in_transaction = transaction.status() != 'I' || is_open,
-                       .may_be_committed = has_committed || tracker.unit_may_commit()};
-    const bool ends = loss_of(now) == loss::session_ends;
+    loss_situation situation{.is_main = is_main,
+                             .is_bound = is_bound(session.lease(), session.pinning()),
+                             .is_by_hand = is_by_hand,
+                             .in_transaction = transaction.status() != 'I' || is_open,
+                             .may_be_committed = has_committed || tracker.unit_may_commit()};
+    const bool ends = loss_of(situation) == loss::session_ends;
     // A FATAL error is also the answer to the queued requests.
     if (has_queued(work))
-        now.may_be_committed |=
+        situation.may_be_committed |=
             ends ? work.pipeline->has_writes() : is_open && work.pipeline->commits_block();
     // The last statement may have committed, and the session's later reads must see it.
     if (is_main && transaction.take_write()) session.causal().publish(work.written);
@@ -247,25 +248,26 @@ task<bool> lose_link(connection_parts session, server_link& link)
         if (is_session_over(session)) co_return false;
         if (found.outcome == commit_outcome::committed) {
             forget_transaction(session);
-            if (ends) client.send_fatal(said ? *said : state_lost);
+            if (ends) client.send_fatal(server_error ? *server_error : state_lost);
             co_return !ends;
         }
-        now.in_transaction = true;
-        now.may_be_committed = found.outcome == commit_outcome::unknown;
-        now.why_unknown = found.reason;
+        situation.in_transaction = true;
+        situation.may_be_committed = found.outcome == commit_outcome::unknown;
+        situation.why_unknown = found.reason;
     }
     send_results_before_error(client, session.caching(), work);
-    auto told = error_of_loss(now, node);
+    auto error = error_of_loss(situation, node);
     if (is_conflict) {
-        told = rolled_back_error(node);
-        told.detail += fmt::format(" The standby reported: {}.", said->message);
+        error = rolled_back_error(node);
+        error.detail += fmt::format(" The standby reported: {}.", server_error->message);
     }
     if (ends) {
-        const bool is_doubtful = now.may_be_committed && (!is_by_hand || !now.why_unknown.empty());
-        client.send_fatal(is_doubtful ? told : said ? *said : state_lost);
+        const bool is_doubtful =
+            situation.may_be_committed && (!is_by_hand || !situation.why_unknown.empty());
+        client.send_fatal(is_doubtful ? error : server_error ? *server_error : state_lost);
         co_return false;
     }
-    end_lost_request(session, now, told);
+    end_lost_request(session, situation, error);
     if (was_joined) {
         work.now.hold_ready_for_abort();
         if (work.now.stop_sending()) session.stream().drop_until_sync();

@@ -28,24 +28,24 @@ bool is_terminated_by_sql(const unit_at_work& work)
 
 }  // namespace
 
-void skip_request(refusal_parts session, const unit& what)
+void skip_request(refusal_parts session, const unit& request)
 {
     auto& work = session.work();
     auto& client = session.client();
-    const auto total = what.type == unit::kind::query
+    const auto total = request.type == unit::kind::query
                            ? protocol::peek_header(client.input.bytes())->total()
-                           : what.bytes;
+                           : request.bytes;
     if (!client.last_sqlstate().empty()) record_refusal(client, session.record());
     work.portals.close({});
-    client.input.consume(what.bytes);
+    client.input.consume(request.bytes);
     // After an error a function call, too, is dropped up to the Sync.
-    const bool ends_by_call =
-        what.type == unit::kind::extended && !work.items.empty() && work.items.back().type == 'F';
-    if (what.type != unit::kind::query && (!what.has_end || ends_by_call)) {
+    const bool ends_by_call = request.type == unit::kind::extended && !work.items.empty() &&
+                              work.items.back().type == 'F';
+    if (request.type != unit::kind::query && (!request.has_end || ends_by_call)) {
         session.stream().drop_until_sync();
         return;
     }
-    session.stream().drop(total - what.bytes);
+    session.stream().drop(total - request.bytes);
     session.home().replies.ready_for_query(session.transaction().status());
     client.send_replies();
 }
@@ -95,8 +95,9 @@ void abandon_request(refusal_parts session)
 bool refuses_statements(client& client, const session_record& record)
 {
     const auto limit = static_cast<std::size_t>(client.settings->prepared_statement_size_max);
-    constexpr std::size_t fair_part = 100;  // a client with under 1% of the limit is spared
-    if (prepared_statements::total_size() <= limit || record.prepared.size() <= limit / fair_part)
+    constexpr std::size_t exempt_divisor = 100;  // a client with under 1% of the limit is spared
+    if (prepared_statements::total_size() <= limit ||
+        record.prepared.size() <= limit / exempt_divisor)
         return false;
     client.send_fatal(
         {.sqlstate = "53200",
@@ -117,7 +118,7 @@ void report_shutdown(refusal_parts session)
     session.client().send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
 }
 
-request_outcome refuse_request(refusal_parts session, const unit& what)
+request_outcome refuse_request(refusal_parts session, const unit& request)
 {
     auto& client = session.client();
     const bool is_idle = session.transaction().status() == 'I';
@@ -128,7 +129,7 @@ request_outcome refuse_request(refusal_parts session, const unit& what)
         record_refusal(client, session.record());
         return request_outcome::session_ended;
     }
-    skip_request(session, what);
+    skip_request(session, request);
     return unless_over(session, request_outcome::refused);
 }
 

@@ -8,7 +8,7 @@ namespace pgtorii::core {
 // Ends requests that cannot be served completely.
 
 /// Drops an unsent request. The client has received the error.
-void skip_request(refusal_parts session, const unit& what);
+void skip_request(refusal_parts session, const unit& request);
 /// Sends a Sync to the other connections that have served parts of the request. If a part has
 /// failed, first provokes an error there, so that all servers roll back.
 void end_request_elsewhere(read_parts session, const server_link* at);
@@ -37,6 +37,6 @@ inline request_outcome unless_over(refusal_parts session, request_outcome outcom
 }
 /// Ends a request that got no server connection. The client has received the error. A transaction
 /// block must have failed already; see refused_statement.hpp.
-request_outcome refuse_request(refusal_parts session, const unit& what);
+request_outcome refuse_request(refusal_parts session, const unit& request);
 
 }  // namespace pgtorii::core

@@ -37,13 +37,13 @@ void fail_queued(connection_parts session)
         const bool is_in_block = transaction.is_lost();
         // A write has committed by itself if a cancel request has hit its BEGIN.
         const bool is_alone = !is_in_block || lost->was_canceled();
-        const loss_situation now{.is_main = true,
-                                 .in_transaction = is_in_block,
-                                 .may_be_committed = (is_in_block && commits_block) ||
-                                                     (is_alone && request.effect == write)};
+        const loss_situation situation{.is_main = true,
+                                       .in_transaction = is_in_block,
+                                       .may_be_committed = (is_in_block && commits_block) ||
+                                                           (is_alone && request.effect == write)};
         if (is_in_block && (request.effect == commit || request.effect == rollback))
             transaction.end_lost();
-        client.send_error(error_of_loss(now, lost->node()));
+        client.send_error(error_of_loss(situation, lost->node()));
         skip_request(session, request.as_unit());
         if (replaces_unnamed(request.items)) end_unnamed(session.record(), session.work());
     }

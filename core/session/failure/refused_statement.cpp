@@ -7,21 +7,21 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<request_outcome> fail_request(connection_parts session, const unit& what)
+task<request_outcome> fail_request(connection_parts session, const unit& request)
 {
     if (!session.client().is_over()) co_await fail_own_transaction(session);
-    co_return refuse_request(session, what);
+    co_return refuse_request(session, request);
 }
 
-task<request_outcome> fail_if_canceled(connection_parts session, const unit& what)
+task<request_outcome> fail_if_canceled(connection_parts session, const unit& request)
 {
     auto& client = session.client();
     if (!client.is_over()) {
         if (!client.wants_cancel) co_return request_outcome::pending;
-        client.log_received(client.input.bytes().first(what.bytes));
+        client.log_received(client.input.bytes().first(request.bytes));
         client.send_refusal({});
     }
-    co_return co_await fail_request(session, what);
+    co_return co_await fail_request(session, request);
 }
 
 task<> fail_segment(connection_parts session)

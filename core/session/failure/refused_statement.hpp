@@ -10,9 +10,9 @@
 namespace pgtorii::core {
 
 /// Ends an unsent request. The client has received the error.
-runtime::task<request_outcome> fail_request(connection_parts session, const unit& what);
+runtime::task<request_outcome> fail_request(connection_parts session, const unit& request);
 /// Answers a request that the client has canceled while it waited. Returns `pending` if it has not.
-runtime::task<request_outcome> fail_if_canceled(connection_parts session, const unit& what);
+runtime::task<request_outcome> fail_if_canceled(connection_parts session, const unit& request);
 /// Ends a request whose next segment cannot be sent. The client has received the error.
 runtime::task<> fail_segment(connection_parts session);
 

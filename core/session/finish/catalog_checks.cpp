@@ -61,13 +61,13 @@ task<std::optional<routing::effect_check>> check_effects(loss_parts session, ser
 }
 
 /// Returns true if the transaction may have changed the catalog, whose entries are then stale.
-bool report_changes(const client& client, const std::optional<routing::effect_check>& said)
+bool report_changes(const client& client, const std::optional<routing::effect_check>& check)
 {
     auto& cluster = client.cluster();
-    const auto scope = said ? client.catalog().changes_in(*said) : routing::ddl_scope::cluster;
+    const auto scope = check ? client.catalog().changes_in(*check) : routing::ddl_scope::cluster;
     if (scope == routing::ddl_scope::none) return false;
     cluster.suspect_catalog(client.catalog(), scope);
-    if (said) client.catalog().keep_counters(said->shared);
+    if (check) client.catalog().keep_counters(check->shared);
     return true;
 }
 
@@ -77,22 +77,22 @@ task<> check_catalog(loss_parts session, server_link* link)
 {
     auto& effects = session.effects();
     session.work().now.begin_catalog_check();
-    std::optional<routing::effect_check> said;
-    if (link) said = co_await check_effects(session, *link);
-    if (said && effects.confirm_search_path()) note_namespace(session, *said);
-    if (said) effects.confirm_temporary(said->has_temporary);
+    std::optional<routing::effect_check> check;
+    if (link) check = co_await check_effects(session, *link);
+    if (check && effects.confirm_search_path()) note_namespace(session, *check);
+    if (check) effects.confirm_temporary(check->has_temporary);
     auto& catalog = session.client().catalog();
     // Only reread the catalog: suspect_catalog() would look like concurrent DDL to further
     // transactions, and so on without end.
     if (effects.catalog.take_concurrent_ddl())
-        catalog.reread(said ? catalog.changes_in(*said) : routing::ddl_scope::database);
+        catalog.reread(check ? catalog.changes_in(*check) : routing::ddl_scope::database);
     const bool has_changed =
-        effects.catalog.take_unknown_change() && report_changes(session.client(), said);
-    if (auto& tables = session.record().temporary; !said || !said->has_temporary) {
+        effects.catalog.take_unknown_change() && report_changes(session.client(), check);
+    if (auto& tables = session.record().temporary; !check || !check->has_temporary) {
         tables.forget();
     } else if (has_changed || !tables.are_listed()) {
         tables.reset();
-        tables.add(said->temporary_names, temporary_tables::kind::unknown);
+        tables.add(check->temporary_names, temporary_tables::kind::unknown);
     }
     if (has_changed) co_await note_catalog_written(session);
     end_writes(session.client(), effects, session.caching());

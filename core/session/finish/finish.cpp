@@ -111,20 +111,21 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
     using enum request_outcome;
     if (relayed.now == relay_state::status::timed_out) co_return session_ended;
     session.client.flush();
-    auto& now = session.work->now;
+    auto& progress = session.work->now;
     auto* const link = relayed.link;
     bool is_lost = relayed.now == relay_state::status::link_lost;
-    if (now.awaits_signals()) {
+    if (progress.awaits_signals()) {
         co_await wait_for_signals(session, is_lost ? nullptr : link);
         if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
     }
-    if (now.awaits_catalog_check()) {
+    if (progress.awaits_catalog_check()) {
         co_await check_catalog(session, is_lost ? nullptr : link);
         // The request has been answered. The loss is handled later, like that of an idle
         // connection.
         if (std::exchange(is_lost, false)) link->residue.add(residue::lost);
     }
-    if (now.commit_wait.is_holding()) co_await confirm_commit(session, is_lost ? nullptr : link);
+    if (progress.commit_wait.is_holding())
+        co_await confirm_commit(session, is_lost ? nullptr : link);
     auto outcome = connection_lost;
     if (!is_lost)
         outcome = close_request(session, link);
@@ -132,11 +133,11 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
         outcome = session_ended;
     if (outcome == connection_lost && has_queued(*session.work)) fail_queued(session);
     // Only the primary answers in a failed transaction.
-    if (outcome == answered && now.awaits_abort() && has_queued(*session.work)) {
+    if (outcome == answered && progress.awaits_abort() && has_queued(*session.work)) {
         take_back_queued(session.client, *session.work, *link);
         drop_link(session.client, session.lease, *session.work, *link);
     }
-    if (outcome != session_ended && now.awaits_abort() && !co_await abort_on_primary(session))
+    if (outcome != session_ended && progress.awaits_abort() && !co_await abort_on_primary(session))
         outcome = session_ended;
     co_return outcome;
 }

@@ -83,13 +83,13 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
 
 /// Returns the only statement of a complete request, or nullopt.
 std::optional<cacheable_read> read_of(const client& client, const unit_at_work& work,
-                                      const unit& what)
+                                      const unit& request)
 {
-    if (!what.is_whole || !what.has_end) return std::nullopt;
-    if (what.type == unit::kind::extended) return read_of_items(client, work);
-    if (what.type != unit::kind::query) return std::nullopt;
-    const auto bytes = client.unread().first(what.bytes);
-    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, what.bytes - 5};
+    if (!request.is_whole || !request.has_end) return std::nullopt;
+    if (request.type == unit::kind::extended) return read_of_items(client, work);
+    if (request.type != unit::kind::query) return std::nullopt;
+    const auto bytes = client.unread().first(request.bytes);
+    const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, request.bytes - 5};
     return cacheable_read{.facts = &work.facts, .sql = body.substr(0, body.find('\0'))};
 }
 
@@ -115,9 +115,9 @@ bool is_read_committed(session_record& record, const lease& lease)
 }
 
 /// Returns the part of a cached description that answers the client's Describe.
-std::string_view description_for(const cacheable_read& read, const cached_result& known)
+std::string_view description_for(const cacheable_read& read, const cached_result& cached)
 {
-    std::string_view messages = known.description;
+    std::string_view messages = cached.description;
     const auto first = protocol::whole_message(std::as_bytes(std::span{messages}));
     if (first && first->type == 't' && !read.describes_statement)
         messages.remove_prefix(first->whole.size());
@@ -155,15 +155,15 @@ void settle_portals(local_parts session, const cacheable_read& read)
 
 /// Appends the replies that a server would have sent.
 void add_answer(session_home& home, session_record& record, const unit_at_work& work,
-                const cacheable_read& read, const cached_result& known)
+                const cacheable_read& read, const cached_result& cached)
 {
     auto& out = home.replies;
     const auto add = [&out](std::string_view messages) {
         out.raw(std::as_bytes(std::span{messages}));
     };
     if (!read.statement) {
-        add(known.description);
-        add(known.rows);
+        add(cached.description);
+        add(cached.rows);
         return;
     }
     for (const auto& item : work.items) {
@@ -176,8 +176,8 @@ void add_answer(session_home& home, session_record& record, const unit_at_work& 
             out.bind_complete();
             record.prepared.note_reading(item.statement);
             break;
-        case 'D': add(description_for(read, known)); break;
-        case 'E': add(known.rows); break;
+        case 'D': add(description_for(read, cached)); break;
+        case 'E': add(cached.rows); break;
         default: break;
         }
     }
@@ -186,9 +186,9 @@ void add_answer(session_home& home, session_record& record, const unit_at_work& 
 }  // namespace
 
 std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
-                                                const unit& what)
+                                                const unit& request)
 {
-    auto read = read_of(client, work, what);
+    auto read = read_of(client, work, request);
     const bool is_read = read && *read->facts && !(*read->facts)->is_multi() &&
                          (*read->facts)->first().kind == statement_kind::select;
     return is_read ? read : std::nullopt;
@@ -218,9 +218,9 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
         return cache_refusal::catalog_unknown;
     if (!read.statement) return cache_refusal::none;
     // The statement's literals were parsed under the settings at the time of its Parse.
-    const auto& then = read.statement->text_settings;
-    const auto& now = record.settings.text_settings_now();
-    const bool are_equal = then == now || (then && now && *then == *now);
+    const auto& at_parse = read.statement->text_settings;
+    const auto& current = record.settings.text_settings_now();
+    const bool are_equal = at_parse == current || (at_parse && current && *at_parse == *current);
     return are_equal && !read.statement->may_be_misread ? cache_refusal::none
                                                         : cache_refusal::session_state;
 }
@@ -267,33 +267,34 @@ void add_parameter_types(const unit_at_work& work, cached_result& result)
     result.description.insert(0, protocol::as_text(message.bytes()));
 }
 
-bool build_cached_reply(local_parts session, const cacheable_read& read, const cached_result& known)
+bool build_cached_reply(local_parts session, const cacheable_read& read,
+                        const cached_result& cached)
 {
-    if (read.wants_description && description_for(read, known).empty()) return false;
-    if (read.needs_types && !known.description.starts_with('t')) return false;
+    if (read.wants_description && description_for(read, cached).empty()) return false;
+    if (read.needs_types && !cached.description.starts_with('t')) return false;
     auto& home = session.home();
-    add_answer(home, session.record(), session.work(), read, known);
+    add_answer(home, session.record(), session.work(), read, cached);
     // Before the client can query the statistics.
     session.cluster().cache->count_hit(home.loop.index());
     record_without_server(session.client(), session.record(), session.work(), read.sql,
-                          execution_kind::cache, rows_in(known.rows));
+                          execution_kind::cache, rows_in(cached.rows));
     if (!read.statement) end_unnamed(session.record(), session.work());
     if (read.statement && (read.wants_description || read.needs_types))
-        note_cached_types(session.client(), session.lease(), read, known.description);
+        note_cached_types(session.client(), session.lease(), read, cached.description);
     settle_portals(session, read);
     if (!session.transaction().is_in_unit())
         home.replies.ready_for_query(session.transaction().status());
     return true;
 }
 
-void send_cached_reply(local_parts session, const unit& what, const cacheable_read& read)
+void send_cached_reply(local_parts session, const unit& request, const cacheable_read& read)
 {
     auto& client = session.client();
     client.send_replies();
     if (client.settings->log_per_node_statement)
         client.log_asked(fmt::format("query result fetched from cache. statement: {}", read.sql));
     client.input.consume(session.transaction().is_in_unit() ? session.work().items.back().offset
-                                                            : what.bytes);
+                                                            : request.bytes);
 }
 
 }  // namespace pgtorii::core

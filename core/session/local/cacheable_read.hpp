@@ -25,7 +25,7 @@ struct cacheable_read {
 
 /// Returns nullopt unless the current request is a single SELECT that fetches all its rows.
 std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
-                                                const unit& what);
+                                                const unit& request);
 /// Returns `none` if key_of() covers all session state that the result depends on, else the reason.
 routing::cache_refusal judge_session(local_parts session, const cacheable_read& read);
 /// Returns the cache key of a read. It ends with pool::cache_version. The view is valid until the
@@ -37,9 +37,9 @@ std::string_view key_of(analysis_parts session, const cacheable_read& read);
 void add_parameter_types(const unit_at_work& work, cached_result& result);
 /// Builds the reply that a server would send. Returns false if a wanted description is not cached.
 bool build_cached_reply(local_parts session, const cacheable_read& read,
-                        const cached_result& known);
+                        const cached_result& cached);
 /// Sends that reply, and removes the answered messages from the client's input. The Sync of a
 /// request that has begun on a server stays there.
-void send_cached_reply(local_parts session, const unit& what, const cacheable_read& read);
+void send_cached_reply(local_parts session, const unit& request, const cacheable_read& read);
 
 }  // namespace pgtorii::core

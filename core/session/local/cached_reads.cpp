@@ -106,14 +106,14 @@ bool had_definitions(const client& client, const unit_at_work& work, int node)
 }
 
 /// Returns true if a result whose tables this process has not written suits a causal read.
-bool is_recent_enough(const causal_reads& causal, const cached_result& known)
+bool is_recent_enough(const causal_reads& causal, const cached_result& cached)
 {
     if (!causal.is_on()) return true;
     if (causal.is_cluster_wide())
-        return known.snapshot != 0 && known.snapshot == causal.sample().snapshot;
+        return cached.snapshot != 0 && cached.snapshot == causal.sample().snapshot;
     // A result without automatic invalidation may be older than the writes that this session must
     // see.
-    return !known.made_from.empty() || known.ticket >= causal.ticket();
+    return !cached.made_from.empty() || cached.ticket >= causal.ticket();
 }
 
 runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
@@ -134,17 +134,17 @@ runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
     }
 }
 
-bool send_if_cached(local_parts session, const unit& what, const cacheable_read& read,
+bool send_if_cached(local_parts session, const unit& request, const cacheable_read& read,
                     std::string_view key, std::uint64_t hash)
 {
     auto& loop = session.home().loop;
     const bool is_found = session.cluster().cache->results.find(
         static_cast<std::size_t>(loop.index()), key, hash, loop.now(),
-        [&](const cached_result& known) {
-            return is_recent_enough(session.causal(), known) &&
-                   build_cached_reply(session, read, known);
+        [&](const cached_result& cached) {
+            return is_recent_enough(session.causal(), cached) &&
+                   build_cached_reply(session, read, cached);
         });
-    if (is_found) send_cached_reply(session, what, read);
+    if (is_found) send_cached_reply(session, request, read);
     return is_found;
 }
 
@@ -156,11 +156,11 @@ bool executes_select(const unit_item& item)
 
 }  // namespace
 
-std::optional<cacheable_read> begin_lookup(local_parts session, const unit& what)
+std::optional<cacheable_read> begin_lookup(local_parts session, const unit& request)
 {
     auto& work = session.work();
     session.caching().recorded = nullptr;
-    auto read = cacheable_read_of(session.client(), work, what);
+    auto read = cacheable_read_of(session.client(), work, request);
     if (read) return read;
     if (!session.transaction().is_open()) note_definitions(session);
     if (std::ranges::any_of(work.items, executes_select))
@@ -175,54 +175,56 @@ judged_read judge_read(analysis_parts session, const cacheable_read& read)
     const auto* const catalog = content ? find_or_request_facts(session, content) : nullptr;
     const routing::cache_lists lists{settings.cache_safe_memqcache_table_list.get(),
                                      settings.cache_unsafe_memqcache_table_list.get()};
-    auto why = routing::judge_caching(**read.facts, read.sql, catalog, lists);
+    auto refusal = routing::judge_caching(**read.facts, read.sql, catalog, lists);
     const bool is_forced = routing::wish_of(read.sql) == routing::cache_wish::force;
-    if (why == cache_refusal::none && !is_forced && routing::may_name_moment(read.arguments))
-        why = cache_refusal::changing;
-    return {why, catalog};
+    if (refusal == cache_refusal::none && !is_forced && routing::may_name_moment(read.arguments))
+        refusal = cache_refusal::changing;
+    return {refusal, catalog};
 }
 
-cache_refusal begin_recording(local_parts session, const cacheable_read& read, wanted_read what,
-                              const routing::catalog_facts& catalog)
+cache_refusal begin_recording(local_parts session, const cacheable_read& read,
+                              wanted_read key_and_node, const routing::catalog_facts& catalog)
 {
     const auto& client = session.client();
     auto& caching = session.caching();
     const auto& settings = *client.settings;
     if (session.transaction().is_open() && !read.is_parsed_now &&
-        (session.causal().is_cluster_wide() || !had_definitions(client, session.work(), what.node)))
+        (session.causal().is_cluster_wide() ||
+         !had_definitions(client, session.work(), key_and_node.node)))
         return cache_refusal::in_transaction;
-    if (what.key.empty()) return cache_refusal::catalog_unknown;
+    if (key_and_node.key.empty()) return cache_refusal::catalog_unknown;
     std::optional<std::uint64_t> awaited;
-    cached_result begun;
+    cached_result result;
     if (session.causal().is_cluster_wide()) {
         const auto sample = session.causal().sample();
-        if (sample.snapshot == 0 || !client.cluster().has_replayed(what.node, sample.first_ticket))
+        if (sample.snapshot == 0 ||
+            !client.cluster().has_replayed(key_and_node.node, sample.first_ticket))
             return cache_refusal::not_replayed;
-        begun.snapshot = sample.snapshot;
+        result.snapshot = sample.snapshot;
     }
-    begun.ticket = ticket_of_result(session, what.node);
-    begun.made_at = client.home.loop.now();
+    result.ticket = ticket_of_result(session, key_and_node.node);
+    result.made_at = client.home.loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
         auto seen = read_table_versions(client, catalog);
         if (!seen) return cache_refusal::being_written;
         const auto last = last_write_of(*seen);
-        if (!client.cluster().has_replayed(what.node, last)) {
-            if (!may_wait_for(client, what.node)) return cache_refusal::not_replayed;
+        if (!client.cluster().has_replayed(key_and_node.node, last)) {
+            if (!may_wait_for(client, key_and_node.node)) return cache_refusal::not_replayed;
             awaited = last;
         }
-        begun.made_from = std::move(*seen);
+        result.made_from = std::move(*seen);
     }
     caching.recorded = std::make_unique<recording>(
-        std::move(what.key), what.node, std::move(begun),
+        std::move(key_and_node.key), key_and_node.node, std::move(result),
         static_cast<std::size_t>(settings.memqcache_maxcache) + other_reply_bytes);
     caching.recorded->awaited_ticket = awaited;
     return cache_refusal::none;
 }
 
-runtime::task<> wait_for_snapshot(local_parts session, const unit& what)
+runtime::task<> wait_for_snapshot(local_parts session, const unit& request)
 {
     if (session.causal().sample().snapshot != 0) co_return;
-    const auto read = cacheable_read_of(session.client(), session.work(), what);
+    const auto read = cacheable_read_of(session.client(), session.work(), request);
     if (read && judge_session(session, *read) == cache_refusal::none &&
         judge_read(session, *read).why == cache_refusal::none)
         co_await wait_for_primary_sample(session.client(), session.causal().ticket());
@@ -257,9 +259,9 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_wo
         caching.recorded = std::move(recorded);
 }
 
-bool answer_from_cache(local_parts session, const unit& what, const unit_route& route)
+bool answer_from_cache(local_parts session, const unit& request, const unit_route& route)
 {
-    const auto read = begin_lookup(session, what);
+    const auto read = begin_lookup(session, request);
     if (!read) return false;
     auto& home = session.home();
     auto& cache = *session.cluster().cache;
@@ -273,21 +275,22 @@ bool answer_from_cache(local_parts session, const unit& what, const unit_route& 
         cache.count_miss(home.loop.index(), cache_refusal::none);
         return false;
     }
-    auto why = judge_session(session, *read);
-    if (why == cache_refusal::none && routing::wish_of(read->sql) == routing::cache_wish::forbid)
-        why = cache_refusal::forbidden;
-    if (why == cache_refusal::none) {
-        if (send_if_cached(session, what, *read, key, hash)) return true;
+    auto refusal = judge_session(session, *read);
+    if (refusal == cache_refusal::none &&
+        routing::wish_of(read->sql) == routing::cache_wish::forbid)
+        refusal = cache_refusal::forbidden;
+    if (refusal == cache_refusal::none) {
+        if (send_if_cached(session, request, *read, key, hash)) return true;
         if (is_admitted) {
             const auto judged = judge_read(session, *read);
-            why = judged.why;
-            if (why == cache_refusal::none) {
-                why = begin_recording(session, *read, {std::string{key}, route.node},
-                                      *judged.catalog);
+            refusal = judged.why;
+            if (refusal == cache_refusal::none) {
+                refusal = begin_recording(session, *read, {std::string{key}, route.node},
+                                          *judged.catalog);
             }
         }
     }
-    cache.count_miss(home.loop.index(), why);
+    cache.count_miss(home.loop.index(), refusal);
     return false;
 }
 
@@ -297,8 +300,8 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
     auto* const cache = session.cluster().cache;
     if (!cache) return "memory_cache_enabled is off";
     const cacheable_read read{.facts = &facts, .sql = sql};
-    auto why = judge_session(session, read);
-    if (why == cache_refusal::none) {
+    auto refusal = judge_session(session, read);
+    if (refusal == cache_refusal::none) {
         const bool is_known = cache->results.find(
             static_cast<std::size_t>(session.home().loop.index()), key_of(session, read),
             session.home().loop.now(), [](const cached_result&) { return true; });
@@ -306,18 +309,18 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
             return "its result is in the cache, and is used unless a transaction has ended since "
                    "(causal_reads = cluster)";
         if (is_known) return "its result is in the cache";
-        why = judge_read(session, read).why;
+        refusal = judge_read(session, read).why;
     }
-    return std::string{routing::text_of(why)};
+    return std::string{routing::text_of(refusal)};
 }
 
 void keep_recorded(const client& client, cache_state& caching, const unit_at_work& work,
                    const server_link& link)
 {
     const auto recorded = std::exchange(caching.recorded, nullptr);
-    const bool is_judged = recorded && recorded->node() == link.node() &&
-                           !recorded->awaited_ticket && link.cache_version != 0;
-    if (!is_judged || work.now.has_failed()) return;
+    const bool is_storable = recorded && recorded->node() == link.node() &&
+                             !recorded->awaited_ticket && link.cache_version != 0;
+    if (!is_storable || work.now.has_failed()) return;
     auto& cache = *client.cluster().cache;
     if (recorded->is_too_large())
         return cache.count_miss(client.home.loop.index(), cache_refusal::too_large);

@@ -12,10 +12,10 @@ namespace pgtorii::core {
 
 /// Answers the current request from the cache, without a connection or a pool slot. Returns false
 /// on a miss, and then starts to record the result from the node of `route` if it is cacheable.
-bool answer_from_cache(local_parts session, const unit& what, const unit_route& route);
+bool answer_from_cache(local_parts session, const unit& request, const unit_route& route);
 /// With causal_reads = cluster, waits up to causal_reads_timeout for a sample of the primary's
 /// snapshot. Without one, a cacheable read bypasses the cache.
-runtime::task<> wait_for_snapshot(local_parts session, const unit& what);
+runtime::task<> wait_for_snapshot(local_parts session, const unit& request);
 /// Returns true if the answer can be recorded only after wait_for_replay().
 bool awaits_replay(const cache_state& caching);
 /// Waits up to causal_reads_timeout until the standby is known to have the last writes to the
@@ -31,7 +31,7 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
 // The memcached path shares these steps.
 
 /// Begins the cache's work on a request or segment. Returns the result of cacheable_read_of().
-std::optional<cacheable_read> begin_lookup(local_parts session, const unit& what);
+std::optional<cacheable_read> begin_lookup(local_parts session, const unit& request);
 /// `catalog` is not null if the read is cacheable.
 struct judged_read {
     routing::cache_refusal why = routing::cache_refusal::none;
@@ -45,6 +45,7 @@ struct wanted_read {
 };
 /// Starts to record a result, or returns the reason why it could be older than its tables.
 routing::cache_refusal begin_recording(local_parts session, const cacheable_read& read,
-                                       wanted_read what, const routing::catalog_facts& catalog);
+                                       wanted_read key_and_node,
+                                       const routing::catalog_facts& catalog);
 
 }  // namespace pgtorii::core

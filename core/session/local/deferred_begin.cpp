@@ -34,13 +34,13 @@ struct sole_statement {
 
 /// Accepts a Query, or [Parse] Bind [Describe] Execute Sync with the unnamed portal.
 std::optional<sole_statement> sole_statement_of(const client& client, const unit_at_work& work,
-                                                const unit& what)
+                                                const unit& request)
 {
     constexpr auto header_bytes = protocol::frame_header::size;
-    if (!what.is_whole || !what.has_end || !work.facts || work.facts->is_multi())
+    if (!request.is_whole || !request.has_end || !work.facts || work.facts->is_multi())
         return std::nullopt;
-    const auto bytes = client.input.bytes().first(what.bytes);
-    if (what.type == unit::kind::query) {
+    const auto bytes = client.input.bytes().first(request.bytes);
+    if (request.type == unit::kind::query) {
         const auto text = protocol::as_text(bytes.subspan(header_bytes));
         if (text.empty() || text.find('\0') != text.size() - 1) return std::nullopt;
         return sole_statement{work.facts, text.substr(0, text.size() - 1),
@@ -85,7 +85,7 @@ bool has_several_requests(std::span<const std::byte> input)
 }
 
 /// Sends what the server would have sent for a transaction control statement.
-void answer_control(reply_parts session, server_link& primary, const unit& what,
+void answer_control(reply_parts session, server_link& primary, const unit& request,
                     const sole_statement& statement, std::string_view tag)
 {
     auto& client = session.client();
@@ -114,7 +114,7 @@ void answer_control(reply_parts session, server_link& primary, const unit& what,
     out.command_complete(tag);
     out.ready_for_query(status);
     client.send_replies();
-    client.input.consume(what.bytes);
+    client.input.consume(request.bytes);
 }
 
 /// Returns true if the standby accepts the setting whenever the primary would, despite any lag.
@@ -134,7 +134,7 @@ bool may_set_on_standby(route_parts session, routing::setting_change change, std
            name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
 }
 
-void route_setting_to_standby(route_parts session, const unit& what, unit_route& route)
+void route_setting_to_standby(route_parts session, const unit& request, unit_route& route)
 {
     auto& lease = session.lease();
     const int node = session.work().way.reader_node;
@@ -143,7 +143,7 @@ void route_setting_to_standby(route_parts session, const unit& what, unit_route&
         !session.record().tracker.traits().transaction_shareable) {
         return;
     }
-    const auto statement = sole_statement_of(session.client(), session.work(), what);
+    const auto statement = sole_statement_of(session.client(), session.work(), request);
     if (!statement || statement->facts->matches_query_pattern) return;
 
     const auto& first = statement->facts->first();
@@ -163,40 +163,40 @@ void route_setting_to_standby(route_parts session, const unit& what, unit_route&
 
 }  // namespace
 
-bool defer_begin(reply_parts session, server_link& link, const unit& what)
+bool defer_begin(reply_parts session, server_link& link, const unit& request)
 {
     auto& client = session.client();
     const auto& facts = session.work().facts;
     if (!facts || facts->first().kind != statement_kind::begin) return false;
     // Requests can be pipelined after a BEGIN only if the client would learn of its failure.
-    if (has_several_requests(client.unread().subspan(what.bytes)) &&
+    if (has_several_requests(client.unread().subspan(request.bytes)) &&
         !session.transaction().expects_standby_only())
         return false;
     // A pgtorii command in the same request has opened a portal, which must survive in the
     // transaction block.
     if (session.work().portals.has_named()) return false;
     const auto& begin = facts->first();
-    const bool is_unbound =
+    const bool is_unpinned =
         !session.pinning().is_pinned() && !session.pinning().has_state() &&
         !session.record().tracker.is_pinned() && !session.effects().may_have_unknown_state() &&
         !session.effects().need_review() && session.record().settings.is_certain();
-    if (!client.settings->defer_begin || !is_unbound || session.transaction().status() != 'I' ||
+    if (!client.settings->defer_begin || !is_unpinned || session.transaction().status() != 'I' ||
         link.node() != session.cluster().view->primary || client.settings->log_per_node_statement ||
         client.settings->notice_per_node_statement || session.lease().is_exclusive ||
         begin.begin_read_write || begin.begin_isolation == routing::isolation::serializable) {
         return false;
     }
-    const auto statement = sole_statement_of(client, session.work(), what);
+    const auto statement = sole_statement_of(client, session.work(), request);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     const bool is_start = equals_ignoring_case(routing::lexer{statement->sql}.next().text, "start");
     session.transaction().forget_ended_reads();
     suspend_session_timeout(session.home(), link);
-    answer_control(session, link, what, *statement, is_start ? "START TRANSACTION" : "BEGIN");
+    answer_control(session, link, request, *statement, is_start ? "START TRANSACTION" : "BEGIN");
     session.transaction().defer();
     return true;
 }
 
-bool end_deferred(reply_parts session, const unit& what)
+bool end_deferred(reply_parts session, const unit& request)
 {
     const auto& facts = session.work().facts;
     const auto kind = facts ? facts->first().kind : statement_kind::unparsed;
@@ -207,27 +207,27 @@ bool end_deferred(reply_parts session, const unit& what)
         session.effects().need_review()) {
         return false;
     }
-    const auto statement = sole_statement_of(session.client(), session.work(), what);
+    const auto statement = sole_statement_of(session.client(), session.work(), request);
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     session.transaction().end_deferral();
     session.work().deferral_limit.reset();
-    answer_control(session, *primary, what, *statement,
+    answer_control(session, *primary, request, *statement,
                    kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");
     return true;
 }
 
-void route_deferred(route_parts session, const unit& what, unit_route& route)
+void route_deferred(route_parts session, const unit& request, unit_route& route)
 {
     auto& work = session.work();
     if (session.transaction().expects_standby_only())
-        route_setting_to_standby(session, what, route);
-    const bool is_single = what.type == unit::kind::query ? work.facts->is_self_contained
-                                                          : work.way.is_single_statement;
+        route_setting_to_standby(session, request, route);
+    const bool is_single = request.type == unit::kind::query ? work.facts->is_self_contained
+                                                             : work.way.is_single_statement;
     // It must be possible to repeat the request if the primary turns out to be down.
     work.way.carries_begin =
         is_single && !routing::begins_or_ends(work.facts->first()) &&
         route.node == session.cluster().view->primary &&
-        std::cmp_less_equal(what.bytes, session.client().settings->repair_bytes_max) &&
+        std::cmp_less_equal(request.bytes, session.client().settings->repair_bytes_max) &&
         is_only_begun(session.record(), session.transaction(), session.lease());
 }
 

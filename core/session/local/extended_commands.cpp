@@ -132,10 +132,10 @@ task<command_error> execute_command(local_parts session, const unit_item& item)
     if (!opened->has_run()) {
         if (client.settings->log_statement) client.log_statement(item.statement->text);
         if (item.statement->facts->first().inner) co_await look_up_explained(session);
-        census everybody;
-        if (auto error = co_await collect_for_command(session, everybody)) co_return error;
+        census snapshot;
+        if (auto error = co_await collect_for_command(session, snapshot)) co_return error;
         protocol::message_buffer replies;
-        if (auto error = run_local_command(session, everybody, replies)) co_return error;
+        if (auto error = run_local_command(session, snapshot, replies)) co_return error;
         opened->set_result(replies.take());
     }
     opened->fetch(item.max_rows, session.home().replies);
@@ -173,11 +173,11 @@ task<command_error> answer_command_item(local_parts session, const unit_item& it
 
 }  // namespace
 
-task<bool> answer_command_messages(local_parts session, const unit& what)
+task<bool> answer_command_messages(local_parts session, const unit& request)
 {
     auto& client = session.client();
     bool must_pause = false;
-    for (auto left = what.bytes; left > 0;) {
+    for (auto left = request.bytes; left > 0;) {
         unit_item item;
         read_item(session, *protocol::peek_header(client.input.bytes()), 0, item);
         const bool needs_no_server =
@@ -200,10 +200,10 @@ task<bool> answer_command_messages(local_parts session, const unit& what)
     co_return true;
 }
 
-task<request_outcome> answer_leading_command(connection_parts session, const unit& what)
+task<request_outcome> answer_leading_command(connection_parts session, const unit& request)
 {
     auto& client = session.client();
-    if (!co_await answer_command_messages(session, what)) {
+    if (!co_await answer_command_messages(session, request)) {
         if (!client.is_over()) co_await fail_own_transaction(session);
         session.stream().drop_until_sync();
         co_return unless_over(session, request_outcome::refused);

@@ -14,72 +14,72 @@ using runtime::task;
 
 namespace {
 
-request_outcome end_cache_wait(local_parts session, const unit& what)
+request_outcome end_cache_wait(local_parts session, const unit& request)
 {
     if (!session.client().wants_cancel || session.transaction().status() != 'I')
         return unless_over(session, request_outcome::pending);
     session.client().send_refusal({});
-    return refuse_request(session, what);
+    return refuse_request(session, request);
 }
 
 }  // namespace
 
-task<request_outcome> answer_command(connection_parts session, const unit& what)
+task<request_outcome> answer_command(connection_parts session, const unit& request)
 {
-    census everybody;
-    if (what.type == unit::kind::query && session.transaction().status() != 'E') {
+    census snapshot;
+    if (request.type == unit::kind::query && session.transaction().status() != 'E') {
         if (session.work().facts->first().destination == routing::destination::local)
             co_await yield_to_other_sessions(session.client());
-        if (const auto error = co_await collect_for_command(session, everybody)) {
+        if (const auto error = co_await collect_for_command(session, snapshot)) {
             session.client().send_refusal(*error);
-            co_return co_await fail_request(session, what);
+            co_return co_await fail_request(session, request);
         }
     }
-    answer_locally(session, what, everybody);
+    answer_locally(session, request, snapshot);
     co_return unless_over(session, request_outcome::answered_locally);
 }
 
-task<request_outcome> answer_with_memcached(local_parts session, const unit& what,
+task<request_outcome> answer_with_memcached(local_parts session, const unit& request,
                                             const unit_route& route)
 {
-    if (co_await answer_from_memcached(session, what, route))
+    if (co_await answer_from_memcached(session, request, route))
         co_return unless_over(session, request_outcome::cache_hit);
-    co_await announce_writes(session, what, route.choice.target == routing::target::primary);
-    if (awaits_replay(session.caching())) co_return co_await wait_to_record(session, what);
+    co_await announce_writes(session, request, route.choice.target == routing::target::primary);
+    if (awaits_replay(session.caching())) co_return co_await wait_to_record(session, request);
     co_return unless_over(session, request_outcome::pending);
 }
 
-task<request_outcome> wait_to_record(local_parts session, const unit& what)
+task<request_outcome> wait_to_record(local_parts session, const unit& request)
 {
     co_await wait_for_replay(session.client(), session.caching(), session.work());
-    co_return end_cache_wait(session, what);
+    co_return end_cache_wait(session, request);
 }
 
-task<request_outcome> answer_after_snapshot(local_parts session, const unit& what,
+task<request_outcome> answer_after_snapshot(local_parts session, const unit& request,
                                             const unit_route& route)
 {
-    co_await wait_for_snapshot(session, what);
-    if (const auto outcome = end_cache_wait(session, what); outcome != request_outcome::pending)
+    co_await wait_for_snapshot(session, request);
+    if (const auto outcome = end_cache_wait(session, request); outcome != request_outcome::pending)
         co_return outcome;
     if (session.cluster().cache->shared)
-        co_return co_await answer_with_memcached(session, what, route);
-    if (answer_from_cache(session, what, route)) co_return request_outcome::cache_hit;
-    if (awaits_replay(session.caching())) co_return co_await wait_to_record(session, what);
+        co_return co_await answer_with_memcached(session, request, route);
+    if (answer_from_cache(session, request, route)) co_return request_outcome::cache_hit;
+    if (awaits_replay(session.caching())) co_return co_await wait_to_record(session, request);
     co_return request_outcome::pending;
 }
 
-task<bool> answer_after_describe(local_parts session, const unit& what, const unit_route& route,
+task<bool> answer_after_describe(local_parts session, const unit& request, const unit_route& route,
                                  const server_link& link)
 {
     const bool is_shared = session.cluster().cache->shared != nullptr;
     // A cached reply must not overtake the description.
     if (link.ledger.is_settled() && link.skip_bytes == 0) {
-        if (session.causal().is_cluster_wide()) co_await wait_for_snapshot(session, what);
-        if (!is_shared && answer_from_cache(session, what, route)) co_return true;
-        if (is_shared && co_await answer_from_memcached(session, what, route)) co_return true;
+        if (session.causal().is_cluster_wide()) co_await wait_for_snapshot(session, request);
+        if (!is_shared && answer_from_cache(session, request, route)) co_return true;
+        if (is_shared && co_await answer_from_memcached(session, request, route)) co_return true;
     }
     if (is_shared)
-        co_await announce_writes(session, what, route.node == session.lease().main_node());
+        co_await announce_writes(session, request, route.node == session.lease().main_node());
     if (awaits_replay(session.caching()))
         co_await wait_for_replay(session.client(), session.caching(), session.work());
     co_return false;

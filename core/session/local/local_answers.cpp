@@ -20,7 +20,7 @@ namespace {
 /// the transaction is rolled back.
 std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
                                             const unit_at_work& work, protocol::message_buffer& out,
-                                            const census* everybody)
+                                            const census* snapshot)
 {
     auto& home = client.home;
     const auto& statement = work.facts->first();
@@ -28,21 +28,21 @@ std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
                            statement.kind == statement_kind::pgpool_reset;
     if (is_change && !client.changed) client.changed = std::make_unique<own_settings>();
     config::session_changes none;
-    const local_commands::question asked{
+    const local_commands::question request{
         .statement = statement,
         .settings = *client.settings,
         .configured = *home.settings,
         .changes = client.changed ? client.changed->changes : none,
         .view = client.cluster().view,
         .balanced_node = lease.balanced_node,
-        .everybody = everybody,
+        .everybody = snapshot,
         .cache = client.cluster().cache,
         .user = client.pool->user,
         .database = client.pool->database,
         .login_user = client.login_user(),
         .is_superuser = client.is_superuser && client.pool->login.can_be_superuser(),
         .reset_queries = [&home] { reset_query_statistics(home.services); }};
-    auto refused = home.services.commands.answer(asked, out);
+    auto refused = home.services.commands.answer(request, out);
     if (!is_change) return refused;
     if (client.changed->changes.empty()) {
         client.changed.reset();
@@ -80,7 +80,7 @@ task<> yield_to_other_sessions(client& client)
     client.events.raise(events & ~interrupts);  // for the session's next wait
 }
 
-task<command_error> collect_for_command(local_parts session, census& everybody)
+task<command_error> collect_for_command(local_parts session, census& snapshot)
 {
     auto& client = session.client();
     auto& home = session.home();
@@ -94,21 +94,21 @@ task<command_error> collect_for_command(local_parts session, census& everybody)
     const auto wake = [&services, asker = home.loop.index(), id = client.id] {
         services.run_on(asker, [id](session_home& back) { back.wake(id, event_census); });
     };
-    const auto taking = start_census(services, wake, scope);
+    const auto collector = start_census(services, wake, scope);
     const scoped_timeout timeout{client, census_wait_limit};
-    while (!taking->is_complete() && !client.is_over() && !client.wants_cancel &&
+    while (!collector->is_complete() && !client.is_over() && !client.wants_cancel &&
            !client.is_timed_out()) {
         client.note(co_await client.wait());
         client.flush();
     }
-    if (!taking->is_complete()) {
+    if (!collector->is_complete()) {
         co_return protocol::pg_error{.sqlstate = "58000",
                                      .message = "could not collect the session list"};
     }
-    everybody = {.sessions = taking->collect(),
-                 .parked = session.cluster().links.parked_links(),
-                 .link_count_max = session.cluster().links.link_count_max(),
-                 .queries = taking->collect_queries()};
+    snapshot = {.sessions = collector->collect(),
+                .parked = session.cluster().links.parked_links(),
+                .link_count_max = session.cluster().links.link_count_max(),
+                .queries = collector->collect_queries()};
     co_return std::nullopt;
 }
 
@@ -121,7 +121,7 @@ command_error describe_command(local_parts session, protocol::message_buffer& ou
     return ask_admin(session.client(), session.lease(), session.work(), out, nullptr);
 }
 
-command_error run_local_command(local_parts session, const census& everybody,
+command_error run_local_command(local_parts session, const census& snapshot,
                                 protocol::message_buffer& out)
 {
     const auto& command = session.work().facts->first();
@@ -130,7 +130,7 @@ command_error run_local_command(local_parts session, const census& everybody,
         // session.
         if (session.lease().balanced_node < 0)
             (void)resolve(session, {target::balanced, routing::reason::read_balanced});
-        return ask_admin(session.client(), session.lease(), session.work(), out, &everybody);
+        return ask_admin(session.client(), session.lease(), session.work(), out, &snapshot);
     }
     (void)describe_command(session, out);
     auto lines = explain_route(session);
@@ -153,11 +153,11 @@ void close_locally(local_parts session, const unit_item& item)
     session.home().replies.close_complete();
 }
 
-void answer_locally(local_parts session, const unit& what, const census& everybody)
+void answer_locally(local_parts session, const unit& request, const census& snapshot)
 {
     auto& work = session.work();
     auto& out = session.home().replies;
-    if (what.type == unit::kind::query) {
+    if (request.type == unit::kind::query) {
         end_unnamed(session.record(), work);
         if (session.transaction().status() == 'E') {
             session.client().add_error(failed_transaction_error());
@@ -165,7 +165,7 @@ void answer_locally(local_parts session, const unit& what, const census& everybo
             session.record().prepared.remove(work.facts->first().name);
             close_everywhere(session.lease(), work.facts->first().name);
             out.command_complete("DEALLOCATE");
-        } else if (const auto error = run_local_command(session, everybody, out)) {
+        } else if (const auto error = run_local_command(session, snapshot, out)) {
             session.client().add_error(*error);
         }
     } else {
@@ -175,7 +175,7 @@ void answer_locally(local_parts session, const unit& what, const census& everybo
     }
     out.ready_for_query(session.transaction().status());
     session.client().send_replies();
-    session.client().input.consume(what.bytes);
+    session.client().input.consume(request.bytes);
 }
 
 }  // namespace pgtorii::core

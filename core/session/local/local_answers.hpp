@@ -16,9 +16,9 @@ using command_error = std::optional<protocol::pg_error>;
 runtime::task<> yield_to_other_sessions(client& client);
 /// Waits for what the command reports: the status of the nodes, and the sessions of all workers.
 /// Returns an error if the wait was canceled or has timed out.
-runtime::task<command_error> collect_for_command(local_parts session, census& everybody);
+runtime::task<command_error> collect_for_command(local_parts session, census& snapshot);
 /// Runs the command, and appends its replies as for a Query, without ReadyForQuery.
-command_error run_local_command(local_parts session, const census& everybody,
+command_error run_local_command(local_parts session, const census& snapshot,
                                 protocol::message_buffer& out);
 /// Appends replies that begin with the command's RowDescription, or nothing if it returns no rows.
 /// The command takes no effect.
@@ -26,6 +26,6 @@ command_error describe_command(local_parts session, protocol::message_buffer& ou
 /// Applies a Close, and appends CloseComplete to the worker's replies.
 void close_locally(local_parts session, const unit_item& item);
 /// Answers a Query that is a command or DEALLOCATE, or a request of only Close and Sync.
-void answer_locally(local_parts session, const unit& what, const census& everybody);
+void answer_locally(local_parts session, const unit& request, const census& snapshot);
 
 }  // namespace pgtorii::core

@@ -41,11 +41,11 @@ task<shared_results::sight> look(cache_parts session, const routing::catalog_fac
 }
 
 /// Returns `none` if the read has been answered from the cache, or its result is being recorded.
-task<cache_refusal> answer(local_parts session, const unit& what, const unit_route& route,
-                           bool& is_told)
+task<cache_refusal> answer(local_parts session, const unit& request, const unit_route& route,
+                           bool& is_hit)
 {
     auto& cache = *session.cluster().cache;
-    auto read = *cacheable_read_of(session.client(), session.work(), what);
+    auto read = *cacheable_read_of(session.client(), session.work(), request);
     const auto judged = judge_read(session, read);
     if (judged.why != cache_refusal::none) co_return judged.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
@@ -59,45 +59,45 @@ task<cache_refusal> answer(local_parts session, const unit& what, const unit_rou
     if (seen.what == shared_results::sight::kind::being_written)
         co_return cache_refusal::being_written;
     // The client's input may have moved, and memcached may have revealed DDL.
-    read = *cacheable_read_of(session.client(), session.work(), what);
-    const auto* const now = facts_of(session, *read.facts);
-    if (key.empty() || !now || now->version != catalog.version)
+    read = *cacheable_read_of(session.client(), session.work(), request);
+    const auto* const current = facts_of(session, *read.facts);
+    if (key.empty() || !current || current->version != catalog.version)
         co_return cache_refusal::catalog_unknown;
     // The snapshot is authenticated like one more table version. No result has snapshot zero.
     const bool has_snapshot = session.causal().is_cluster_wide();
     if (has_snapshot) seen.versions.push_back(std::to_string(session.causal().sample().snapshot));
     const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
     if (has_snapshot) seen.versions.pop_back();
-    is_told = known && build_cached_reply(session, read, *known);
-    if (is_told) {
-        send_cached_reply(session, what, read);
+    is_hit = known && build_cached_reply(session, read, *known);
+    if (is_hit) {
+        send_cached_reply(session, request, read);
         co_return cache_refusal::none;
     }
-    const auto why = begin_recording(session, read, {std::move(key), route.node}, catalog);
+    const auto refusal = begin_recording(session, read, {std::move(key), route.node}, catalog);
     if (session.caching().recorded) session.caching().recorded->versions = std::move(seen.versions);
-    co_return why;
+    co_return refusal;
 }
 
 }  // namespace
 
-task<bool> answer_from_memcached(local_parts session, const unit& what, const unit_route& route)
+task<bool> answer_from_memcached(local_parts session, const unit& request, const unit_route& route)
 {
-    const auto read = begin_lookup(session, what);
+    const auto read = begin_lookup(session, request);
     if (!read) co_return false;
-    auto why = judge_session(session, *read);
-    bool is_told = false;
-    if (why == cache_refusal::none) why = co_await answer(session, what, route, is_told);
-    if (why == cache_refusal::catalog_unknown && session.work().way.has_looked_at_shared) {
+    auto refusal = judge_session(session, *read);
+    bool is_hit = false;
+    if (refusal == cache_refusal::none) refusal = co_await answer(session, request, route, is_hit);
+    if (refusal == cache_refusal::catalog_unknown && session.work().way.has_looked_at_shared) {
         // memcached has revealed DDL through another pgtorii.
-        const auto text = *cacheable_read_of(session.client(), session.work(), what)->facts;
+        const auto text = *cacheable_read_of(session.client(), session.work(), request)->facts;
         const auto until =
             session.home().loop.now() + session.client().settings->catalog_wait_timeout;
         while (lacks_facts(session, text) && co_await wait_for_facts(session, text, until)) {
         }
-        if (!session.client().is_over()) why = co_await answer(session, what, route, is_told);
+        if (!session.client().is_over()) refusal = co_await answer(session, request, route, is_hit);
     }
-    if (!is_told) session.cluster().cache->count_miss(session.home().loop.index(), why);
-    co_return is_told;
+    if (!is_hit) session.cluster().cache->count_miss(session.home().loop.index(), refusal);
+    co_return is_hit;
 }
 
 }  // namespace pgtorii::core

@@ -6,7 +6,7 @@
 namespace pgtorii::core {
 
 /// Works like answer_from_cache() for results that are stored in memcached.
-runtime::task<bool> answer_from_memcached(local_parts session, const unit& what,
+runtime::task<bool> answer_from_memcached(local_parts session, const unit& request,
                                           const unit_route& route);
 
 }  // namespace pgtorii::core

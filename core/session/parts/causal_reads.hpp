@@ -14,7 +14,7 @@ namespace pgtorii::core {
 /// has replayed the ticket once it shows all earlier commits. See ha::causal_board.
 class causal_reads {
 public:
-    explicit causal_reads(const client& whose) : client_(whose) {}
+    explicit causal_reads(const client& owner) : client_(owner) {}
 
     bool is_on() const { return client_.settings->causal_reads != config::causality::off; }
     /// Returns true if reads must also see the commits that bypass this process.
@@ -65,6 +65,6 @@ private:
 };
 
 /// Adds the tables of a statement that is about to be sent to the primary.
-void add_writes(const client& client, write_set& written, const routing::verdict& found);
+void add_writes(const client& client, write_set& written, const routing::verdict& verdict);
 
 }  // namespace pgtorii::core

@@ -10,16 +10,16 @@
 
 namespace pgtorii::core {
 
-client::client(session_home& where, std::uint64_t number, runtime::descriptor accepted,
+client::client(session_home& worker, std::uint64_t number, runtime::descriptor accepted,
                std::string host, int port)
-    : home(where),
-      events(where.loop.ready()),
+    : home(worker),
+      events(worker.loop.ready()),
 
-      input(where.loop),
+      input(worker.loop),
       id(number),
       peer_host(std::move(host)),
       peer_port(port),
-      settings(where.settings),
+      settings(worker.settings),
       timeout_(events, event_deadline)
 {
     const auto failure = socket.open(home.loop.source(), std::move(accepted), events,
@@ -43,13 +43,13 @@ const rules_ptr& client::rules() const
     return changed ? changed->rules() : cluster().rules;
 }
 
-void client::join(std::shared_ptr<core::pool> of, std::string_view start_name)
+void client::join(std::shared_ptr<core::pool> new_pool, std::string_view start_name)
 {
-    auto names = start_name == of->application_name
+    auto names = start_name == new_pool->application_name
                      ? nullptr
                      : std::make_unique<application_names>(
                            application_names{std::string{start_name}, std::string{start_name}});
-    pool = std::move(of);
+    pool = std::move(new_pool);
     names_ = std::move(names);
 }
 
@@ -90,29 +90,30 @@ void client::take_settings()
 
 void client::begin_statistics()
 {
-    auto& of_pool = home.services.figures.of_pool(database(), user(), home.loop.index());
+    auto& pool_statistics = home.services.figures.of_pool(database(), user(), home.loop.index());
     session_count(activity_).take();
-    figures = &of_pool;
+    figures = &pool_statistics;
     session_count(activity_).add();
     query_owner = query_table::owner_of(login_user(), user(), database());
 }
 
-void client::note_activity(session_activity what)
+void client::note_activity(session_activity activity)
 {
-    if (what == activity_) return;
-    session_count(std::exchange(activity_, what)).take();
-    session_count(what).add();
-    if (what != session_activity::serving) state_since = home.loop.now();  // see begin_request()
+    if (activity == activity_) return;
+    session_count(std::exchange(activity_, activity)).take();
+    session_count(activity).add();
+    if (activity != session_activity::serving)
+        state_since = home.loop.now();  // see begin_request()
 }
 
-void client::note(std::uint32_t happened)
+void client::note(std::uint32_t event_bits)
 {
-    if (happened & event_end) is_ending = true;
-    if (happened & event_stop) is_stopped = true;
-    if (happened & event_finish) is_finishing = true;
-    if (happened & event_cancel) wants_cancel = true;
+    if (event_bits & event_end) is_ending = true;
+    if (event_bits & event_stop) is_stopped = true;
+    if (event_bits & event_finish) is_finishing = true;
+    if (event_bits & event_cancel) wants_cancel = true;
 
-    if (happened & event_client_in && !is_gone) {
+    if (event_bits & event_client_in && !is_gone) {
         // After a short read the socket stays readable only if the peer has closed it, because
         // epoll reports no separate edge for the end of file.
         while (socket.is_readable() && input.has_room() && read(input.size() + 1)) {
@@ -125,14 +126,14 @@ bool client::read(std::size_t wanted)
 {
     if (!socket.is_readable() || is_gone) return !is_gone;
     const auto room = input.prepare(wanted);
-    const auto got = socket.read(room);
-    if (got.has_error()) {
+    const auto bytes_read = socket.read(room);
+    if (bytes_read.has_error()) {
         is_gone = true;
         if (input.is_empty()) input.consume(0);
         return false;
     }
-    input.commit(*got);
-    if (figures) figures->received_bytes.add(*got);
+    input.commit(*bytes_read);
+    if (figures) figures->received_bytes.add(*bytes_read);
     if (input.is_empty()) input.consume(0);
     return true;
 }
@@ -210,8 +211,8 @@ void client::send_fatal(const protocol::pg_error& error)
 
 void client::refuse_message(protocol::frame_header header)
 {
-    const auto wrong = check_message(header);
-    const bool has_bad_length = wrong && wrong != protocol::errc::unknown_message_type;
+    const auto check_error = check_message(header);
+    const bool has_bad_length = check_error && check_error != protocol::errc::unknown_message_type;
     const auto type = static_cast<int>(static_cast<unsigned char>(header.type));
     send_fatal({.sqlstate = "08P01",
                 .message = has_bad_length ? std::string{"invalid message length"}

@@ -47,7 +47,7 @@ enum class client_slot : std::uint8_t {
 /// - Nothing is sent to or read from a client that is gone.
 class client {
 public:
-    client(session_home& where, std::uint64_t number, runtime::descriptor accepted,
+    client(session_home& worker, std::uint64_t number, runtime::descriptor accepted,
            std::string host, int port);
     ~client();
     client(const client&) = delete;
@@ -127,7 +127,7 @@ public:
     const std::string& peer_name() const { return known_name ? *known_name : peer_host; }
     session_key identity() const;
     /// Makes the client a member of a pool.
-    void join(std::shared_ptr<core::pool> of, std::string_view start_name);
+    void join(std::shared_ptr<core::pool> new_pool, std::string_view start_name);
     const rules_ptr& rules() const;
     /// Takes the worker's settings, and applies the client's own changes.
     void take_settings();
@@ -140,7 +140,7 @@ public:
     /// Counts the session for its user and database from now on. Call it once, after the login.
     void begin_statistics();
     /// Changes the activity under which the statistics count the session.
-    void note_activity(session_activity what);
+    void note_activity(session_activity activity);
 
     /// `co_await wait()` suspends the session and returns the session_event bits that woke it.
     runtime::event_set& wait()
@@ -151,7 +151,7 @@ public:
     }
     /// Records the events that every wait must handle. Reads from the client while there is room,
     /// so that a disconnect is seen while a statement runs or waits.
-    void note(std::uint32_t happened);
+    void note(std::uint32_t event_bits);
 
     /// Returns true if the running scoped_timeout, or the idle limit, has expired.
     bool is_timed_out() const { return timeout_.has_passed(); }
@@ -209,10 +209,10 @@ public:
     [[gnu::noinline]] void log(config::message_level level, std::string_view message,
                                std::string_view detail = {},
                                std::source_location where = std::source_location::current());
-    [[gnu::noinline]] void log(config::message_level level, const runtime::log::entry& what,
+    [[gnu::noinline]] void log(config::message_level level, const runtime::log::entry& entry,
                                std::source_location where = std::source_location::current());
     /// Writes to the server log only.
-    void write_log(config::message_level level, const runtime::log::entry& what,
+    void write_log(config::message_level level, const runtime::log::entry& entry,
                    std::source_location where = std::source_location::current()) const;
     /// Logs at level LOG on behalf of a parameter such as log_statement. Such entries are never
     /// suppressed.
@@ -247,10 +247,10 @@ private:
     {
         return pool ? std::string_view{pool->application_name} : "";
     }
-    tally& session_count(session_activity what) const
+    tally& session_count(session_activity activity) const
     {
         return (figures ? figures->sessions
-                        : home.figures.sessions)[static_cast<std::size_t>(what)];
+                        : home.figures.sessions)[static_cast<std::size_t>(activity)];
     }
     bool is_told_of(config::message_level level) const;
     void log_messages(std::span<const std::byte> bytes);

@@ -45,7 +45,7 @@ void client::log_asked(std::string_view message, std::string_view detail,
         where);
 }
 
-void client::write_log(config::message_level level, const runtime::log::entry& what,
+void client::write_log(config::message_level level, const runtime::log::entry& entry,
                        std::source_location where) const
 {
     const runtime::log::origin from{.application = application_name(),
@@ -55,20 +55,20 @@ void client::write_log(config::message_level level, const runtime::log::entry& w
                                     .session = pid,
                                     .remote_host = peer_name(),
                                     .remote_port = peer_port};
-    runtime::log::write(level, from, what, *settings, where);
+    runtime::log::write(level, from, entry, *settings, where);
 }
 
-void client::log(config::message_level level, const runtime::log::entry& what,
+void client::log(config::message_level level, const runtime::log::entry& entry,
                  std::source_location where)
 {
-    write_log(level, what, where);
+    write_log(level, entry, where);
     if (!is_told_of(level)) return;
     const auto code = level < config::message_level::warning
                           ? protocol::sqlstate::successful_completion
                           : protocol::sqlstate::warning;
     notify(level, {.sqlstate = std::string{code},
-                   .message = std::string{what.message},
-                   .detail = std::string{what.detail}});
+                   .message = std::string{entry.message},
+                   .detail = std::string{entry.detail}});
 }
 
 /// Returns true if pgtorii may send the client a notice of this level now.
@@ -105,14 +105,14 @@ void client::release_notices()
 void client::log_messages(std::span<const std::byte> bytes)
 {
     while (const auto header = protocol::peek_header(bytes)) {
-        const auto there = std::min(header->total(), bytes.size());
-        const auto body = bytes.first(there).subspan(protocol::frame_header::size);
-        const bool is_whole =
-            there == header->total() && std::cmp_less_equal(there, settings->analyze_bytes_max + 6);
+        const auto available = std::min(header->total(), bytes.size());
+        const auto body = bytes.first(available).subspan(protocol::frame_header::size);
+        const bool is_whole = available == header->total() &&
+                              std::cmp_less_equal(available, settings->analyze_bytes_max + 6);
         if (settings->log_client_messages) log_message(header->type, body, is_whole);
         if (settings->log_statement && header->type == 'Q')
             log_statement(text_of_query(body, is_whole));
-        bytes = bytes.subspan(there);
+        bytes = bytes.subspan(available);
     }
 }
 

@@ -18,10 +18,10 @@ inline bool is_bound(const lease& lease, const pinning& pinning)
 inline void drop_link(client& client, lease& lease, unit_at_work& work, server_link& link)
 {
     portal_loss loss{.node = link.node()};
-    if (const auto said = std::move(work.lost_error)) {
-        loss.cause = said->message;
+    if (const auto server_error = std::move(work.lost_error)) {
+        loss.cause = server_error->message;
         loss.is_recovery_conflict =
-            classify_standby_error(said->sqlstate) == standby_error::conflict;
+            classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     }
     work.portals.lose(std::move(loss));
     lease.drop(link);

@@ -31,11 +31,11 @@ void idle_time::evict()
 
 void idle_time::tell(const idle_limit& passed)
 {
-    const auto told = idle_limit_error(passed);
+    const auto error = idle_limit_error(passed);
     client_.log(config::message_level::log,
-                {.message = told.message, .detail = told.detail, .sqlstate = told.sqlstate});
+                {.message = error.message, .detail = error.detail, .sqlstate = error.sqlstate});
     // An error cannot be inserted into a partly forwarded message, such as a notification.
-    if (!client_.is_in_message) client_.send_fatal(told);
+    if (!client_.is_in_message) client_.send_fatal(error);
 }
 
 }  // namespace pgtorii::core

@@ -9,7 +9,7 @@ namespace pgtorii::core {
 /// transaction is open, including a failed one or that of an unfinished request.
 class idle_time {
 public:
-    explicit idle_time(client& whose) : client_(whose) {}
+    explicit idle_time(client& owner) : client_(owner) {}
 
     /// Starts the idle time before a wait. A client with unread replies is slow, not idle.
     void begin(bool is_open)

@@ -55,12 +55,12 @@ void run_prepared_within(session_home& home, server_link& link, const std::strin
     using protocol::expected_kind;
     auto& out = home.replies;
     const std::uint64_t content = std::hash<std::string_view>{}(sql);
-    if (auto& there = link.statements[name];
-        there.id != catalog_statement || there.content != content) {
+    if (auto& entry = link.statements[name];
+        entry.id != catalog_statement || entry.content != content) {
         out.close_statement(name).parse(name, sql);
         for (const auto kind : {expected_kind::close, expected_kind::parse})
             link.ledger.expect(kind, internal_tag, true);
-        there = {.id = catalog_statement, .content = content};
+        entry = {.id = catalog_statement, .content = content};
     }
     out.bind(internal_name, name).execute(internal_name).close_portal(internal_name);
     for (const auto kind : {expected_kind::bind, expected_kind::execute, expected_kind::close})

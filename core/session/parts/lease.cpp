@@ -71,8 +71,8 @@ bool lease::is_main_in_recovery(const server_link& link) const
 void lease::note_role(int node, std::string_view parameter, std::string_view value) const
 {
     if (parameter != "in_hot_standby" || value != "off") return;
-    const auto* const known = node_of(*cluster_->view, node);
-    if (known && known->pg_role == ha::node_role::standby) cluster_->report_trouble(node);
+    const auto* const server = node_of(*cluster_->view, node);
+    if (server && server->pg_role == ha::node_role::standby) cluster_->report_trouble(node);
 }
 
 void lease::log_foreign_names() const
@@ -99,36 +99,38 @@ task<std::unique_ptr<server_link>> lease::make_link(int node)
     const auto until = limit.count() > 0 ? cluster_->loop.now() + limit : clock::time_point::max();
     runtime::deadline pause{client_.events, event_pause};
     for (;;) {
-        auto made = cluster_->links.make(client_.pool, node);
-        const bool has_way_out =
+        auto new_link = cluster_->links.make(client_.pool, node);
+        const bool has_fallback =
             has_extra_turn_ ||
             (client_.is_logged_in && budget_of(node) != primary_budget && can_use_primary());
-        if (made || has_way_out || client_.is_over() || client_.wants_cancel ||
+        if (new_link || has_fallback || client_.is_over() || client_.wants_cancel ||
             client_.is_timed_out() || cluster_->loop.now() >= until)
-            co_return made;
+            co_return new_link;
         cluster_->recall_idle();
         cluster_->loop.arm(pause, std::chrono::milliseconds{10});
         while (!pause.has_passed()) client_.note(co_await client_.wait());
     }
 }
 
-task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
+task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_settings)
 {
     always_assert(!link_to(node));
     opening outcome;
-    std::unique_ptr<server_link> parked;
+    std::unique_ptr<server_link> idle_link;
     if (!must_be_unused) {
-        bool is_passed_over = false;
-        parked = cluster_->links.take(*client_.pool, node, &record_.custom_names, &is_passed_over);
-        if (!parked && (is_blind || client_.settings->allow_empty_custom_settings))
-            parked = cluster_->links.take(*client_.pool, node);
-        if (is_passed_over && !parked) log_foreign_names();
+        bool was_skipped = false;
+        idle_link = cluster_->links.take(*client_.pool, node, &record_.custom_names, &was_skipped);
+        if (!idle_link &&
+            (ignores_custom_settings || client_.settings->allow_empty_custom_settings))
+            idle_link = cluster_->links.take(*client_.pool, node);
+        if (was_skipped && !idle_link) log_foreign_names();
     }
     // The pool mode has changed since the connection was last used.
-    if (parked && !shares_links() && !parked->is_fresh()) parked.reset();
-    if (parked && !cluster_->view->is_current(node, parked->node_generation)) parked.reset();
-    if (parked) {
-        auto& link = add_link(std::move(parked));
+    if (idle_link && !shares_links() && !idle_link->is_fresh()) idle_link.reset();
+    if (idle_link && !cluster_->view->is_current(node, idle_link->node_generation))
+        idle_link.reset();
+    if (idle_link) {
+        auto& link = add_link(std::move(idle_link));
         if (!link.transport.resume(cluster_->loop.source(), client_.events, event_link_in,
                                    event_link_out)) {
             outcome.what = opening::outcome::ready;
@@ -143,13 +145,13 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool is_blind)
         co_return outcome;
     }
     const bool is_main = node == cluster_->view->primary;  // may change during the wait
-    auto made = co_await make_link(node);
-    if (!made) {
+    auto new_link = co_await make_link(node);
+    if (!new_link) {
         outcome.what = opening::outcome::no_room;
         outcome.error = no_room_error(node);
         co_return outcome;
     }
-    auto& link = add_link(std::move(made));
+    auto& link = add_link(std::move(new_link));
     outcome = co_await open(link, {});
     link.note_leased(cluster_->loop.now());
     link.note_sharer(client_.began);
@@ -181,14 +183,14 @@ task<> lease::open_ahead(bool needs_proof)
         is_slot_contended())
         co_return;
     has_turn_ = pool.take_slot(slot_in(primary_budget));
-    auto made = has_turn_ ? pool.make(client_.pool, node) : nullptr;
-    if (made) {
-        links.push_back(std::move(made));
+    auto new_link = has_turn_ ? pool.make(client_.pool, node) : nullptr;
+    if (new_link) {
+        links.push_back(std::move(new_link));
         auto& link = *links.back();
         const auto outcome = co_await open(link, {});
-        const bool is_in =
+        const bool is_accepted =
             outcome.what == opening::outcome::ready && (outcome.is_proven || !needs_proof);
-        if (is_in && !is_main_in_recovery(link)) co_return;
+        if (is_accepted && !is_main_in_recovery(link)) co_return;
         drop(link);
     }
     return_turn();
@@ -249,14 +251,14 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
     auto packet = name == pool.application_name
                       ? pool.key
                       : protocol::with_startup_value(pool.key, "application_name", name);
-    const server_dial::listener told{cluster_->loop.source(), client_.events, event_link_in,
-                                     event_link_out};
+    const server_dial::listener listener{cluster_->loop.source(), client_.events, event_link_in,
+                                         event_link_out};
     const bool relays = relay != nullptr;
-    link_opener opener{*cluster_,         link,           told,  event_login,
+    link_opener opener{*cluster_,         link,           listener, event_login,
                        std::move(packet), client_.user(), relays};
     if (!client_.is_logged_in) opener.open_for_new_session();
-    runtime::deadline patience{client_.events, event_pause};
-    if (limit.count() > 0) cluster_->loop.arm(patience, limit);
+    runtime::deadline connect_deadline{client_.events, event_pause};
+    if (limit.count() > 0) cluster_->loop.arm(connect_deadline, limit);
     bool was_connected = false;
     opening outcome;
     for (;;) {
@@ -264,7 +266,7 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
         const auto reached = opener.go_on();
         if (reached == step::over) co_return opener.outcome();
         if (opener.is_connected() && !std::exchange(was_connected, true)) {
-            patience.disarm();
+            connect_deadline.disarm();
             if (login_timeout) login_timeout->start(link_login_limit);
         }
         if (reached != step::waits) {
@@ -275,7 +277,7 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
         client_.note(co_await client_.wait());
         client_.flush();
         if (is_given_up(link, outcome)) co_return outcome;
-        if (patience.has_passed()) {
+        if (connect_deadline.has_passed()) {
             outcome.error.message = "timeout";
             co_return outcome;
         }
@@ -286,37 +288,37 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
 /// a primary by these parameters (target_session_attrs, targetServerType).
 welcome lease::welcome_by(const server_link& link) const
 {
-    welcome told{link.parameters, cluster_->loop.now()};
+    welcome startup{link.parameters, cluster_->loop.now()};
     const auto& view = *cluster_->view;
     const auto node = static_cast<std::size_t>(link.node());
-    if (is_exclusive || link.node() == view.primary || node >= view.nodes.size()) return told;
+    if (is_exclusive || link.node() == view.primary || node >= view.nodes.size()) return startup;
     const auto text_of = [](bool is_on) { return is_on ? "on" : "off"; };
     const bool is_primary_known = view.is_valid(view.primary);
     const bool is_read_only =
         is_primary_known && view.nodes[static_cast<std::size_t>(view.primary)].is_read_only;
-    for (auto& [name, value] : told.parameters) {
+    for (auto& [name, value] : startup.parameters) {
         if (name == "in_hot_standby") value = text_of(false);
         // A value that differs from the server's default comes from the role, and applies on all
         // servers.
-        const bool is_of_server = name == "default_transaction_read_only" &&
-                                  value == text_of(view.nodes[node].is_read_only);
-        if (is_of_server) value = text_of(is_read_only);
+        const bool is_server_default = name == "default_transaction_read_only" &&
+                                       value == text_of(view.nodes[node].is_read_only);
+        if (is_server_default) value = text_of(is_read_only);
     }
-    return told;
+    return startup;
 }
 
-void lease::keep_welcome(welcome told)
+void lease::keep_welcome(welcome startup)
 {
     protocol::message_buffer messages;
-    for (const auto& [name, value] : told.parameters) {
+    for (const auto& [name, value] : startup.parameters) {
         if (name == "application_name") {
-            told.name_at = messages.size();
+            startup.name_at = messages.size();
         } else {
             messages.parameter_status(name, value);
         }
     }
-    told.messages = messages.take();
-    cluster_->links.set_welcome(*client_.pool, std::make_shared<welcome>(std::move(told)));
+    startup.messages = messages.take();
+    cluster_->links.set_welcome(*client_.pool, std::make_shared<welcome>(std::move(startup)));
 }
 
 void lease::cancel(server_link& link)
@@ -332,10 +334,10 @@ void lease::cancel_now(server_link& link)
     client_.home.replies.clear();
     ++link.cancels_under_way;
     // Look the connection up again, because it may be closed before the cancel request completes.
-    auto done = [this, node = link.node(), pid = link.backend_pid](bool may_strike) {
-        if (auto* const there = link_to(node); there && there->backend_pid == pid) {
-            --there->cancels_under_way;
-            if (may_strike) there->residue.add(residue::late_cancel);
+    auto done = [this, node = link.node(), pid = link.backend_pid](bool may_arrive_late) {
+        if (auto* const current = link_to(node); current && current->backend_pid == pid) {
+            --current->cancels_under_way;
+            if (may_arrive_late) current->residue.add(residue::late_cancel);
         }
         client_.events.raise(event_cancel_sent);
     };

@@ -37,10 +37,10 @@ namespace pgtorii::core {
 /// - Nothing is sent on a connection while a cancel request for it is in progress.
 class lease {
 public:
-    lease(client& whose, session_record& record, const transaction& at_hand)
-        : client_(whose),
+    lease(client& owner, session_record& record, const transaction& current)
+        : client_(owner),
           record_(record),
-          transaction_(at_hand)
+          transaction_(current)
     {
     }
     /// Releases all slots and connections, even if the session was aborted.
@@ -87,14 +87,15 @@ public:
     /// `withdrawn`, only for a standby: it is down, or the primary has changed.
     enum class turn_outcome : std::uint8_t { taken, missed, refused, withdrawn };
     /// Waits for a slot in the budget `server`, in order of arrival.
-    runtime::task<turn_outcome> wait_for_slot(int server, bool may_tell, bool is_stranger = false);
-    runtime::task<turn_outcome> take_turn(bool may_tell, bool is_stranger = false)
+    runtime::task<turn_outcome> wait_for_slot(int server, bool may_notify,
+                                              bool is_unauthenticated = false);
+    runtime::task<turn_outcome> take_turn(bool may_notify, bool is_unauthenticated = false)
     {
-        return wait_for_slot(primary_budget, may_tell, is_stranger);
+        return wait_for_slot(primary_budget, may_notify, is_unauthenticated);
     }
     /// Takes a standby's slot if one is free, is idle on any worker, or is released within
-    /// `patience`.
-    runtime::task<bool> try_standby_slot(int node, clock::duration patience);
+    /// `max_wait`.
+    runtime::task<bool> try_standby_slot(int node, clock::duration max_wait);
     /// Takes the primary's slot if that needs no wait.
     bool take_turn_now() { return take_slot_now(primary_budget); }
     /// Takes an extra slot for a login or a signal, which needs a connection only briefly. An
@@ -150,9 +151,10 @@ public:
     /// have no slot in its budget, as after a failover. Returns null if the wait fails, or at once
     /// if the session has a fallback.
     runtime::task<std::unique_ptr<server_link>> make_link(int node);
-    /// Gets an idle or new connection to a node that the session has none to. `is_blind` means that
-    /// the current request cannot reveal which custom settings the server knows.
-    runtime::task<opening> obtain(int node, bool must_be_unused, bool is_blind);
+    /// Gets an idle or new connection to a node that the session has none to.
+    /// `ignores_custom_settings` means that the current request cannot reveal which custom settings
+    /// the server knows.
+    runtime::task<opening> obtain(int node, bool must_be_unused, bool ignores_custom_settings);
     /// Opens the connection to the primary during login, if a pool slot is free. On failure the
     /// session has neither. With `needs_proof`, a server that asks for no password is a failure.
     runtime::task<> open_ahead(bool needs_proof);
@@ -193,7 +195,7 @@ public:
     /// Returns a server's startup parameters as the client is to receive them.
     welcome welcome_by(const server_link& link) const;
     /// Caches the startup parameters of a successful login for the pool's next clients.
-    void keep_welcome(welcome told);
+    void keep_welcome(welcome startup);
 
     // Nodes: lease_nodes.cpp
     /// Avoids an unreachable node until the cluster view changes.
@@ -291,7 +293,7 @@ private:
     void note_slot(int server);
     void return_standby_slot();
     server_link& add_link(std::unique_ptr<server_link> link);
-    bool join_queue(int server, bool is_stranger, bool is_brief);
+    bool join_queue(int server, bool is_unauthenticated, bool is_brief);
     turn_outcome leave_queue();
     void count_wait();
     bool is_paused() const;

@@ -22,9 +22,9 @@ void lease::avoid(int node)
 {
     cluster_->report_trouble(node);
     const auto epoch = cluster_->view->epoch;
-    auto& known = seldom();
-    if (std::exchange(known.avoided_epoch, epoch) != epoch) known.avoided.clear();
-    known.avoided.push_back(node);
+    auto& state = seldom();
+    if (std::exchange(state.avoided_epoch, epoch) != epoch) state.avoided.clear();
+    state.avoided.push_back(node);
 }
 
 task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()> or_else)

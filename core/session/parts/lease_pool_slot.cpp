@@ -162,7 +162,7 @@ void lease::take_extra_turn()
 
 void lease::hand_on()
 {
-    const auto keeper = keeper_of_numbers();
+    const auto reserved_for = keeper_of_numbers();
     const int primary = cluster_->view->primary;
     // The primary's connection is released last, so that the next transaction finds the standby's
     // slot free.
@@ -180,7 +180,7 @@ void lease::hand_on()
     if (main) {
         has_turn_ = false;
         main->slot = slot_in(primary_budget);
-        cluster_->idle.put(std::move(main), keeper);
+        cluster_->idle.put(std::move(main), reserved_for);
     }
     return_turn();
     bound_keeping();

@@ -78,19 +78,19 @@ void lease::tell_of_wait()
 }
 
 /// Returns false if the slot was granted or refused at once. Either way leave_queue() must follow.
-bool lease::join_queue(int server, bool is_stranger, bool is_brief)
+bool lease::join_queue(int server, bool is_unauthenticated, bool is_brief)
 {
     waiting_ = std::make_unique<waiting_session>();
     waiting_->of = client_.pool;
     waiting_->slot = slot_in(server);
     waiting_->since = cluster_->loop.now();
-    waiting_->is_unauthenticated = is_stranger;
+    waiting_->is_unauthenticated = is_unauthenticated;
     waiting_->is_brief = is_brief;
     waiting_->accepts_link = client_.is_logged_in && shares_links();
     // The capture is small enough for std::function not to allocate. `this` stays valid, because
     // the session leaves the queue before it ends.
-    waiting_->wake = [this](bool is_here) {
-        if (is_here) return client_.events.raise(event_turn);
+    waiting_->wake = [this](bool is_same_worker) {
+        if (is_same_worker) return client_.events.raise(event_turn);
         cluster_->loop.post(
             [&owner = client_.home, session = client_.id] { owner.wake(session, event_turn); });
     };
@@ -121,13 +121,13 @@ void lease::count_wait()
         std::chrono::duration_cast<std::chrono::microseconds>(waited).count()));
 }
 
-task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_tell, bool is_stranger)
+task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_notify, bool is_unauthenticated)
 {
-    if (is_stranger ? has_turn_ : take_slot_now(server)) co_return turn_outcome::taken;
-    if (!join_queue(server, is_stranger, false)) co_return leave_queue();
+    if (is_unauthenticated ? has_turn_ : take_slot_now(server)) co_return turn_outcome::taken;
+    if (!join_queue(server, is_unauthenticated, false)) co_return leave_queue();
     runtime::deadline pause{client_.events, event_pause};
     scoped_timeout timeout{client_};
-    if (may_tell) {
+    if (may_notify) {
         // Short waits are normal when connections are shared, so the notice is delayed.
         if (!shares_links()) {
             tell_of_wait();
@@ -165,24 +165,25 @@ task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_tell, bool i
     co_return is_withdrawn() ? turn_outcome::withdrawn : turn_outcome::missed;
 }
 
-task<bool> lease::try_standby_slot(int node, clock::duration patience)
+task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
 {
     if (take_slot_now(node)) co_return true;
     if (join_queue(node, false, true)) {
         runtime::deadline pause{client_.events, event_pause};
-        if (patience > clock::duration{}) cluster_->loop.arm(pause, patience);
+        if (max_wait > clock::duration{}) cluster_->loop.arm(pause, max_wait);
         const auto answered = std::make_shared<std::atomic<std::size_t>>(0);
-        const auto asked = cluster_->links.recall_for(
+        const auto recall_count = cluster_->links.recall_for(
             *waiting_, [answered, &owner = client_.home, session = client_.id] {
                 ++*answered;
                 owner.loop.post([&owner, session] { owner.wake(session, event_turn); });
             });
-        while ((*answered < asked || pause.is_armed()) && cluster_->links.is_queued(*waiting_) &&
-               !client_.is_over() && !client_.wants_cancel) {
+        while ((*answered < recall_count || pause.is_armed()) &&
+               cluster_->links.is_queued(*waiting_) && !client_.is_over() &&
+               !client_.wants_cancel) {
             client_.note(co_await client_.wait());
             client_.flush();
         }
-        if (patience > clock::duration{}) count_wait();
+        if (max_wait > clock::duration{}) count_wait();
     }
     co_return leave_queue() == turn_outcome::taken;
 }

@@ -9,15 +9,15 @@
 
 namespace pgtorii::core {
 
-void pinning::pin(const char* why, pin_end until, std::uint8_t traces)
+void pinning::pin(const char* reason, pin_end until, std::uint8_t traces)
 {
     traces_ |= traces;
     is_by_standbys_ = false;
     is_doubtful_ = true;  // the statement may fail, or leave no lasting state
     if (until == pin_end::discard) is_lasting_ = true;
     if (pin_) return;
-    pin_ = why;
-    list(why);
+    pin_ = reason;
+    list(reason);
 }
 
 void pinning::note_unpooled()
@@ -26,25 +26,25 @@ void pinning::note_unpooled()
     is_unpooled_ = true;
 }
 
-void pinning::list_unless_pinned(const char* why)
+void pinning::list_unless_pinned(const char* reason)
 {
-    if (pin_ || why == listed_) return;
-    if (why)
-        list(why);
+    if (pin_ || reason == listed_) return;
+    if (reason)
+        list(reason);
     else
         unlist();
 }
 
-void pinning::list(const char* why)
+void pinning::list(const char* reason)
 {
     if (is_unpooled_) return;
-    listed_ = why;
+    listed_ = reason;
     client_.cluster().pins.add(
         client_.identity(), {.user = std::string{client_.user()},
                              .database = std::string{client_.database()},
                              .application_name = std::string{client_.application_name()},
                              .client = fmt::format("{}({})", client_.peer_host, client_.peer_port),
-                             .why = why,
+                             .why = reason,
                              .since = std::chrono::system_clock::now()});
 }
 

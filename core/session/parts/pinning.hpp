@@ -29,7 +29,7 @@ public:
         long_statement = 32,  ///< A prepared statement whose text was too long to be kept.
     };
 
-    explicit pinning(client& whose) : client_(whose) {}
+    explicit pinning(client& owner) : client_(owner) {}
     ~pinning()
     {
         is_unpooled_ = false;
@@ -38,12 +38,12 @@ public:
     pinning(const pinning&) = delete;
     pinning& operator=(const pinning&) = delete;
 
-    void pin(const char* why, pin_end until, std::uint8_t traces);
+    void pin(const char* reason, pin_end until, std::uint8_t traces);
     void unpin();
     /// Records that the client has authenticated to one server, and keeps that connection.
     void note_unpooled();
     /// Lists in SHOW POOL_PINS a session whose reads stay on the primary. Null removes the entry.
-    void list_unless_pinned(const char* why);
+    void list_unless_pinned(const char* reason);
     bool is_listed() const { return listed_ != nullptr; }
     /// Returns the reason that SHOW POOL_PINS displays, or null.
     const char* listed_for() const { return listed_; }
@@ -63,9 +63,9 @@ public:
     std::uint8_t traces() const { return traces_; }
 
     /// Records state that is certainly on the primary's connection.
-    void note_state(const char* what, int node)
+    void note_state(const char* description, int node)
     {
-        state_ = what;
+        state_ = description;
         state_node_ = node;
     }
     void forget_state() { state_ = nullptr; }
@@ -80,7 +80,7 @@ public:
     std::string_view words() const { return pin_ ? pin_ : state_ ? state_ : ""; }
 
 private:
-    void list(const char* why);
+    void list(const char* reason);
     void unlist();
 
     client& client_;

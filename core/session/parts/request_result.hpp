@@ -46,10 +46,10 @@ struct request_result {
 
     bool is_pending() const { return outcome == request_outcome::pending; }
     /// Sets the outcome that a stage has returned. A request ends only once.
-    void take(request_outcome of_stage)
+    void take(request_outcome stage_outcome)
     {
         always_assert(is_pending());
-        outcome = of_stage;
+        outcome = stage_outcome;
     }
 };
 

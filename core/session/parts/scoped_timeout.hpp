@@ -14,8 +14,8 @@ namespace pgtorii::core {
 /// wait uses a runtime::deadline of its own with event_pause.
 class scoped_timeout {
 public:
-    explicit scoped_timeout(client& whose) : client_(whose) {}
-    scoped_timeout(client& whose, clock::duration limit) : client_(whose) { start(limit); }
+    explicit scoped_timeout(client& owner) : client_(owner) {}
+    scoped_timeout(client& owner, clock::duration limit) : client_(owner) { start(limit); }
     ~scoped_timeout() { stop(); }
     scoped_timeout(const scoped_timeout&) = delete;
     scoped_timeout& operator=(const scoped_timeout&) = delete;

@@ -36,9 +36,9 @@ struct cache_state {
 ///   fails, the primary's is failed before ReadyForQuery, so that the server rejects what follows.
 /// - The client's statements run only on connections that have the session's settings.
 struct session_state {
-    session_state(session_home& where, std::uint64_t id, runtime::descriptor socket,
+    session_state(session_home& worker, std::uint64_t id, runtime::descriptor socket,
                   std::string peer_host, int peer_port)
-        : client(where, id, std::move(socket), std::move(peer_host), peer_port)
+        : client(worker, id, std::move(socket), std::move(peer_host), peer_port)
     {
     }
 

@@ -18,13 +18,14 @@ void log_replies(client& client, const unit_at_work& work, server_link& link,
     while (const auto header = protocol::peek_header(bytes)) {
         bytes = bytes.subspan(std::min(header->total(), bytes.size()));
         if (how == config::message_detail::terse) {
-            auto& run = link.logged_replies;
-            if (run.takes(header->type)) continue;
-            if (run.repeat_count() > 0) {
+            auto& repeats = link.logged_replies;
+            if (repeats.takes(header->type)) continue;
+            if (repeats.repeat_count() > 0) {
                 client.log_asked(fmt::format("last {} message from backend {} repeated {} times",
-                                             name_of(run.type()), link.node(), run.repeat_count()));
+                                             name_of(repeats.type()), link.node(),
+                                             repeats.repeat_count()));
             }
-            run.begin(header->type);
+            repeats.begin(header->type);
         }
         client.log_asked(
             fmt::format("{} message from backend {}", name_of(header->type), link.node()));

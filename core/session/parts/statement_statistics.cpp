@@ -70,15 +70,15 @@ query_table::handle entry_of(const client& client, const routing::statement_fact
 
 statement_timer::statement timed(const client& client, const session_record& record,
                                  const routing::statement_facts& facts, std::string_view sql,
-                                 statement_target by)
+                                 statement_target target)
 {
     return {.entry = facts.kind == statement_kind::execute
                          ? entry_of_execute(client, record, facts, sql)
                          : entry_of(client, facts, sql),
             .kind = facts.kind,
-            .counts_as = by.counts_as,
+            .counts_as = target.counts_as,
             .part = facts.kind == statement_kind::prepare ? part::prepare : part::whole,
-            .node = static_cast<std::int16_t>(by.node)};
+            .node = static_cast<std::int16_t>(target.node)};
 }
 
 double milliseconds_of(clock::duration time)
@@ -163,12 +163,12 @@ void record_statements(client& client, statement_timer& timer)
 
 statement_timer::statement timed_prepared(const client& client, const session_record& record,
                                           unit_at_work& work, const prepared_ptr& statement,
-                                          statement_target by)
+                                          statement_target target)
 {
     const bool is_known = statement && statement->facts;
     const auto& facts = is_known ? statement->facts : client.home.unreadable_facts;
     auto sent = timed(client, record, facts->first(),
-                      is_known ? std::string_view{statement->text} : std::string_view{}, by);
+                      is_known ? std::string_view{statement->text} : std::string_view{}, target);
     if (is_known && statement->is_sql) sent.part = part::whole;  // runs the query, not the PREPARE
     sent.prepared = statement;
     if (!statement) work.timer.query_text = "(Execute of a cursor)";
@@ -184,10 +184,10 @@ bool is_begin(std::string_view sql)
 }  // namespace
 
 void time_query(const client& client, const session_record& record, unit_at_work& work,
-                std::string_view sql, statement_target by)
+                std::string_view sql, statement_target target)
 {
     for (const auto& each : work.facts->statements)
-        work.timer.add(timed(client, record, each, sql, by), client.home.loop.now());
+        work.timer.add(timed(client, record, each, sql, target), client.home.loop.now());
     if (!logs_durations(client)) return;
     sql = sql.substr(0, sql.find('\0'));
     if (work.facts == client.home.unreadable_facts)
@@ -197,9 +197,9 @@ void time_query(const client& client, const session_record& record, unit_at_work
 }
 
 void time_execute(const client& client, const session_record& record, unit_at_work& work,
-                  const prepared_ptr& statement, statement_target by)
+                  const prepared_ptr& statement, statement_target target)
 {
-    work.timer.add(timed_prepared(client, record, work, statement, by), client.home.loop.now());
+    work.timer.add(timed_prepared(client, record, work, statement, target), client.home.loop.now());
 }
 
 void time_item(const client& client, const session_record& record, unit_at_work& work,

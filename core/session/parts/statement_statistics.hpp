@@ -18,9 +18,9 @@ struct statement_target {
     execution_kind counts_as = execution_kind::local;
 };
 
-inline statement_target run_by(int node, int main_node, routing::reason why)
+inline statement_target run_by(int node, int main_node, routing::reason reason)
 {
-    return {node, node == main_node ? on_primary(why) : execution_kind::standby};
+    return {node, node == main_node ? on_primary(reason) : execution_kind::standby};
 }
 
 inline bool logs_durations(const client& client)
@@ -36,20 +36,21 @@ inline bool times_statements(const client& client)
 /// Times a single-statement request on the timer's fast path. Returns false if the caller must use
 /// time_query() or time_execute().
 [[gnu::always_inline]] inline bool time_sole(const client& client, unit_at_work& work,
-                                             const routing::query_facts& facts, statement_target by)
+                                             const routing::query_facts& facts,
+                                             statement_target target)
 {
     if (!facts.is_self_contained || logs_durations(client)) return false;
     auto entry = client.home.queries.find_recent({facts.first().fingerprint, client.query_owner});
     if (!entry) return false;
-    work.timer.add_sole(std::move(entry), by.counts_as, client.home.loop.now());
+    work.timer.add_sole(std::move(entry), target.counts_as, client.home.loop.now());
     return true;
 }
 /// Starts timing a Query that is about to be sent. Its facts are `work.facts`.
 void time_query(const client& client, const session_record& record, unit_at_work& work,
-                std::string_view sql, statement_target by);
+                std::string_view sql, statement_target target);
 /// Starts timing an Execute that is about to be sent. `statement` is null if the portal is unknown.
 void time_execute(const client& client, const session_record& record, unit_at_work& work,
-                  const prepared_ptr& statement, statement_target by);
+                  const prepared_ptr& statement, statement_target target);
 /// Starts timing a Parse, Bind or Execute that is about to be sent.
 void time_item(const client& client, const session_record& record, unit_at_work& work,
                const unit_item& item, int node, int main_node);

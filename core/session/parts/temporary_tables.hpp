@@ -26,15 +26,15 @@ public:
     bool are_listed() const { return names_ != nullptr; }
 
     /// Never turns an unknown object into a plain table, because the statement may fail.
-    void add(std::span<const std::string> names, kind what)
+    void add(std::span<const std::string> names, kind new_kind)
     {
         constexpr std::size_t name_count_max = 256;
         for (const auto& each : names) {
             if (names_ && names_->size() > name_count_max) forget();
             if (!names_) return;
             auto& known =
-                (*names_)[std::string{what == kind::unknown ? encoding_free(each) : each}];
-            if (known != kind::unknown) known = what;
+                (*names_)[std::string{new_kind == kind::unknown ? encoding_free(each) : each}];
+            if (known != kind::unknown) known = new_kind;
         }
     }
 

@@ -32,28 +32,28 @@ enum class placement_event : std::uint8_t {
 };
 
 /// Returns nullopt if the event cannot occur in that placement.
-constexpr std::optional<placement> placement_after(placement now, placement_event event)
+constexpr std::optional<placement> placement_after(placement current, placement_event event)
 {
     using enum placement;
     const auto when = [](bool is_legal, placement next) {
         return is_legal ? std::optional{next} : std::nullopt;
     };
-    const bool has_primary = now == on_primary || now == deferred;
+    const bool has_primary = current == on_primary || current == deferred;
     switch (event) {
-    case placement_event::defer: return when(now == on_primary, deferred);
-    case placement_event::end_deferral: return when(now == deferred, on_primary);
+    case placement_event::defer: return when(current == on_primary, deferred);
+    case placement_event::end_deferral: return when(current == deferred, on_primary);
     case placement_event::displace: return when(has_primary, displaced);
-    case placement_event::begin_move: return when(has_primary || now == displaced, moving);
-    case placement_event::finish_move: return when(now == moving, deferred);
+    case placement_event::begin_move: return when(has_primary || current == displaced, moving);
+    case placement_event::finish_move: return when(current == moving, deferred);
     // This is legal in `none`, because a request may have sent BEGIN without receiving
     // ReadyForQuery.
-    case placement_event::lose: return when(now != replacing, lost);
+    case placement_event::lose: return when(current != replacing, lost);
     case placement_event::forget:
-        return when(now != moving && now != replacing, now == lost ? lost : none);
-    case placement_event::end_lost: return when(now == lost, none);
-    case placement_event::begin_replacement: return when(now == lost, replacing);
-    case placement_event::finish_replacement: return when(now == replacing, on_primary);
-    case placement_event::fail_replacement: return when(now == replacing, lost);
+        return when(current != moving && current != replacing, current == lost ? lost : none);
+    case placement_event::end_lost: return when(current == lost, none);
+    case placement_event::begin_replacement: return when(current == lost, replacing);
+    case placement_event::finish_replacement: return when(current == replacing, on_primary);
+    case placement_event::fail_replacement: return when(current == replacing, lost);
     }
     return std::nullopt;
 }

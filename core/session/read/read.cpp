@@ -23,9 +23,9 @@ unit read_request(read_parts session)
     // bounded.
     if (!client.output.is_empty() || session.lease().is_message_under_way()) return {};
     for (;;) {
-        const auto present = client.input.bytes();
+        const auto buffered = client.input.bytes();
         const auto next =
-            session.stream().next(present, *client.settings, session.transaction().is_in_unit());
+            session.stream().next(buffered, *client.settings, session.transaction().is_in_unit());
         using enum client_stream::step::kind;
         switch (next.what) {
         case serve: return next.found;
@@ -40,7 +40,7 @@ unit read_request(read_parts session)
             if (!client.output.is_empty()) return {};
             break;
         case refuse:
-            client.refuse_message(*protocol::peek_header(present));
+            client.refuse_message(*protocol::peek_header(buffered));
             return {.type = unit::kind::broken};
         }
     }
@@ -50,13 +50,13 @@ unit next_segment(read_parts session, server_link& link)
 {
     auto& client = session.client();
     for (;;) {
-        const auto present = client.input.bytes();
-        if (const auto count = session.stream().take_dropped(present.size())) {
+        const auto buffered = client.input.bytes();
+        if (const auto count = session.stream().take_dropped(buffered.size())) {
             client.input.consume(count);
             continue;
         }
-        const auto header = protocol::peek_header(present);
-        auto wanted = present.size() + 1;
+        const auto header = protocol::peek_header(buffered);
+        auto wanted = buffered.size() + 1;
         if (header) {
             if (client.check_message(*header)) {
                 client.refuse_message(*header);
@@ -77,9 +77,9 @@ unit next_segment(read_parts session, server_link& link)
                 session.stream().drop(header->total());
                 continue;
             }
-            const auto found = session.stream().next_extended(present, *client.settings, true);
+            const auto found = session.stream().next_extended(buffered, *client.settings, true);
             if (found.type != unit::kind::none) return found;
-            wanted = client_stream::wanted_bytes(present.size(), *client.settings);
+            wanted = client_stream::wanted_bytes(buffered.size(), *client.settings);
         }
         if (!client.read_more(wanted)) return {};
     }

@@ -49,11 +49,11 @@ void note_waiting(idle_parts session, server_link& link)
 /// lost.
 bool pump_request(connection_parts session, server_link& link)
 {
-    const auto& now = session.work().now;
+    const auto& progress = session.work().now;
     // A reply may reopen the request: the server asks for COPY data, or skips messages up to a
     // Sync.
-    if (!now.is_open_ended() && !pump_replies(session, link)) return false;
-    return !now.is_open_ended() || pump(session, link);
+    if (!progress.is_open_ended() && !pump_replies(session, link)) return false;
+    return !progress.is_open_ended() || pump(session, link);
 }
 
 /// Returns whether the client has sent a cancel request.
@@ -81,15 +81,15 @@ void continue_at(relay_state& state, server_link* link)
 }
 
 /// A standby has refused the request, or is down, before the client received any of the answer.
-task<> retry(connection_parts session, relay_state& state, const unit& what)
+task<> retry(connection_parts session, relay_state& state, const unit& request)
 {
     if (session.client().is_over())
         state.now = relay_state::status::done;
     else
-        continue_at(state, co_await retry_on_primary(session, what));
+        continue_at(state, co_await retry_on_primary(session, request));
 }
 
-task<> retry_after_loss(connection_parts session, relay_state& state, const unit& what)
+task<> retry_after_loss(connection_parts session, relay_state& state, const unit& request)
 {
     session.client().flush();
     take_back_queued(session.client(), session.work(), *state.link);
@@ -100,7 +100,7 @@ task<> retry_after_loss(connection_parts session, relay_state& state, const unit
     }
     if (co_await may_retry_after_loss(session.client(), session.lease(), session.work(),
                                       *state.link))
-        co_await retry(session, state, what);
+        co_await retry(session, state, request);
     else
         state.now = relay_state::status::link_lost;
 }
@@ -131,18 +131,18 @@ task<> relay_segment(session_state& session, relay_state& state)
 
 }  // namespace
 
-task<> relay(session_state& session, relay_state& state, const unit& what)
+task<> relay(session_state& session, relay_state& state, const unit& request)
 {
     always_assert(state.is_running());
     auto& work = *session.work;
     auto& link = *state.link;
     if (!session.client.input.is_empty() || work.pipeline) [[unlikely]]
-        send_ahead(session, link, what);
+        send_ahead(session, link, request);
     do {
-        if (!pump_request(session, link)) return retry_after_loss(session, state, what);
+        if (!pump_request(session, link)) return retry_after_loss(session, state, request);
         const bool is_answered = link.ledger.is_idle() && !work.now.is_open_ended();
         if (is_answered || session.client.is_over()) {
-            if (work.repair.is_due()) return retry(session, state, what);
+            if (work.repair.is_due()) return retry(session, state, request);
             state.now = relay_state::status::done;
             return {};
         }

@@ -104,7 +104,7 @@ task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work
     co_return true;
 }
 
-task<server_link*> retry_on_primary(connection_parts session, const unit& what)
+task<server_link*> retry_on_primary(connection_parts session, const unit& request)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -126,7 +126,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
     unit_route route =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
-    if (cache && cache->shared) co_await announce_writes(session, what, true);
+    if (cache && cache->shared) co_await announce_writes(session, request, true);
     const bool is_in_transaction = session.transaction().status() != 'I';
     const bool begins = work.now.has_carried_begin;
     work.now.is_marked = false;
@@ -150,8 +150,8 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& what)
     work.now.send_to(link->node());
     session.transaction().move_unit(link->node());
     if (begins) queue_begin(session, *link);
-    if (what.type == unit::kind::query) {
-        send_query(session, *link, what, messages);
+    if (request.type == unit::kind::query) {
+        send_query(session, *link, request, messages);
     } else {
         if (work.way.is_single_statement)
             keep_portal(session.transaction(), work, link->node());

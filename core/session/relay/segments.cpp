@@ -32,39 +32,40 @@ task<bool> settle(connection_parts session, server_link& link)
     auto& client = session.client();
     if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
     ask_for_replies(session.home(), session.work(), link);
-    bool goes_on = true;
+    bool can_continue = true;
     for (;;) {
-        goes_on = pump_replies(session, link) && !client.is_over();
-        if (!goes_on || link.ledger.is_settled() || link.ledger.is_skipping()) break;
+        can_continue = pump_replies(session, link) && !client.is_over();
+        if (!can_continue || link.ledger.is_settled() || link.ledger.is_skipping()) break;
         // A COPY has begun, and the server waits for the client's next message.
         if (session.work().way.is_command && session.work().now.is_streaming()) co_return false;
         client.note(co_await client.wait());
         if (std::exchange(client.wants_cancel, false)) cancel_statement(session, link);
     }
     // The caller's next pump() detects the loss.
-    if (!goes_on && !client.is_over()) link.residue.add(residue::lost);
-    co_return goes_on && !link.ledger.is_skipping();
+    if (!can_continue && !client.is_over()) link.residue.add(residue::lost);
+    co_return can_continue && !link.ledger.is_skipping();
 }
 
 /// Returns a connection for a segment that must go to another node. Returns null if the client has
 /// received an error or is gone.
 task<server_link*> link_elsewhere(connection_parts session, unit_route& route)
 {
-    auto* there = session.lease().link_to(route.node);
-    const bool is_of_unit = there && there->ledger.awaits_sync() && there->ledger.is_settled();
-    if (!is_of_unit) there = ready_link(session, route.node);
-    if (!there) there = co_await make_link_ready(session, route);
-    co_return there;
+    auto* next_link = session.lease().link_to(route.node);
+    const bool serves_request =
+        next_link && next_link->ledger.awaits_sync() && next_link->ledger.is_settled();
+    if (!serves_request) next_link = ready_link(session, route.node);
+    if (!next_link) next_link = co_await make_link_ready(session, route);
+    co_return next_link;
 }
 
 /// Answers a pgtorii command that follows messages for a server. If it fails, the server's part of
 /// the request fails too.
-task<> serve_command_segment(connection_parts session, server_link& link, const unit& what)
+task<> serve_command_segment(connection_parts session, server_link& link, const unit& request)
 {
     auto& work = session.work();
     work.now.awaits_bind = false;
     if (!co_await settle(session, link) || !may_take_segment(session.client(), link)) co_return;
-    if (co_await answer_command_messages(session, what) || session.client().is_over()) co_return;
+    if (co_await answer_command_messages(session, request) || session.client().is_over()) co_return;
     work.now.fail();
     session.record().tracker.failed();
     parse_within(session.home(), link, "pgtorii: another part of this request has failed");
@@ -89,8 +90,8 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
     session.work().way.has_waited = false;
     if (is_record_behind(session.work(), link) && !co_await settle(session, link))
         co_return stopped;
-    auto more = next_segment(session, link);
-    switch (more.type) {
+    auto segment = next_segment(session, link);
+    switch (segment.type) {
     case unit::kind::none: co_return nothing;
     case unit::kind::broken: client.is_ending = true; co_return nothing;
     case unit::kind::terminate:
@@ -101,11 +102,11 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
     }
     session.causal().take_ticket(session.record().tracker);
     session.work().way.catalog_revision = client.catalog().revision();
-    auto route = analyze_and_route(session, more);
+    auto route = analyze_and_route(session, segment);
     if (must_wait(session, route)) {
         // An error from the wait must not overtake the replies to earlier messages.
         if (!co_await settle(session, link)) co_return stopped;
-        route = co_await wait_to_route(session, more);
+        route = co_await wait_to_route(session, segment);
         if (client.is_over()) co_return nothing;
         if (client.wants_cancel) {
             client.send_refusal({});
@@ -114,35 +115,35 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         }
     }
     if (session.work().way.is_command) {
-        co_await serve_command_segment(session, link, more);
+        co_await serve_command_segment(session, link, segment);
         co_return stopped;
     }
-    client.log_received(client.input.bytes().first(more.bytes));
+    client.log_received(client.input.bytes().first(segment.bytes));
     if (std::exchange(session.work().now.awaits_bind, false) && !link.ledger.is_skipping()) {
         // After a hit the Sync is left, which is the next segment.
-        if (co_await answer_after_describe(session, more, route, link)) co_return stopped;
+        if (co_await answer_after_describe(session, segment, route, link)) co_return stopped;
         if (client.is_over()) co_return nothing;
     }
-    auto* there = &link;
+    auto* next_link = &link;
     // After an error only the Sync is left, which must go to this server. So must every message
     // during COPY FROM STDIN.
     if (link.ledger.is_skipping() || link.ledger.is_copying_in()) route.node = link.node();
     if (route.node != link.node()) {
         // After an error the segment is dropped with the rest.
         if (!co_await settle(session, link)) co_return stopped;
-        if (more.bytes == 0) need_statements_of_query(client, session.record(), session.work());
+        if (segment.bytes == 0) need_statements_of_query(client, session.record(), session.work());
         const auto wanted_at = session.home().loop.now();
-        there = co_await link_elsewhere(session, route);
+        next_link = co_await link_elsewhere(session, route);
         session.work().timer.wait_time += session.home().loop.now() - wanted_at;
         if (client.is_over()) co_return nothing;
-        if (!there) {
+        if (!next_link) {
             co_await fail_segment(session);
             co_return served_segment{};
         }
     }
     session.work().way.reason = route.choice.reason;
-    send_request(session, *there, more);
-    co_return served_segment{there, true};
+    send_request(session, *next_link, segment);
+    co_return served_segment{next_link, true};
 }
 
 }  // namespace pgtorii::core

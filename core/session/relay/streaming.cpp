@@ -92,20 +92,20 @@ std::size_t needed_bytes(const client& client, protocol::frame_header header)
 void forward_copy_data(client& client, client_stream& stream, server_link& link,
                        protocol::frame_header first)
 {
-    const auto present = client.input.bytes();
-    auto run = first.total();
+    const auto buffered = client.input.bytes();
+    auto length = first.total();
     ++client.copy_data_count;
-    while (run < present.size()) {
-        const auto next = protocol::peek_header(present.subspan(run));
+    while (length < buffered.size()) {
+        const auto next = protocol::peek_header(buffered.subspan(length));
         if (!next || next->type != 'd' || client.check_message(*next)) break;
-        run += next->total();
+        length += next->total();
         ++client.copy_data_count;
     }
-    const auto there = std::min(run, present.size());
+    const auto available = std::min(length, buffered.size());
     link.is_corked = false;
-    link.send(present.first(there));
-    stream.begin_passing(run - there);
-    client.input.consume(there);
+    link.send(buffered.first(available));
+    stream.begin_passing(length - available);
+    client.input.consume(available);
 }
 
 /// Forwards one message of an unfinished request. Returns false if the message ends the session or
@@ -114,30 +114,30 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
 {
     auto& work = session.work();
     auto& client = session.client();
-    const auto present = client.input.bytes();
-    const auto there = std::min(present.size(), header.total());
-    const bool is_whole = there == header.total();
+    const auto buffered = client.input.bytes();
+    const auto available = std::min(buffered.size(), header.total());
+    const bool is_whole = available == header.total();
     bool is_written = false;
     work.way.catalog_revision = client.catalog().revision();
     switch (header.type) {
     case 'X':
-        client.log_received(present.first(there));
+        client.log_received(buffered.first(available));
         client.is_gone = true;
         return false;
     case 'd': forward_copy_data(client, session.stream(), link, header); return true;
     case 'c':
     case 'f':
-        client.log_received(present.first(there));
+        client.log_received(buffered.first(available));
         link.ledger.copy_ended();
         if (work.now.is_query() && is_whole) work.now.end_query();
         break;
     case 'Q':
-        client.log_received(present.first(there));
+        client.log_received(buffered.first(available));
         // A Query inside an extended request ends that request.
         if (session.lease().links.size() > 1) end_request_elsewhere(session, &link);
-        prepare_query_within(session, link, present.first(there), is_whole);
+        prepare_query_within(session, link, buffered.first(available), is_whole);
         link.ledger.expect(protocol::expected_kind::query);
-        note_query_within(session, link, present.first(there), is_whole);
+        note_query_within(session, link, buffered.first(available), is_whole);
         work.now.sent_query(!is_whole);
         break;
     default: {
@@ -145,7 +145,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
             // While a simple COPY takes data the server ignores Flush and Sync; other messages fail
             // the COPY there.
             if (header.type != 'H' && header.type != 'S') break;
-            client.input.consume(there);
+            client.input.consume(available);
             return true;
         }
         unit_item item;
@@ -161,7 +161,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
             return false;
         }
         if (work.process_ids && awaits_session_lookup(work)) return false;
-        client.log_received(present.first(there));
+        client.log_received(buffered.first(available));
         if (work.now.has_executed) item.reason = routing::reason::multi_statement;
         apply_item(work, item);
         work.portals.place(link.node());
@@ -170,9 +170,9 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         expect_item(session, link, item, link.node() != session.lease().main_node());
         is_written = is_renamed(item);
         if (is_written)
-            write_renamed(session.home(), link, item, client.input.bytes().first(there));
-        if (needs_internal_describe(item, present.subspan(there))) {
-            if (!std::exchange(is_written, true)) link.send(present.first(there));
+            write_renamed(session.home(), link, item, client.input.bytes().first(available));
+        if (needs_internal_describe(item, buffered.subspan(available))) {
+            if (!std::exchange(is_written, true)) link.send(buffered.first(available));
             send_internal_describe(session.home(), work, link, item.statement);
         }
         // Like a Query, a FunctionCall ends its request with its last byte.
@@ -180,9 +180,9 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         break;
     }
     }
-    if (!is_written) link.send(client.input.bytes().first(there));
-    session.stream().begin_passing(header.total() - there);
-    client.input.consume(there);
+    if (!is_written) link.send(client.input.bytes().first(available));
+    session.stream().begin_passing(header.total() - available);
+    client.input.consume(available);
     return true;
 }
 
@@ -194,27 +194,27 @@ bool forward_client(send_parts session, server_link& link)
     auto& client = session.client();
     auto& stream = session.stream();
     bool has_read = false;
-    bool has_moved = false;
+    bool has_progressed = false;
     while (work.now.is_open_ended() && link.output.size() < server_link::output_bytes_max &&
            link.ledger.size() < ledger_size_max && !client.is_gone) {
-        const auto present = client.input.bytes();
-        if (const auto count = stream.take_dropped(present.size())) {
+        const auto buffered = client.input.bytes();
+        if (const auto count = stream.take_dropped(buffered.size())) {
             client.input.consume(count);
             continue;
         }
-        if (stream.passing_bytes() > 0 && !present.empty()) {
-            const auto count = std::min(stream.passing_bytes(), present.size());
-            link.send(present.first(count));
+        if (stream.passing_bytes() > 0 && !buffered.empty()) {
+            const auto count = std::min(stream.passing_bytes(), buffered.size());
+            link.send(buffered.first(count));
             stream.note_passed(count);
-            read_long_text(session, present.first(count));
+            read_long_text(session, buffered.first(count));
             client.input.consume(count);
-            has_moved = true;
+            has_progressed = true;
             const bool takes_data = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
             if (stream.passing_bytes() == 0 && work.now.is_query() && !takes_data)
                 work.now.end_query();
             continue;
         }
-        const auto header = protocol::peek_header(present);
+        const auto header = protocol::peek_header(buffered);
         if (header && (client.check_message(*header) || header->type == 'p')) {
             if (!session.lease().is_message_under_way()) client.refuse_message(*header);
             client.is_ending = true;
@@ -231,32 +231,32 @@ bool forward_client(send_parts session, server_link& link)
             break;
         }
         const auto needed = header ? needed_bytes(client, *header) : protocol::frame_header::size;
-        if (present.size() < needed) {
+        if (buffered.size() < needed) {
             // One read for each call, so that pump_link() bounds the work between two yields.
             if (has_read || !client.read_more(needed)) break;
-            has_read = has_moved = true;
+            has_read = has_progressed = true;
             continue;
         }
         // Small messages accumulate in the output buffer, and are sent with one system call.
         link.is_corked = true;
-        const bool goes_on = forward_message(session, link, *header);
+        const bool can_continue = forward_message(session, link, *header);
         link.is_corked = false;
-        if (!goes_on) break;
-        has_moved = true;
+        if (!can_continue) break;
+        has_progressed = true;
     }
     // Flush every connection, because a Sync may be queued on the others too. pump() sends any
     // remainder.
     for (const auto& each : session.lease().links) (void)each->flush();
-    return has_moved;
+    return has_progressed;
 }
 
 }  // namespace
 
 bool pump(connection_parts session, server_link& link)
 {
-    const auto& now = session.work().now;
+    const auto& progress = session.work().now;
     return pump_link(session, link, [&] {
-        return now.is_streaming() && link.output.size() < server_link::output_bytes_max &&
+        return progress.is_streaming() && link.output.size() < server_link::output_bytes_max &&
                forward_client(session, link);
     });
 }

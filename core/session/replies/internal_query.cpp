@@ -9,7 +9,7 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<bool> finish_internal(query_parts session, server_link& link, query_purpose why)
+task<bool> finish_internal(query_parts session, server_link& link, query_purpose purpose)
 {
     auto& client = session.client();
     auto& own = session.work().own;
@@ -18,8 +18,8 @@ task<bool> finish_internal(query_parts session, server_link& link, query_purpose
     own.error.reset();
     const auto began = client.home.loop.now();
     std::optional<runtime::deadline> grace;
-    bool goes_on = pump_internal(session, link);
-    while (goes_on && !link.ledger.is_idle()) {
+    bool can_continue = pump_internal(session, link);
+    while (can_continue && !link.ledger.is_idle()) {
         client.note(co_await client.wait());
         // A client that has gone is no reason to give up the connection.
         if (client.is_served && client.is_gone && !grace)
@@ -27,18 +27,18 @@ task<bool> finish_internal(query_parts session, server_link& link, query_purpose
                                  std::chrono::seconds{1});
         const bool is_late =
             client.is_served ? grace && grace->has_passed() : client.is_timed_out();
-        goes_on = !client.is_ending && !is_late && pump_internal(session, link);
+        can_continue = !client.is_ending && !is_late && pump_internal(session, link);
     }
-    if (!goes_on) link.residue.add(residue::broken);
-    session.cluster().counters.count_internal(why, client.home.loop.now() - began);
-    co_return goes_on && !own.has_failed;
+    if (!can_continue) link.residue.add(residue::broken);
+    session.cluster().counters.count_internal(purpose, client.home.loop.now() - began);
+    co_return can_continue && !own.has_failed;
 }
 
 task<bool> run_internal(query_parts session, server_link& link, std::string_view sql,
-                        query_purpose why)
+                        query_purpose purpose)
 {
     send_internal_query(session.home(), link, sql);
-    co_return co_await finish_internal(session, link, why);
+    co_return co_await finish_internal(session, link, purpose);
 }
 
 task<bool> run_state_query(query_parts session, server_link& link, std::string_view sql)

@@ -11,10 +11,10 @@ namespace pgtorii::core {
 
 /// Waits for all internal replies. Returns false if a query has failed or the connection is lost.
 runtime::task<bool> finish_internal(query_parts session, server_link& link,
-                                    query_purpose why = query_purpose::session_setup);
+                                    query_purpose purpose = query_purpose::session_setup);
 /// Runs a query and waits for its end.
 runtime::task<bool> run_internal(query_parts session, server_link& link, std::string_view sql,
-                                 query_purpose why = query_purpose::session_setup);
+                                 query_purpose purpose = query_purpose::session_setup);
 /// Runs a query of a session state check, unless its value has been fetched ahead.
 runtime::task<bool> run_state_query(query_parts session, server_link& link, std::string_view sql);
 

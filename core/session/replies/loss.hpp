@@ -27,12 +27,12 @@ enum class loss : std::uint8_t {
     failed,        ///< 08006: the statement has no answer, and has changed nothing.
 };
 
-constexpr loss loss_of(const loss_situation& now)
+constexpr loss loss_of(const loss_situation& situation)
 {
-    if (!now.is_main) return now.in_transaction ? loss::rolled_back : loss::failed;
-    if (now.is_bound || now.is_by_hand) return loss::session_ends;
-    if (now.may_be_committed) return loss::unknown;
-    return now.in_transaction ? loss::rolled_back : loss::failed;
+    if (!situation.is_main) return situation.in_transaction ? loss::rolled_back : loss::failed;
+    if (situation.is_bound || situation.is_by_hand) return loss::session_ends;
+    if (situation.may_be_committed) return loss::unknown;
+    return situation.in_transaction ? loss::rolled_back : loss::failed;
 }
 
 /// Returns the error for a transaction that was lost with its server.
@@ -45,20 +45,20 @@ inline protocol::pg_error rolled_back_error(int node)
 }
 
 /// Returns the error for a loss that the session survives, or that leaves a commit in doubt.
-inline protocol::pg_error error_of_loss(const loss_situation& now, int node)
+inline protocol::pg_error error_of_loss(const loss_situation& situation, int node)
 {
-    auto told = rolled_back_error(node);
-    if (now.may_be_committed && now.is_main) {
-        told.sqlstate = "08007";
-        told.detail =
+    auto error = rolled_back_error(node);
+    if (situation.may_be_committed && situation.is_main) {
+        error.sqlstate = "08007";
+        error.detail =
             "The statement was sent, but it is not known whether its transaction was committed.";
-        if (!now.why_unknown.empty()) told.detail.append(" ").append(now.why_unknown);
-        told.hint = {};
-    } else if (loss_of(now) == loss::failed) {
-        told.sqlstate = "08006";
-        told.detail = told.hint = {};
+        if (!situation.why_unknown.empty()) error.detail.append(" ").append(situation.why_unknown);
+        error.hint = {};
+    } else if (loss_of(situation) == loss::failed) {
+        error.sqlstate = "08006";
+        error.detail = error.hint = {};
     }
-    return told;
+    return error;
 }
 
 /// Returns PostgreSQL's error for a statement in a failed transaction.

@@ -34,16 +34,17 @@ void note_mark(unit_at_work& work, server_link& link, char type, std::span<const
 }  // namespace
 
 bool take_marked_reply(reply_parts session, server_link& link, std::span<const std::byte> message,
-                       const protocol::step& reply, bool is_clients)
+                       const protocol::step& reply, bool is_for_client)
 {
     auto& work = session.work();
     const auto header = *protocol::peek_header(message);
     const char type = header.type;
     note_mark(work, link, type, message.subspan(protocol::frame_header::size), reply);
     if (reply.tag == converted_tag && (type == '1' || type == '2' || type == 'n')) return false;
-    const auto told = is_clients ? protocol::as_text(message) : std::string_view{work.told_instead};
+    const auto parameter =
+        is_for_client ? protocol::as_text(message) : std::string_view{work.told_instead};
     const bool is_end = type == 'Z' && !reply.swallowed;
-    if (told.empty() && !is_end) return false;
+    if (parameter.empty() && !is_end) return false;
 
     // For a Query, CommandComplete follows the commit. Notices of the commit precede it, and an
     // error replaces it.
@@ -54,12 +55,12 @@ bool take_marked_reply(reply_parts session, server_link& link, std::span<const s
     }
     const bool is_urgent = is_end || type == 'E' || type == 'N' || work.now.wants_early_replies ||
                            work.now.is_open_ended() || message.size() < header.total();
-    (type == 'C' && !is_urgent ? work.held_completion : work.held_results) += told;
+    (type == 'C' && !is_urgent ? work.held_completion : work.held_results) += parameter;
     work.told_instead.clear();
     if (is_urgent || work.held_results.size() > held_results_max)
         send_results(session.client(), session.caching(), work);
     if (is_end) work.now.is_marked = false;
-    return is_clients;
+    return is_for_client;
 }
 
 void send_results_before_error(client& client, cache_state& caching, unit_at_work& work)

@@ -58,11 +58,11 @@ constexpr bool ends_hold(char type)
 
 /// Returns true if the client receives the notice.
 bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> body,
-               const protocol::step& reply, bool is_ours)
+               const protocol::step& reply, bool is_internal_reply)
 {
     const auto notice = protocol::read_error(body);
     if (signal_for_warning(client, work, notice, reply)) return false;
-    const bool is_internal = is_ours || work.own.is_at_work;
+    const bool is_internal = is_internal_reply || work.own.is_at_work;
     // Test the routine, because the message may be translated. This routine raises only warnings.
     if (notice.routine == "SyncRepWaitForLSN") {
         if (is_internal) {
@@ -103,27 +103,27 @@ void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
 
 /// Records the result type from a RowDescription or NoData.
 void note_described(unit_at_work& work, server_link& link, char type,
-                    std::span<const std::byte> body, const protocol::step& what)
+                    std::span<const std::byte> body, const protocol::step& reply)
 {
     using protocol::expected_kind;
-    if (what.kind != expected_kind::describe_statement &&
-        what.kind != expected_kind::describe_portal) {
+    if (reply.kind != expected_kind::describe_statement &&
+        reply.kind != expected_kind::describe_portal) {
         return;
     }
     const auto shape = [type, body] {
         return type == 'T' ? protocol::shape_of_row(body) : no_result_shape;
     };
-    if (what.tag == internal_tag) {
+    if (reply.tag == internal_tag) {
         work.own.shape = shape();
         return;
     }
-    work.described.answered(what.tag, [&](const prepared_ptr& statement) {
-        if (!statement || statement->name.empty() || what.swallowed) return;
+    work.described.answered(reply.tag, [&](const prepared_ptr& statement) {
+        if (!statement || statement->name.empty() || reply.swallowed) return;
         statement->shape = shape();
         statement->described_on = link.connected_at;
-        const auto there = link.statements.find(statement->link_name());
-        if (there != link.statements.end() && there->second.id == statement->id)
-            there->second.shape = statement->shape;
+        const auto entry = link.statements.find(statement->link_name());
+        if (entry != link.statements.end() && entry->second.id == statement->id)
+            entry->second.shape = statement->shape;
     });
 }
 
@@ -155,15 +155,15 @@ bool on_application_name(client& client, const lease& lease, unit_at_work& work,
     link.application_name = value;
     if (work.own.is_at_work || &link != lease.main_link()) return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
-    const auto now = is_reset ? client.start_name() : value;
-    if (now == client.application_name()) return false;
+    const auto new_name = is_reset ? client.start_name() : value;
+    if (new_name == client.application_name()) return false;
     if (is_reset) {
-        protocol::message_buffer told;
-        told.parameter_status("application_name", now);
-        work.told_instead.assign(reinterpret_cast<const char*>(told.bytes().data()),
-                                 told.bytes().size());
+        protocol::message_buffer replacement;
+        replacement.parameter_status("application_name", new_name);
+        work.told_instead.assign(reinterpret_cast<const char*>(replacement.bytes().data()),
+                                 replacement.bytes().size());
     }
-    client.set_application_name(now);
+    client.set_application_name(new_name);
     return !is_reset;
 }
 
@@ -180,11 +180,11 @@ bool on_notification(const client& client, unit_at_work& work, const server_link
     const auto shown = sender == link.backend_pid ? client.pid : link.backend_pid;
     const std::array number{std::byte(shown >> 24), std::byte(shown >> 16), std::byte(shown >> 8),
                             std::byte(shown)};
-    protocol::message_buffer told;
-    told.head('A', static_cast<std::uint32_t>(body.size() + 4));
-    told.raw(number).raw(body.subspan(number.size()));
-    work.told_instead.assign(reinterpret_cast<const char*>(told.bytes().data()),
-                             told.bytes().size());
+    protocol::message_buffer replacement;
+    replacement.head('A', static_cast<std::uint32_t>(body.size() + 4));
+    replacement.raw(number).raw(body.subspan(number.size()));
+    work.told_instead.assign(reinterpret_cast<const char*>(replacement.bytes().data()),
+                             replacement.bytes().size());
     return false;
 }
 
@@ -193,29 +193,30 @@ bool on_notification(const client& client, unit_at_work& work, const server_link
 bool on_parameter(reply_parts session, server_link& link, std::span<const std::byte> body,
                   const protocol::step& reply)
 {
-    const auto told = protocol::read_parameter_status(body);
-    if (!told) return false;
-    if (told->name == "application_name")
+    const auto parameter = protocol::read_parameter_status(body);
+    if (!parameter) return false;
+    if (parameter->name == "application_name")
         return on_application_name(session.client(), session.lease(), session.work(), link,
-                                   told->value, reply);
-    session.lease().note_role(link.node(), told->name, told->value);
+                                   parameter->value, reply);
+    session.lease().note_role(link.node(), parameter->name, parameter->value);
     // At any Sync, even an internal one, the server reports changes made by the client's
     // statements.
-    const bool is_ours = reply.swallowed && reply.kind != protocol::expected_kind::sync;
-    if (session.work().own.is_at_work || is_ours) return false;
-    session.client().note_parameter(told->name, told->value);
+    const bool is_internal_reply = reply.swallowed && reply.kind != protocol::expected_kind::sync;
+    if (session.work().own.is_at_work || is_internal_reply) return false;
+    session.client().note_parameter(parameter->name, parameter->value);
     session.transaction().require_primary();  // to report the value after the transaction
     session.work().commit.has_reported_parameter = true;
-    if (told->name == "TimeZone" || told->name == "DateStyle" || told->name == "IntervalStyle")
+    if (parameter->name == "TimeZone" || parameter->name == "DateStyle" ||
+        parameter->name == "IntervalStyle")
         note_text_setting_changed(session.record(), session.lease());
     const bool is_main = &link == session.lease().main_link();
-    const bool tells_role =
-        told->name == "in_hot_standby" || told->name == "default_transaction_read_only";
-    return is_main || !tells_role;
+    const bool reveals_standby =
+        parameter->name == "in_hot_standby" || parameter->name == "default_transaction_read_only";
+    return is_main || !reveals_standby;
 }
 
 /// Applies the effects of a completed statement to the session.
-void on_completed(reply_parts session, server_link& link, const protocol::step& what,
+void on_completed(reply_parts session, server_link& link, const protocol::step& reply,
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
@@ -234,7 +235,7 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
         else if (tag && *tag == "SELECT 1")  // not a portal that had already returned its row
             apply_assignments(session, assignments);
     };
-    if (what.kind == protocol::expected_kind::query || what.tag == converted_tag) {
+    if (reply.kind == protocol::expected_kind::query || reply.tag == converted_tag) {
         const auto index = work.now.statement_index++;
         if (!work.now.has_effects || !work.facts || index >= work.facts->statements.size()) return;
         const auto& facts = work.facts->statements[index];
@@ -245,7 +246,7 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
         apply(facts, text, facts.assignments);
         signal_for_query(session.client(), work, index, protocol::as_text(body));
     } else {
-        work.executes.answered(what.tag, [&](const prepared_ptr& statement) {
+        work.executes.answered(reply.tag, [&](const prepared_ptr& statement) {
             if (statement && statement->facts)
                 apply(statement->facts->first(), statement->text, statement->assignments());
             signal_for_portal(session.client(), work, statement, protocol::as_text(body));
@@ -265,9 +266,9 @@ bool on_ready(reply_parts session, server_link& link, char status)
         if (!each) return;
         // The name's content on the server is now unknown, so its next user closes it first. A
         // later message of the request may have adopted the entry for an identical statement.
-        const auto there = link.statements.find(each->link_name());
-        if (there != link.statements.end() && there->second.has_content_of(*each))
-            there->second = {.id = unknown_statement};
+        const auto entry = link.statements.find(each->link_name());
+        if (entry != link.statements.end() && entry->second.has_content_of(*each))
+            entry->second = {.id = unknown_statement};
     });
     work.parses.clear();
     if (status == 'E') work.portals.bring_back();
@@ -295,10 +296,10 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
               const protocol::step& reply)
 {
     auto& work = session.work();
-    const bool is_ours = reply.what == protocol::verdict::swallow || work.repair.is_due();
+    const bool is_internal_reply = reply.what == protocol::verdict::swallow || work.repair.is_due();
     switch (type) {
     case 'D':
-        if (!is_ours) return true;
+        if (!is_internal_reply) return true;
         note_internal_value(work, body);
         if (reply.tag == baseline_tag) {
             (void)link.catalog_counters.take(work.own.value, session.home().loop.now());
@@ -314,11 +315,11 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         link.note_unit_end(work.now.has_failed());
         // The custom settings of a request that follows an internal query are recorded, but not yet
         // defined.
-        if (is_ours && !link.ledger.is_idle() && !work.now.has_failed()) return false;
+        if (is_internal_reply && !link.ledger.is_idle() && !work.now.has_failed()) return false;
         if (work.now.has_failed())
             link.custom_names.doubt(link.names_before, session.record().custom_names);
         if (!(link.names_before == link.custom_names)) link.names_before = link.custom_names;
-        if (is_ours) return false;
+        if (is_internal_reply) return false;
         if (work.timer.has_sole())
             work.timer.record_sole(session.home().loop.now());
         else if (!work.timer.is_empty())
@@ -326,46 +327,50 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
         return on_ready(session, link, *status);
     }
     case 'C':
-        if (!is_ours) on_completed(session, link, reply, body);
-        return !is_ours && work.told_instead.empty();
+        if (!is_internal_reply) on_completed(session, link, reply, body);
+        return !is_internal_reply && work.told_instead.empty();
     case 'I':
-        if (!is_ours) on_completed(session, link, reply, {});
-        return !is_ours;
-    case 't': on_parameter_description(session, link, reply.tag, body); return !is_ours;
+        if (!is_internal_reply) on_completed(session, link, reply, {});
+        return !is_internal_reply;
+    case 't': on_parameter_description(session, link, reply.tag, body); return !is_internal_reply;
     case 'T':
-    case 'n': note_described(work, link, type, body, reply); return !is_ours;
+    case 'n': note_described(work, link, type, body, reply); return !is_internal_reply;
     case '1':
-        if (!is_ours) note_preparation(session.client(), work, statement_timer::part::parse);
-        work.parses.answered(reply.tag, [&](const prepared_ptr& made) {
-            if (!is_ours && made) session.record().prepared.add(made);
+        if (!is_internal_reply)
+            note_preparation(session.client(), work, statement_timer::part::parse);
+        work.parses.answered(reply.tag, [&](const prepared_ptr& parsed) {
+            if (!is_internal_reply && parsed) session.record().prepared.add(parsed);
         });
-        return !is_ours;
+        return !is_internal_reply;
     case '2':
-        if (!is_ours) note_preparation(session.client(), work, statement_timer::part::bind);
+        if (!is_internal_reply)
+            note_preparation(session.client(), work, statement_timer::part::bind);
         work.bound.answered(reply.tag, [&](const prepared_ptr& bound) {
             work.portals.note_answered('B', reply.tag);
-            if (!is_ours && bound) session.record().prepared.note_reading(bound);
+            if (!is_internal_reply && bound) session.record().prepared.note_reading(bound);
         });
-        return !is_ours;
+        return !is_internal_reply;
     case '3':
         work.closes.answered(reply.tag, [&](const prepared_ptr& closed) {
             work.portals.note_answered('C', reply.tag);
-            if (!is_ours && closed) note_closed(session.record(), session.lease(), *closed);
+            if (!is_internal_reply && closed)
+                note_closed(session.record(), session.lease(), *closed);
         });
-        return !is_ours;
+        return !is_internal_reply;
     case 's':
-        if (!is_ours) work.reads.note_result();
-        if (const auto* const fetch = is_ours ? nullptr : work.timer.next())
+        if (!is_internal_reply) work.reads.note_result();
+        if (const auto* const fetch = is_internal_reply ? nullptr : work.timer.next())
             note_completion(session.client(), work, fetch->rows);
         // With a limit of one row, set_config() has run although its statement never completes.
-        work.executes.answered(reply.tag, [&](const prepared_ptr& run) {
-            if (!is_ours && run && run->facts) apply_assignments(session, run->assignments());
-            signal_for_portal(session.client(), work, run, {});
+        work.executes.answered(reply.tag, [&](const prepared_ptr& executed) {
+            if (!is_internal_reply && executed && executed->facts)
+                apply_assignments(session, executed->assignments());
+            signal_for_portal(session.client(), work, executed, {});
         });
-        return !is_ours;
+        return !is_internal_reply;
     case 'E': return on_error(session, link, body, reply);
     case 'S': return on_parameter(session, link, body, reply);
-    case 'N': return on_notice(session.client(), work, body, reply, is_ours);
+    case 'N': return on_notice(session.client(), work, body, reply, is_internal_reply);
     case 'A':
         if (auto* const listener = session.lease().listener(); listener && listener->transfer) {
             listener->transfer->add(protocol::as_text(body));
@@ -375,9 +380,9 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
     case 'G':
         // COPY FROM STDIN: the client's data belongs to this request. An extended request needs
         // another Sync after it.
-        if (!is_ours && !link.ledger.has_copy_end()) work.now.begin_copy_in();
-        return !is_ours;
-    default: return !is_ours;
+        if (!is_internal_reply && !link.ledger.has_copy_end()) work.now.begin_copy_in();
+        return !is_internal_reply;
+    default: return !is_internal_reply;
     }
 }
 
@@ -415,16 +420,16 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
     auto& work = session.work();
     auto& client = session.client();
     std::size_t at = 0;
-    std::size_t run = 0;  // the bytes from here up to `at` are to be forwarded
+    std::size_t unsent_from = 0;  // the bytes from here up to `at` are to be forwarded
     if (link.skip_bytes > 0) {
         at = std::min(link.skip_bytes, bytes.size());
         link.skip_bytes -= at;
-        if (!link.skip_is_forwarded) run = at;
+        if (!link.skip_is_forwarded) unsent_from = at;
         if (auto& rows = work.own.rows; rows && !rows->empty())
             rows->back().append(protocol::as_text(bytes.first(at)));
         if (link.skip_bytes == 0 && client.has_held_notices()) {
-            pass(client, session.caching(), work, bytes.subspan(run, at - run));
-            run = at;
+            pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
+            unsent_from = at;
             client.is_in_message = false;
             client.release_notices();
             client.is_in_message = true;
@@ -433,17 +438,17 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
     const auto first = at;
     while (const auto header = protocol::peek_header(bytes.subspan(at))) {
         if (!protocol::is_possible(protocol::server_lengths, *header)) return std::nullopt;
-        const auto there = std::min(bytes.size() - at, header->total());
-        const bool is_whole = there == header->total();
+        const auto available = std::min(bytes.size() - at, header->total());
+        const bool is_whole = available == header->total();
         if (!is_whole && is_inspected(header->type)) {
-            if (header->total() <= seen_bytes_max || there < error_bytes_min) break;
+            if (header->total() <= seen_bytes_max || available < error_bytes_min) break;
         }
         if (!is_whole && header->total() <= held_row_bytes_max) break;
-        const auto body =
-            bytes.subspan(at + protocol::frame_header::size, there - protocol::frame_header::size);
+        const auto body = bytes.subspan(at + protocol::frame_header::size,
+                                        available - protocol::frame_header::size);
         const auto reply = link.ledger.on_message(header->type, body);
         if (reply.what == protocol::verdict::misfit) {
-            pass(client, session.caching(), work, bytes.subspan(run, at - run));
+            pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
             log_replies(client, work, link,
                         bytes.subspan(first, at + protocol::frame_header::size - first));
             client.log(
@@ -460,29 +465,29 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
             reply.what == protocol::verdict::forward)
             release_held(client, work);
         if (work.now.commit_wait.is_suspected() && reply.what == protocol::verdict::forward &&
-            judge_suspected_reply(session, bytes.subspan(run, at - run), bytes.subspan(at, there),
-                                  reply)) [[unlikely]]
-            run = at;
-        bool is_clients = header->type == 'D' && reply.what == protocol::verdict::forward
-                              ? true
-                              : on_reply(session, link, header->type, body, reply);
+            judge_suspected_reply(session, bytes.subspan(unsent_from, at - unsent_from),
+                                  bytes.subspan(at, available), reply)) [[unlikely]]
+            unsent_from = at;
+        bool is_for_client = header->type == 'D' && reply.what == protocol::verdict::forward
+                                 ? true
+                                 : on_reply(session, link, header->type, body, reply);
         if (work.now.is_marked) [[unlikely]] {
-            pass(client, session.caching(), work, bytes.subspan(run, at - run));
-            run = at + there;
-            is_clients =
-                take_marked_reply(session, link, bytes.subspan(at, there), reply, is_clients);
-        } else if (!is_clients) {
-            pass(client, session.caching(), work, bytes.subspan(run, at - run));
-            run = at + there;
+            pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
+            unsent_from = at + available;
+            is_for_client = take_marked_reply(session, link, bytes.subspan(at, available), reply,
+                                              is_for_client);
+        } else if (!is_for_client) {
+            pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
+            unsent_from = at + available;
             if (!work.told_instead.empty()) {
                 pass(client, session.caching(), work, std::as_bytes(std::span{work.told_instead}));
                 work.told_instead.clear();
             }
         }
-        at += there;
+        at += available;
         if (!is_whole) {
-            link.skip_bytes = header->total() - there;
-            link.skip_is_forwarded = is_clients;
+            link.skip_bytes = header->total() - available;
+            link.skip_is_forwarded = is_for_client;
             break;
         }
         if (header->type == 'Z' && is_between_requests(work, link)) break;
@@ -490,9 +495,10 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
     // Logging stays outside the loop, which runs for every row.
     if (client.settings->log_backend_messages == config::message_detail::none &&
         !client.has_held_notices())
-        pass(client, session.caching(), work, bytes.subspan(run, at - run));
+        pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
     else
-        pass_and_log(client, session.caching(), work, link, bytes.subspan(run, at - run),
+        pass_and_log(client, session.caching(), work, link,
+                     bytes.subspan(unsent_from, at - unsent_from),
                      bytes.subspan(first, at - first));
     return at;
 }
@@ -542,13 +548,13 @@ bool reply_reader::read(server_link& link) const
     const auto scratch = session.home().loop.scratch();
     const auto carried = link.carry.size();
     if (carried > 0) std::ranges::copy(link.carry, scratch.begin());
-    const auto got = link.transport.read(scratch.subspan(carried));
-    if (got.has_error()) return false;
-    if (*got == 0) return true;
-    if (!client.is_served) session.work->drained_bytes += *got;
+    const auto bytes_read = link.transport.read(scratch.subspan(carried));
+    if (bytes_read.has_error()) return false;
+    if (*bytes_read == 0) return true;
+    if (!client.is_served) session.work->drained_bytes += *bytes_read;
     if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
     link.carry.clear();
-    const auto bytes = std::span<const std::byte>{scratch}.first(carried + *got);
+    const auto bytes = std::span<const std::byte>{scratch}.first(carried + *bytes_read);
     client.is_in_message = true;
     const auto used = scan_replies(session, link, bytes);
     client.is_in_message = session.lease.is_message_under_way();
@@ -569,9 +575,9 @@ bool pump_replies(query_parts session, server_link& link)
 bool pump_internal(query_parts session, server_link& link)
 {
     session.work().own.is_at_work = true;
-    const bool goes_on = pump_replies(session, link);
+    const bool can_continue = pump_replies(session, link);
     session.work().own.is_at_work = false;
-    return goes_on;
+    return can_continue;
 }
 
 }  // namespace pgtorii::core

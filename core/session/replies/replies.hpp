@@ -20,14 +20,14 @@ bool pump_link(query_parts session, server_link& link, Feed feed)
     if (link.residue.has(residue::lost) || session.lease().is_dead(link)) return false;
     for (int round = 0;; ++round) {
         if (!link.flush()) return false;
-        bool has_moved = feed();
+        bool has_progressed = feed();
         client.flush();
         const bool takes_replies = client.output.is_empty() || work.own.is_at_work;
         if (takes_replies && link.transport.is_readable()) {
             if (!session.replies().read(link)) return false;
-            has_moved = true;
+            has_progressed = true;
         }
-        if (!has_moved || (link.ledger.is_idle() && !work.now.is_open_ended())) return true;
+        if (!has_progressed || (link.ledger.is_idle() && !work.now.is_open_ended())) return true;
         if (round == read_count_max) {
             client.events.yield(event_link_in);
             return true;

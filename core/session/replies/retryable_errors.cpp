@@ -37,31 +37,31 @@ void remember_refused(const client& client, const session_record& record, const 
 /// and CLOSE are routed there, not WHERE CURRENT OF or functions that take a cursor name. The
 /// cursor's query goes to the primary from now on, and the client gets a retryable error.
 void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
-                              const server_link& link, const protocol::error_fields& said)
+                              const server_link& link, const protocol::error_fields& fields)
 {
     const auto away = work.portals.statements_away(link.node());
     if (away.empty() || client.settings->repair_memory_size == 0) return;
     constexpr std::size_t whole_name_bytes_max = 59;  // a longer name may have been truncated
-    const auto name = last_quoted(said.message.value_or(""));
+    const auto name = last_quoted(fields.message.value_or(""));
     if (name && name->size() <= whole_name_bytes_max && !work.portals.find(*name)) return;
     remember_writes(client, record, away);
     report_as_retryable(
-        client, work, said,
+        client, work, fields,
         "A cursor that was opened with the extended query protocol is on a standby.",
         "Retry the transaction. Its cursor will then be opened on the primary.");
 }
 
 }  // namespace
 
-void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& said,
+void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& fields,
                          std::string_view detail, std::string_view hint)
 {
-    auto told = said.to_error();
-    told.sqlstate = "40001";
-    told.detail = detail;
-    told.hint = hint;
-    work.tell_instead(told);
-    client.note_error(told.sqlstate);
+    auto error = fields.to_error();
+    error.sqlstate = "40001";
+    error.detail = detail;
+    error.hint = hint;
+    work.tell_instead(error);
+    client.note_error(error.sqlstate);
 }
 
 void remember_interrupted_fetch(const client& client, const session_record& record,
@@ -73,43 +73,44 @@ void remember_interrupted_fetch(const client& client, const session_record& reco
 }
 
 void report_standby_error(client& client, const session_record& record, unit_at_work& work,
-                          const protocol::error_fields& said, const prepared_ptr* statement)
+                          const protocol::error_fields& fields, const prepared_ptr* statement)
 {
-    const auto kind = classify_standby_error(said.sqlstate.value_or(""), said.routine.value_or(""));
+    const auto kind =
+        classify_standby_error(fields.sqlstate.value_or(""), fields.routine.value_or(""));
     if (kind == standby_error::conflict) remember_interrupted_fetch(client, record, work);
-    if (kind == standby_error::none || said.sqlstate == "40001" ||
-        said.routine == "exec_stmt_raise")
+    if (kind == standby_error::none || fields.sqlstate == "40001" ||
+        fields.routine == "exec_stmt_raise")
         return;
     if (kind == standby_error::conflict) {
-        return report_as_retryable(client, work, said,
+        return report_as_retryable(client, work, fields,
                                    "The statement conflicted with recovery on a standby.",
                                    "Retry the transaction.");
     }
     const bool would_fail_again =
         client.settings->repair_bytes_max == 0 || client.settings->repair_memory_size == 0 ||
-        (record.tracker.is_read_only() && said.routine == "PreventCommandIfReadOnly");
+        (record.tracker.is_read_only() && fields.routine == "PreventCommandIfReadOnly");
     if (would_fail_again) return;
     remember_refused(client, record, work, statement);
-    report_as_retryable(client, work, said,
+    report_as_retryable(client, work, fields,
                         fmt::format("A standby refused the statement with SQLSTATE {}.",
-                                    said.sqlstate.value_or("")),
+                                    fields.sqlstate.value_or("")),
                         "Retry the transaction. The statement will then run on the primary.");
 }
 
 void report_missing_portal(client& client, const session_record& record, unit_at_work& work,
-                           const server_link& primary, const protocol::error_fields& said)
+                           const server_link& primary, const protocol::error_fields& fields)
 {
     const auto lost = work.portals.lost_statements(!work.now.is_query());
-    if (lost.empty()) return report_cursor_on_standby(client, record, work, primary, said);
+    if (lost.empty()) return report_cursor_on_standby(client, record, work, primary, fields);
     const auto& loss = work.portals.last_loss();
     // On a standby, a long export would meet the same conflict at each retry.
     if (loss.is_recovery_conflict) remember_writes(client, record, lost);
-    auto told = rolled_back_error(loss.node);
-    told.message = fmt::format("portal on server {} was lost", loss.node);
-    told.detail = loss.cause.empty() ? "The transaction has moved to another server connection."
-                                     : fmt::format("The server reported: {}.", loss.cause);
-    work.tell_instead(told);
-    client.note_error(told.sqlstate);
+    auto error = rolled_back_error(loss.node);
+    error.message = fmt::format("portal on server {} was lost", loss.node);
+    error.detail = loss.cause.empty() ? "The transaction has moved to another server connection."
+                                      : fmt::format("The server reported: {}.", loss.cause);
+    work.tell_instead(error);
+    client.note_error(error.sqlstate);
 }
 
 std::optional<std::string_view> last_quoted(std::string_view message)

@@ -22,13 +22,13 @@ namespace {
 /// empty string if the name does not occur.
 std::string with_own_name(std::span<const std::byte> error, const prepared_statement& statement)
 {
-    std::string told{reinterpret_cast<const char*>(error.data()), error.size()};
-    const auto at = told.find(statement.shared_name);
+    std::string rewritten{reinterpret_cast<const char*>(error.data()), error.size()};
+    const auto at = rewritten.find(statement.shared_name);
     if (statement.shared_name.empty() || at == std::string::npos) return {};
-    told.replace(at, statement.shared_name.size(), statement.name);
+    rewritten.replace(at, statement.shared_name.size(), statement.name);
     protocol::message_buffer out;
-    out.head('E', static_cast<std::uint32_t>(told.size() + 4));
-    out.raw(std::as_bytes(std::span{told}));
+    out.head('E', static_cast<std::uint32_t>(rewritten.size() + 4));
+    out.raw(std::as_bytes(std::span{rewritten}));
     return {reinterpret_cast<const char*>(out.bytes().data()), out.size()};
 }
 
@@ -40,25 +40,25 @@ const prepared_ptr* subject_of(unit_at_work& work, const protocol::step& reply)
 }
 
 /// Handles a FATAL error of a server. Returns true to forward it to the client.
-bool on_end(reply_parts session, server_link& link, const protocol::error_fields& said)
+bool on_end(reply_parts session, server_link& link, const protocol::error_fields& fields)
 {
     link.residue.add(residue::closing);  // the server would not read a Terminate
     const bool is_main = &link == session.lease().main_link();
     // These codes may mean a shutdown, or the end of only this connection: see lose_link().
-    const bool is_unclear = said.sqlstate == "57P01" || said.sqlstate == "57P02";
+    const bool is_unclear = fields.sqlstate == "57P01" || fields.sqlstate == "57P02";
     if (is_unclear) session.cluster().report_shutdown(link.node());
     // transaction_timeout on any server ends the session. A standby's idle timeouts do not, because
     // the session may have been busy on another server.
     const bool ends_session =
-        is_main ? !is_unclear : said.sqlstate == "25P04" && !session.work().repair.is_due();
+        is_main ? !is_unclear : fields.sqlstate == "25P04" && !session.work().repair.is_due();
     if (ends_session && !session.work().own.is_at_work && session.transaction().is_in_unit()) {
         if (session.work().repair.may_run_again()) release_held(session.client(), session.work());
         session.client().has_said_goodbye = true;
-        session.client().note_error(said.sqlstate.value_or(""));
+        session.client().note_error(fields.sqlstate.value_or(""));
         return true;
     }
     // The session either survives the loss, or reports it later.
-    session.work().lost_error = std::make_unique<protocol::pg_error>(said.to_error());
+    session.work().lost_error = std::make_unique<protocol::pg_error>(fields.to_error());
     return false;
 }
 
@@ -95,37 +95,37 @@ void note_names_before_failure(reply_parts session, const protocol::step& reply,
 /// Handles a mark query that has failed because its privilege was revoked or its prepared statement
 /// was dropped.
 void report_refused_mark(client& client, unit_at_work& work, server_link& link,
-                         const protocol::error_fields& said)
+                         const protocol::error_fields& fields)
 {
     link.run.reset();
     link.doubt_mark_statement();
-    report_as_retryable(client, work, said,
+    report_as_retryable(client, work, fields,
                         "The error is from a statement that pgtorii added for resolve_commits.",
                         "Run the transaction again.");
 }
 
-void report_refused_signal(client& client, unit_at_work& work, const protocol::error_fields& said)
+void report_refused_signal(client& client, unit_at_work& work, const protocol::error_fields& fields)
 {
-    const auto refusal = signal_refusal(said.message.value_or(""));
+    const auto refusal = signal_refusal(fields.message.value_or(""));
     if (!refusal) return;
     work.tell_instead(*refusal);
     client.note_error(refusal->sqlstate);
 }
 
 void on_refusal_of_primary(client& client, const session_record& record, unit_at_work& work,
-                           const server_link& link, const protocol::error_fields& said)
+                           const server_link& link, const protocol::error_fields& fields)
 {
     // The supposed primary may be in recovery, so probe it. The cause may also be a write that the
     // text does not show.
-    if (said.sqlstate == "25006") client.cluster().report_trouble(link.node());
-    if (said.sqlstate == "53100") client.cluster().report_disk_full(link.node());
-    if (said.sqlstate != "34000") return;
+    if (fields.sqlstate == "25006") client.cluster().report_trouble(link.node());
+    if (fields.sqlstate == "53100") client.cluster().report_disk_full(link.node());
+    if (fields.sqlstate != "34000") return;
     if (work.refuses_portal && link.status == 'E' && !work.now.is_query()) {
         const auto refusal = failed_transaction_error();
         work.tell_instead(refusal);
         return client.note_error(refusal.sqlstate);
     }
-    report_missing_portal(client, record, work, link, said);
+    report_missing_portal(client, record, work, link, fields);
 }
 
 /// Returns true if the server has rejected a whole transaction while it parsed the first statement.
@@ -164,7 +164,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
               const protocol::step& reply)
 {
     auto& work = session.work();
-    const bool is_ours = reply.what == protocol::verdict::swallow;
+    const bool is_internal_reply = reply.what == protocol::verdict::swallow;
     const auto fields = protocol::read_error(body);
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
@@ -179,9 +179,10 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         session.client().wants_cancel |= code == "57014";
         return false;
     }
-    const bool is_brought = reply.tag == replay_tag || reply.tag == mark_tag ||
-                            reply.tag == baseline_tag || (prepares && reply.tag != internal_tag);
-    if (is_ours && !is_brought) {
+    const bool is_reported_to_client = reply.tag == replay_tag || reply.tag == mark_tag ||
+                                       reply.tag == baseline_tag ||
+                                       (prepares && reply.tag != internal_tag);
+    if (is_internal_reply && !is_reported_to_client) {
         work.own.has_failed = true;
         work.own.value = fields.message.value_or(std::string_view{});
         work.own.error = std::make_unique<protocol::pg_error>(fields.to_error());
@@ -190,7 +191,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     if (reply.is_fatal) return on_end(session, link, fields);
     if (work.repair.is_due_by(code, fields.routine.value_or(""))) return false;
     if (work.repair.may_run_again()) release_held(session.client(), work);
-    if (reply.kind == protocol::expected_kind::parse && !is_ours) {
+    if (reply.kind == protocol::expected_kind::parse && !is_internal_reply) {
         const auto* const refused = work.parses.find(reply.tag);
         if (refused && *refused && (*refused)->name.empty())
             session.record().prepared.remove(std::string{});

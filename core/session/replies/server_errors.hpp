@@ -11,6 +11,6 @@ namespace pgtorii::core {
 /// Applies a server's error to the session. Returns true if the client receives it unchanged.
 /// Otherwise the client receives unit_at_work::told_instead, if that is set.
 bool on_error(reply_parts session, server_link& link, std::span<const std::byte> body,
-              const protocol::step& what);
+              const protocol::step& reply);
 
 }  // namespace pgtorii::core

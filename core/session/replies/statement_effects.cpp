@@ -37,14 +37,15 @@ void note_setting(reply_parts session, routing::setting_change change, std::stri
     if (change == setting_change::set && is_of_identity(name))
         session.effects().note_unconfirmed_names();  // for bind_roles()
     auto& work = session.work();
-    auto& now = work.now;
-    now.settings_changed = true;
+    auto& progress = work.now;
+    progress.settings_changed = true;
     work.reads.note_setting(name);
     const bool is_name = name == "application_name";
     if (change == setting_change::set || change == setting_change::set_local) {
-        now.name_is_reset = now.name_is_reset && !is_name;
+        progress.name_is_reset = progress.name_is_reset && !is_name;
     } else {
-        now.name_is_reset = now.name_is_reset || is_name || change != setting_change::reset;
+        progress.name_is_reset =
+            progress.name_is_reset || is_name || change != setting_change::reset;
     }
 }
 
@@ -140,10 +141,10 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
     // No effect check would report that the block has changed a role.
     if (tag == "DO" && !session.client().catalog().is_relied_on())
         session.effects().catalog.add_ddl(routing::ddl_scope::cluster, 0);
-    const bool may_tell_names = facts.change != routing::setting_change::none ||
-                                facts.calls_set_config || facts.effects_unknown ||
-                                facts.kind == statement_kind::execute;
-    if (may_tell_names) {
+    const bool may_define_settings = facts.change != routing::setting_change::none ||
+                                     facts.calls_set_config || facts.effects_unknown ||
+                                     facts.kind == statement_kind::execute;
+    if (may_define_settings) {
         for_each_part(record, work, facts, [&](const auto& each) {
             if (each.told_settings.empty())  // else see confirm_names()
                 record.custom_names.add(each, session.client().identity());

@@ -60,13 +60,13 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
     // The server parses a whole Query first, so after a change of syntax or encoding each statement
     // needs its own Query.
     const bool is_one_query = !record.settings.transaction_changes_parsing();
-    bool goes_on = true;
+    bool can_continue = true;
     std::string sql;
     for (const auto& each : statements) {
         // The previous statement may end with a comment.
         sql.append(sql.empty() ? "" : "\n;").append(each);
         if (is_one_query && &each != &statements.back()) continue;
-        goes_on = goes_on && co_await run_internal(session, link, sql);
+        can_continue = can_continue && co_await run_internal(session, link, sql);
         sql.clear();
     }
     if (is_standby && link.status != 'I')
@@ -74,7 +74,7 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
     else
         link.residue.remove(residue::read_transaction);
     if (record.settings.has_uncommitted()) link.custom_names.add_known(record.custom_names);
-    if (!goes_on || link.status == 'I') co_return false;
+    if (!can_continue || link.status == 'I') co_return false;
 
     link.transaction_settings = record.settings.transaction_change_count();
     if (is_standby && link.transaction_settings > 0) {

@@ -17,27 +17,27 @@ std::size_t statement_bytes_max(const config::settings& limits)
         std::max(limits.analyze_bytes_max, limits.long_statement_size_max));
 }
 
-std::size_t client_stream::wanted_bytes(std::size_t present, const config::settings& limits)
+std::size_t client_stream::wanted_bytes(std::size_t buffered, const config::settings& limits)
 {
     auto limit = whole_bytes_max(limits);
-    if (present >= limit) limit += statement_bytes_max(limits);  // for a long Parse
-    return std::min(std::max(2 * present, runtime::worker::buffer_bytes), limit);
+    if (buffered >= limit) limit += statement_bytes_max(limits);  // for a long Parse
+    return std::min(std::max(2 * buffered, runtime::worker::buffer_bytes), limit);
 }
 
-client_stream::step client_stream::next(std::span<const std::byte> present,
+client_stream::step client_stream::next(std::span<const std::byte> buffered,
                                         const config::settings& limits, bool is_in_unit)
 {
     using enum step::kind;
     always_assert(passing_ == 0);
-    if (const auto count = take_dropped(present.size()))
+    if (const auto count = take_dropped(buffered.size()))
         return {.what = step::kind::drop, .bytes = count};
-    const auto header = protocol::peek_header(present);
-    if (!header) return {.what = wait, .bytes = present.size() + 1};
+    const auto header = protocol::peek_header(buffered);
+    if (!header) return {.what = wait, .bytes = buffered.size() + 1};
     if (check_message_size(*header, limits.message_size_max)) return {.what = refuse};
     const auto total = header->total();
     const auto drop_message = [&]() -> step {
         this->drop(total);
-        return {.what = step::kind::drop, .bytes = take_dropped(present.size())};
+        return {.what = step::kind::drop, .bytes = take_dropped(buffered.size())};
     };
     if (header->type == 'X') return {.what = serve, .found = {.type = unit::kind::terminate}};
     if (drops_until_sync_) {
@@ -47,13 +47,13 @@ client_stream::step client_stream::next(std::span<const std::byte> present,
     }
     switch (header->type) {
     case 'Q': {
-        if (present.size() >= total)
+        if (buffered.size() >= total)
             return {.what = serve, .found = {.type = unit::kind::query, .bytes = total}};
         const auto whole_max = statement_bytes_max(limits) + 6;
         const auto wanted = total > whole_max ? std::min(total, head_bytes_max) : total;
-        if (present.size() < wanted) return {.what = wait, .bytes = wanted};
+        if (buffered.size() < wanted) return {.what = wait, .bytes = wanted};
         return {.what = serve,
-                .found = {.type = unit::kind::query, .bytes = present.size(), .is_whole = false}};
+                .found = {.type = unit::kind::query, .bytes = buffered.size(), .is_whole = false}};
     }
     case 'd':
     case 'c':
@@ -61,9 +61,9 @@ client_stream::step client_stream::next(std::span<const std::byte> present,
     case 'p': return {.what = refuse};
     default: break;
     }
-    const auto found = next_extended(present, limits, is_in_unit);
+    const auto found = next_extended(buffered, limits, is_in_unit);
     if (found.type != unit::kind::none) return {.what = serve, .found = found};
-    return {.what = wait, .bytes = wanted_bytes(present.size(), limits)};
+    return {.what = wait, .bytes = wanted_bytes(buffered.size(), limits)};
 }
 
 constexpr bool is_of_extended(char type)
@@ -83,7 +83,7 @@ constexpr bool is_of_extended(char type)
 
 /// Returns the messages up to a Sync or a Flush. A request that exceeds the buffer limit is
 /// streamed to the primary.
-unit client_stream::next_extended(std::span<const std::byte> present,
+unit client_stream::next_extended(std::span<const std::byte> buffered,
                                   const config::settings& limits, bool is_in_unit)
 {
     const auto is_refused = [&limits](protocol::frame_header header) {
@@ -96,13 +96,14 @@ unit client_stream::next_extended(std::span<const std::byte> present,
     // One long Parse does not count against the limit. The next scan has to find it again.
     std::size_t long_bytes = 0;
     std::size_t long_at = 0;
-    while (const auto header = protocol::peek_header(present.subspan(at))) {
+    while (const auto header = protocol::peek_header(buffered.subspan(at))) {
         is_broken = is_refused(*header);  // reported when it becomes the first message
         if (is_broken) break;
         // A Query inside an extended request is analyzed only when it is complete.
-        const bool is_coming = header->type == 'Q' && at == 0 && present.size() < header->total() &&
-                               header->total() <= whole_max;
-        if (is_coming) break;
+        const bool is_partial_query = header->type == 'Q' && at == 0 &&
+                                      buffered.size() < header->total() &&
+                                      header->total() <= whole_max;
+        if (is_partial_query) break;
         if (!is_of_extended(header->type))
             return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
         if (header->total() > whole_max && header->type == 'P' && long_bytes == 0 &&
@@ -110,7 +111,7 @@ unit client_stream::next_extended(std::span<const std::byte> present,
             long_bytes = header->total();
             long_at = at;
         }
-        if (present.size() - at < header->total()) break;
+        if (buffered.size() - at < header->total()) break;
         at += header->total();
         if (header->type != 'S' && header->type != 'F' && header->type != 'H') continue;
         const bool is_call = header->type == 'F' && at == header->total() && !is_in_unit;
@@ -118,9 +119,9 @@ unit client_stream::next_extended(std::span<const std::byte> present,
                 .bytes = at,
                 .has_end = header->type != 'H'};
     }
-    if (is_pausing && at > 0 && at == present.size())
+    if (is_pausing && at > 0 && at == buffered.size())
         return {.type = unit::kind::extended, .bytes = at, .has_end = false};
-    if (is_broken || present.size() >= whole_max + long_bytes)
+    if (is_broken || buffered.size() >= whole_max + long_bytes)
         return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
     scanned_ = static_cast<std::uint32_t>(long_bytes > 0 ? long_at : at);
     return {};

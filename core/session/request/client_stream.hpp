@@ -57,16 +57,17 @@ public:
         unit found{};
     };
 
-    /// `present` is all buffered input. `is_in_unit` means that an extended request is in progress.
-    step next(std::span<const std::byte> present, const config::settings& limits, bool is_in_unit);
+    /// `buffered` is all buffered input. `is_in_unit` means that an extended request is in
+    /// progress.
+    step next(std::span<const std::byte> buffered, const config::settings& limits, bool is_in_unit);
     /// Works like next() for extended-protocol messages. The type `none` means that more input is
     /// needed.
-    unit next_extended(std::span<const std::byte> present, const config::settings& limits,
+    unit next_extended(std::span<const std::byte> buffered, const config::settings& limits,
                        bool is_in_unit);
     /// Returns how many bytes to read in total after next_extended() has returned `none`.
-    static std::size_t wanted_bytes(std::size_t present, const config::settings& limits);
+    static std::size_t wanted_bytes(std::size_t buffered, const config::settings& limits);
     /// Returns true if the input consists of complete messages of an unfinished request.
-    bool has_begun_unit(std::size_t present) const { return scanned_ > 0 && scanned_ == present; }
+    bool has_begun_unit(std::size_t buffered) const { return scanned_ > 0 && scanned_ == buffered; }
     /// A client that pauses may be waiting for an error, so the messages received so far become a
     /// segment.
     void note_pause(bool is_pausing) { is_pausing_ = is_pausing; }
@@ -79,9 +80,9 @@ public:
         scanned_ = 0;
     }
     /// Returns how many of the buffered bytes the caller must discard now.
-    std::size_t take_dropped(std::size_t present)
+    std::size_t take_dropped(std::size_t buffered)
     {
-        const auto count = std::min<std::size_t>(dropping_, present);
+        const auto count = std::min<std::size_t>(dropping_, buffered);
         dropping_ -= static_cast<std::uint32_t>(count);
         return count;
     }

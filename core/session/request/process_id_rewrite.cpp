@@ -157,10 +157,10 @@ rewritten_statement rewrite_process_ids(std::string_view sql, const routing::pro
 
 std::optional<protocol::pg_error> signal_refusal(std::string_view message)
 {
-    const auto says = [message](std::string_view text) {
+    const auto contains = [message](std::string_view text) {
         return message.find(fmt::format("pgtorii: {}", text)) != std::string_view::npos;
     };
-    if (says(ambiguous_id)) {
+    if (contains(ambiguous_id)) {
         return protocol::pg_error{
             .sqlstate = "55000",
             .message = std::string{ambiguous_id},
@@ -168,10 +168,10 @@ std::optional<protocol::pg_error> signal_refusal(std::string_view message)
                       "another server.",
             .hint = "Use the session ID, or select the process from pg_stat_activity."};
     }
-    if (!says(cancel_denied) && !says(terminate_denied)) return std::nullopt;
+    if (!contains(cancel_denied) && !contains(terminate_denied)) return std::nullopt;
     return protocol::pg_error{
         .sqlstate = "42501",
-        .message = std::string{says(cancel_denied) ? cancel_denied : terminate_denied},
+        .message = std::string{contains(cancel_denied) ? cancel_denied : terminate_denied},
         .detail = "This needs the privileges of the session's role or of \"pg_signal_backend\". "
                   "Only a superuser may signal the session of a superuser."};
 }

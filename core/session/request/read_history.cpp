@@ -14,16 +14,16 @@ void read_history::completed(const routing::statement_facts& facts)
     if (facts.changes_default_isolation) return note_effect();
     if (facts.kind == savepoint) {
         constexpr std::size_t savepoint_count_max = 64;
-        const auto needs_care = [](char each) { return each == '"' || routing::is_high(each); };
+        const auto needs_escaping = [](char each) { return each == '"' || routing::is_high(each); };
         if (savepoints_.size() == savepoint_count_max ||
-            std::ranges::any_of(facts.name, needs_care))
+            std::ranges::any_of(facts.name, needs_escaping))
             return note_effect();
         savepoints_.push_back(facts.name);
     } else if (facts.kind == release_savepoint || facts.kind == rollback_to_savepoint) {
         const auto named = std::find(savepoints_.rbegin(), savepoints_.rend(), facts.name);
         if (named == savepoints_.rend()) return note_effect();
-        const auto behind = named.base();
-        savepoints_.erase(facts.kind == release_savepoint ? std::prev(behind) : behind,
+        const auto after = named.base();
+        savepoints_.erase(facts.kind == release_savepoint ? std::prev(after) : after,
                           savepoints_.end());
     } else if (facts.kind == commit || facts.kind == rollback) {
         savepoints_.clear();

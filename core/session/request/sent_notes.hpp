@@ -22,18 +22,18 @@ public:
 
     /// Returns null if the tag is unknown or already answered. The pointer is valid until the next
     /// add().
-    Note* find(std::uint32_t number)
+    Note* find(std::uint32_t tag)
     {
-        const auto index = index_of(number);
+        const auto index = index_of(tag);
         return index < notes_.size() ? &notes_[index] : nullptr;
     }
 
     /// Removes the entry with this tag and all earlier ones. Calls `visit` with that entry first,
     /// if it exists.
     template <class Visit>
-    void answered(std::uint32_t number, Visit visit)
+    void answered(std::uint32_t tag, Visit visit)
     {
-        const auto index = index_of(number);
+        const auto index = index_of(tag);
         if (index >= notes_.size()) return;
         visit(std::as_const(notes_[index]));
         if (index + 1 == notes_.size()) {
@@ -46,9 +46,9 @@ public:
         if (begin_ >= move_count_min && begin_ > notes_.size() / 2) forget_first(begin_);
     }
 
-    void answered(std::uint32_t number)
+    void answered(std::uint32_t tag)
     {
-        answered(number, [](const Note&) {});
+        answered(tag, [](const Note&) {});
     }
 
     /// Calls `visit` with each unanswered entry, the oldest first.
@@ -81,10 +81,10 @@ private:
         return static_cast<std::uint32_t>((first_ + index) % number_max) + 1;
     }
     /// Returns an index past the end if no entry has this tag.
-    std::size_t index_of(std::uint32_t number) const
+    std::size_t index_of(std::uint32_t tag) const
     {
-        if (number == 0 || number > number_max) return notes_.size();
-        const std::size_t before = number - 1;
+        if (tag == 0 || tag > number_max) return notes_.size();
+        const std::size_t before = tag - 1;
         const auto index = before >= first_ ? before - first_ : before + number_max - first_;
         return index < begin_ ? notes_.size() : index;
     }

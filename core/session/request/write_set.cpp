@@ -4,16 +4,16 @@
 
 namespace pgtorii::core {
 
-void write_set::add(ha::causal_board& board, std::size_t database, const routing::verdict& found)
+void write_set::add(ha::causal_board& board, std::size_t database, const routing::verdict& verdict)
 {
-    const bool may_run_ddl = found.catalog != routing::catalog_effect::none;
+    const bool may_run_ddl = verdict.catalog != routing::catalog_effect::none;
     if (may_run_ddl && !ddl_) {
         board.begin_ddl();
         ddl_.reset(&board);
     }
-    has_all_ |= may_run_ddl || found.writes > routing::extent::tables;
-    if (has_all_ || found.writes == routing::extent::nothing) return;
-    for (const auto table : found.written_keys.all()) {
+    has_all_ |= may_run_ddl || verdict.writes > routing::extent::tables;
+    if (has_all_ || verdict.writes == routing::extent::nothing) return;
+    for (const auto table : verdict.written_keys.all()) {
         const auto bucket =
             static_cast<std::uint16_t>(ha::causal_board::bucket_of(database, table));
         const auto at = std::ranges::lower_bound(buckets_, bucket);

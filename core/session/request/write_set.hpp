@@ -16,7 +16,7 @@ public:
     /// Records a statement that is about to be sent. `database` is the hash of its database's name.
     /// If the statement may run DDL, every session's writes are treated as writes to all tables
     /// until clear().
-    void add(ha::causal_board& board, std::size_t database, const routing::verdict& found);
+    void add(ha::causal_board& board, std::size_t database, const routing::verdict& verdict);
     void add_all() { has_all_ = true; }
     bool is_empty() const { return !has_all_ && buckets_.empty(); }
     /// Returns the ticket of a commit that has happened, or may have.

@@ -59,8 +59,9 @@ bool may_change_node(route_parts session)
     const auto& settings = *session.client().settings;
     // A session that keeps to one node relies on never seeing older data than before.
     if (has_fixed_node(settings) && settings.causal_reads < config::causality::global) return false;
-    const auto* const wish = redirect_of(session.client());
-    return joined_standby(session) < 0 && (!wish || wish->target != config::redirect_target::node);
+    const auto* const redirect = redirect_of(session.client());
+    return joined_standby(session) < 0 &&
+           (!redirect || redirect->target != config::redirect_target::node);
 }
 
 /// Draws two nodes by weight. The second wins only if it is less busy, so the weights apply to idle
@@ -70,22 +71,23 @@ int choose_least_busy(route_parts session)
     auto& home = session.home();
     auto& cluster = session.cluster();
     const auto& view = *cluster.view;
-    const auto* const wish = redirect_of(session.client());
+    const auto* const redirect = redirect_of(session.client());
     const std::uint64_t key = home.random();
     auto excluded =
         unfit_nodes(session) | routing::nodes_where(view, [&](const ha::node_view& node) {
             return node.id != view.primary && session.client().rules()->is_late(node);
         });
-    const int first = routing::choose_node_by_key(view, wish, key, excluded);
-    if (first < 0 || (wish && wish->target != config::redirect_target::standby)) return first;
+    const int first = routing::choose_node_by_key(view, redirect, key, excluded);
+    if (first < 0 || (redirect && redirect->target != config::redirect_target::standby))
+        return first;
     excluded.set(static_cast<std::size_t>(first));
-    const int second = routing::choose_node_by_key(view, wish, key, excluded);
+    const int second = routing::choose_node_by_key(view, redirect, key, excluded);
     const auto weight_of = [&view](int node) {
         return view.nodes[static_cast<std::size_t>(node)].weight;
     };
     // Without a second candidate, the choice falls back to the primary.
     if (excluded[static_cast<std::size_t>(second)] || weight_of(second) <= 0 ||
-        (wish && second == view.primary))
+        (redirect && second == view.primary))
         return first;
     const auto running_on = [&home](int node) {
         return static_cast<double>(home.services.figures.busy_count(node));
@@ -130,9 +132,10 @@ void choose_balanced_node(route_parts session)
     const auto& client = session.client();
     auto& cluster = session.cluster();
     const auto& lease = session.lease();
-    const bool draws_anew = !has_fixed_node(*client.settings) && !session.transaction().is_open() &&
-                            !std::exchange(session.work().way.has_drawn, true);
-    if (draws_anew || !is_fit(cluster, lease, lease.balanced_node)) choose_new_node(session);
+    const bool chooses_again = !has_fixed_node(*client.settings) &&
+                               !session.transaction().is_open() &&
+                               !std::exchange(session.work().way.has_drawn, true);
+    if (chooses_again || !is_fit(cluster, lease, lease.balanced_node)) choose_new_node(session);
     if (!client.settings->prefer_lower_delay_standby || session.transaction().status() != 'I' ||
         !is_fit(cluster, lease, lease.balanced_node))
         return;
@@ -159,12 +162,12 @@ bool awaits_own_standby(route_parts session)
         !has_replay_lsn(cluster.view->nodes[static_cast<std::size_t>(way.reader_node)]))
         return false;
     const auto& settings = *session.client().settings;
-    const auto* const wish = redirect_of(session.client());
-    const auto limit = wish && wish->target == config::redirect_target::node
+    const auto* const redirect = redirect_of(session.client());
+    const auto limit = redirect && redirect->target == config::redirect_target::node
                            ? settings.causal_reads_timeout
                            : std::min(settings.causal_reads_timeout, settings.causal_reads_poll);
-    const auto made = cluster.causal.progress_of(way.reader_node);
-    return std::max(made.lag, made.previous_lag) < limit;
+    const auto progress = cluster.causal.progress_of(way.reader_node);
+    return std::max(progress.lag, progress.previous_lag) < limit;
 }
 
 /// Returns a substitute for a standby that has not replayed a needed commit, or -1. It is not
@@ -186,8 +189,9 @@ std::optional<clock::duration> least_lag(route_parts session, bool counts_previo
         const bool may_serve = node.id == session.work().way.reader_node ||
                                (may_change && may_substitute(session, node));
         if (!may_serve || !has_replay_lsn(node)) continue;
-        const auto made = cluster.causal.progress_of(node.id);
-        const auto lag = counts_previous ? std::max(made.lag, made.previous_lag) : made.lag;
+        const auto progress = cluster.causal.progress_of(node.id);
+        const auto lag =
+            counts_previous ? std::max(progress.lag, progress.previous_lag) : progress.lag;
         least = std::min(lag, least.value_or(lag));
     }
     return least;
@@ -259,13 +263,13 @@ bool waits_for_replay(route_parts session)
     const auto& settings = *session.client().settings;
     const auto& cluster = session.cluster();
     const auto& view = *cluster.view;
-    const bool is_asked_for = settings.has_causal_reads_timeout;
-    if (!is_asked_for && view.is_valid(view.primary)) {
+    const bool has_explicit_timeout = settings.has_causal_reads_timeout;
+    if (!has_explicit_timeout && view.is_valid(view.primary)) {
         const auto& primary = view.nodes[static_cast<std::size_t>(view.primary)];
         if (primary.weight > 0 && !primary.is_closed && !primary.is_doubtful) return false;
     }
     const auto lag = least_lag(session, false);
-    return lag && (is_asked_for || *lag < settings.causal_reads_timeout);
+    return lag && (has_explicit_timeout || *lag < settings.causal_reads_timeout);
 }
 
 bool may_overflow_to(route_parts session, int node)

@@ -108,11 +108,11 @@ place place_of(route_parts session, const unit_item& item, bool has_end)
             .why = {target::primary, reason::portal_place}};
 }
 
-int execute_count(const client& client, const unit& what)
+int execute_count(const client& client, const unit& request)
 {
     const auto bytes = client.input.bytes();
     int count = 0;
-    for (std::size_t at = 0; at < what.bytes;) {
+    for (std::size_t at = 0; at < request.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         count += header.type == 'E' ? 1 : 0;
         at += header.total();
@@ -121,25 +121,25 @@ int execute_count(const client& client, const unit& what)
 }
 
 /// Returns false if the message cannot go to the same node as the earlier ones.
-bool add_to_segment(route_parts session, place& where, unit_item& item, bool has_end)
+bool add_to_segment(route_parts session, place& destination, unit_item& item, bool has_end)
 {
-    auto wish = place_of(session, item, has_end);
+    auto required = place_of(session, item, has_end);
     // A node ID that happens to be the primary's is treated as the primary.
-    if (wish.what == place::kind::at_node && wish.node == session.lease().main_node())
-        wish.what = place::kind::main;
-    if (item.type == 'B') item.reason = wish.why.reason;
-    return where.narrow(wish);
+    if (required.what == place::kind::at_node && required.node == session.lease().main_node())
+        required.what = place::kind::main;
+    if (item.type == 'B') item.reason = required.why.reason;
+    return destination.narrow(required);
 }
 
 /// Decodes messages up to the first one that needs another server, or depends on the result of an
 /// earlier message. Sets `has_work` if any message needs a server.
-place read_segment(route_parts session, unit& what, bool& has_work)
+place read_segment(route_parts session, unit& request, bool& has_work)
 {
-    place where;
+    place destination;
     bool has_changed_record = false;
     auto& items = session.work().items;
     const auto bytes = session.client().input.bytes();
-    for (std::size_t at = 0; at < what.bytes;) {
+    for (std::size_t at = 0; at < request.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         bool is_next = has_changed_record && depends_on_record(header.type);
         if (!is_next) {
@@ -152,14 +152,14 @@ place read_segment(route_parts session, unit& what, bool& has_work)
                 if (session.work().way.is_command) break;
                 is_next = true;
             } else {
-                is_next = !add_to_segment(session, where, item, what.has_end);
+                is_next = !add_to_segment(session, destination, item, request.has_end);
             }
             if (is_next) items.pop_back();
         }
         if (is_next) {
-            what.bytes = at;
-            what.is_whole = true;
-            what.has_end = false;
+            request.bytes = at;
+            request.is_whole = true;
+            request.has_end = false;
             break;
         }
         at += header.total();
@@ -169,7 +169,7 @@ place read_segment(route_parts session, unit& what, bool& has_work)
         apply_item(session.work(), item);
         has_changed_record |= changes_record(session.record(), item);
     }
-    return where;
+    return destination;
 }
 
 /// Gives each Execute in a segment for the primary the reason of its Bind, for the statistics. A
@@ -189,15 +189,16 @@ void explain_executes(unit_at_work& work, bool is_first)
 
 }  // namespace
 
-unit_route route_extended(route_parts session, unit& what)
+unit_route route_extended(route_parts session, unit& request)
 {
     auto& work = session.work();
     const bool is_first = !session.transaction().is_in_unit();
-    work.way.is_pipeline = !is_first || !what.has_end || execute_count(session.client(), what) > 1;
+    work.way.is_pipeline =
+        !is_first || !request.has_end || execute_count(session.client(), request) > 1;
     work.refuses_portal &= !is_first;
     work.names.begin_segment();
-    bool has_work = !what.is_whole || what.type == unit::kind::function_call;
-    auto where = read_segment(session, what, has_work);
+    bool has_work = !request.is_whole || request.type == unit::kind::function_call;
+    auto where = read_segment(session, request, has_work);
     if (work.way.is_command) [[unlikely]] {
         // The messages are decoded again as they are answered.
         work.portals.go_back();
@@ -205,7 +206,7 @@ unit_route route_extended(route_parts session, unit& what)
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
     // Outside a transaction, a Sync or the Close of a statement needs no server.
-    if (is_first && !has_work && what.has_end &&
+    if (is_first && !has_work && request.has_end &&
         (session.transaction().status() == 'I' || !session.lease().main_link())) {
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
@@ -214,10 +215,10 @@ unit_route route_extended(route_parts session, unit& what)
     });
     if (is_first && runs_code) need_statements_of_sql(session.record(), work);
     // An oversized message, or one outside the extended protocol, is left to the next segment.
-    if (what.bytes > 0) what.is_whole = true;
-    work.way.has_end = is_first && what.has_end;
+    if (request.bytes > 0) request.is_whole = true;
+    work.way.has_end = is_first && request.has_end;
     unit_route route;
-    if (!what.is_whole || has_begun_on_main(session.transaction(), session.lease()))
+    if (!request.is_whole || has_begun_on_main(session.transaction(), session.lease()))
         where.what = std::max(where.what, place::kind::main);
     for (auto at = work.items.rbegin(); at != work.items.rend() && at->type != 'E'; ++at)
         at->is_after_executes = true;

@@ -9,5 +9,5 @@ namespace pgtorii::core {
 
 /// Decodes a segment into unit_at_work::items and routes it to one node, which is a standby only if
 /// every statement allows that. Cuts the segment where a single node cannot serve it.
-unit_route route_extended(route_parts session, unit& what);
+unit_route route_extended(route_parts session, unit& request);
 }  // namespace pgtorii::core

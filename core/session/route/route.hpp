@@ -18,9 +18,10 @@ inline void begin_routing(route_parts session, std::size_t ahead_bytes = 0)
     session.causal().take_ticket(session.record().tracker, ahead_bytes);
 }
 
-/// Shortens `what` to its first segment if no single node can serve all of it. The route is final
-/// unless must_wait() returns true for it.
-inline unit_route route_request(route_parts session, unit& what, const analyzed_request& analyzed)
+/// Shortens `request` to its first segment if no single node can serve all of it. The route is
+/// final unless must_wait() returns true for it.
+inline unit_route route_request(route_parts session, unit& request,
+                                const analyzed_request& analyzed)
 {
     using enum analyzed_request::kind;
     session.work().way.needed_ticket = 0;
@@ -31,13 +32,13 @@ inline unit_route route_request(route_parts session, unit& what, const analyzed_
         return resolve(session, judge(session, session.work().facts, analyzed.sql, true));
     case messages: break;
     }
-    return route_extended(session, what);
+    return route_extended(session, request);
 }
 
 /// Runs both stages, for a segment or for a request that has waited.
-inline unit_route analyze_and_route(route_parts session, unit& what)
+inline unit_route analyze_and_route(route_parts session, unit& request)
 {
-    return route_request(session, what, analyze_request(session, what));
+    return route_request(session, request, analyze_request(session, request));
 }
 
 }  // namespace pgtorii::core

@@ -54,35 +54,35 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
 {
     auto& work = session.work();
     auto& home = session.home();
-    auto known = session.record().tracker.traits();
-    known.session_pinned =
-        known.session_pinned || !session.record().settings.is_certain() ||
+    auto traits = session.record().tracker.traits();
+    traits.session_pinned =
+        traits.session_pinned || !session.record().settings.is_certain() ||
         session.lease().is_exclusive ||
         (is_primary_in_doubt(session.lease(), session.effects()) &&
          (work.way.has_audited ||
           !may_check_primary(session.record(), session.transaction(), session.lease())));
     const auto& settings = *session.client().settings;
-    known.password_unknown = session.lease().is_exclusive;
-    known.in_pipeline = is_extended && work.way.is_pipeline &&
-                        settings.pin_unknown_functions != config::unknown_function_policy::trust;
-    known.prepared = prepared.get();
-    known.catalog = catalog_of(session, facts, prepared);
+    traits.password_unknown = session.lease().is_exclusive;
+    traits.in_pipeline = is_extended && work.way.is_pipeline &&
+                         settings.pin_unknown_functions != config::unknown_function_policy::trust;
+    traits.prepared = prepared.get();
+    traits.catalog = catalog_of(session, facts, prepared);
     // One node runs all statements of a segment, perhaps with one snapshot.
     if (session.causal().is_on())
         work.way.needed_ticket = std::max(
-            work.way.needed_ticket, ticket_needed_by(session, *facts, prepared, known.catalog));
-    known.is_not_replayed = !choose_reader(session);
-    known.balanced_node = work.way.reader_node;
-    known.is_remembered_write = !session.cluster().repaired.is_empty() &&
-                                is_remembered_write(session.client(), session.record(), sql);
+            work.way.needed_ticket, ticket_needed_by(session, *facts, prepared, traits.catalog));
+    traits.is_not_replayed = !choose_reader(session);
+    traits.balanced_node = work.way.reader_node;
+    traits.is_remembered_write = !session.cluster().repaired.is_empty() &&
+                                 is_remembered_write(session.client(), session.record(), sql);
     if (session.client().rules()->parameters().disable_load_balance_on_write ==
         config::write_effect::dml_adaptive_global) {
-        known.table_clock = &session.cluster().tables;
-        known.database = session.client().database();
-        known.now = home.loop.now();
+        traits.table_clock = &session.cluster().tables;
+        traits.database = session.client().database();
+        traits.now = home.loop.now();
     }
-    if (known.in_transaction) add_transaction_traits(session, sql, is_extended, known);
-    return known;
+    if (traits.in_transaction) add_transaction_traits(session, sql, is_extended, traits);
+    return traits;
 }
 
 }  // namespace
@@ -108,17 +108,17 @@ routing::decision judge(route_parts session, const routing::query_facts_ptr& fac
         facts->names_statements ? prepared_facts(session.record(), *facts) : nullptr;
     // DEALLOCATE is answered locally: only the session knows all of its prepared statements, while
     // each server has just those that it needed.
-    const bool is_forgetting = prepared && !is_extended && !facts->is_multi() &&
+    const bool is_deallocate = prepared && !is_extended && !facts->is_multi() &&
                                facts->first().kind == routing::statement_kind::deallocate;
-    if (is_forgetting) return {target::local, routing::reason::local_command};
-    const auto known = traits_for(session, facts, sql, prepared, is_extended);
+    if (is_deallocate) return {target::local, routing::reason::local_command};
+    const auto traits = traits_for(session, facts, sql, prepared, is_extended);
     session.work().way.plain_read =
-        routing::is_plain_read(*facts, known.catalog) ? facts.get() : nullptr;
+        routing::is_plain_read(*facts, traits.catalog) ? facts.get() : nullptr;
     const auto decided =
-        routing::decide(*facts, known, *session.cluster().view, *session.client().rules());
+        routing::decide(*facts, traits, *session.cluster().view, *session.client().rules());
     if (decided.reason == reason::not_replayed)
         session.work().way.may_wait_for_replay = waits_for_replay(session);
-    if (!known.catalog && !session.work().question) {
+    if (!traits.catalog && !session.work().question) {
         const auto& content = routing::content_of(prepared ? prepared : facts);
         if (decided.reason == reason::catalog_unknown || lacks_facts(session, content))
             session.work().question = content;
@@ -126,11 +126,11 @@ routing::decision judge(route_parts session, const routing::query_facts_ptr& fac
     return decided;
 }
 
-unit_route resolve(route_parts session, routing::decision why)
+unit_route resolve(route_parts session, routing::decision decision)
 {
     auto& work = session.work();
     auto& lease = session.lease();
-    unit_route route{.node = lease.main_node(), .choice = why};
+    unit_route route{.node = lease.main_node(), .choice = decision};
     if (lease.is_exclusive && route.choice.target == target::balanced)
         route.choice.target = target::primary;
     if (route.choice.target != target::balanced) return route;
@@ -205,12 +205,12 @@ int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::
 {
     int node = -1;
     for (const auto& each : facts.statements) {
-        const bool is_of_cursor = (each.kind == statement_kind::cursor && !each.name.empty()) ||
-                                  each.kind == statement_kind::declare_cursor;
+        const bool uses_cursor = (each.kind == statement_kind::cursor && !each.name.empty()) ||
+                                 each.kind == statement_kind::declare_cursor;
         const auto* const opened =
-            is_of_cursor ? work.portals.find(significant_part(each.name)) : nullptr;
-        const bool is_away = opened && opened->node != lease.main_node();
-        if (!is_away || (node >= 0 && opened->node != node)) return -1;
+            uses_cursor ? work.portals.find(significant_part(each.name)) : nullptr;
+        const bool is_on_standby = opened && opened->node != lease.main_node();
+        if (!is_on_standby || (node >= 0 && opened->node != node)) return -1;
         node = opened->node;
     }
     return node;
@@ -218,19 +218,19 @@ int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::
 
 std::vector<std::string> explain_route(route_parts session)
 {
-    const auto& asked = session.work().facts->first();
-    if (!asked.inner) return {};
-    const auto prepared = prepared_facts(session.record(), *asked.inner);
-    const auto known = traits_for(session, asked.inner, asked.value, prepared, false);
-    const auto route = resolve(session, judge(session, asked.inner, asked.value, false));
-    const auto verdicts =
-        routing::explain(*asked.inner, known, *session.cluster().view, *session.client().rules());
+    const auto& command = session.work().facts->first();
+    if (!command.inner) return {};
+    const auto prepared = prepared_facts(session.record(), *command.inner);
+    const auto traits = traits_for(session, command.inner, command.value, prepared, false);
+    const auto route = resolve(session, judge(session, command.inner, command.value, false));
+    const auto verdicts = routing::explain(*command.inner, traits, *session.cluster().view,
+                                           *session.client().rules());
     const bool has_node = route.choice.target != target::local;
     auto lines = routing::lines_of(route.choice, has_node ? route.node : -1, verdicts);
     const bool is_on_primary = route.choice.target != target::balanced;
-    for (auto& each : routing::lines_of(verdict_now(session, asked.inner, is_on_primary)))
+    for (auto& each : routing::lines_of(verdict_now(session, command.inner, is_on_primary)))
         lines.push_back(std::move(each));
-    if (known.password_unknown && route.choice.reason != reason::password_unknown)
+    if (traits.password_unknown && route.choice.reason != reason::password_unknown)
         lines.push_back(fmt::format("Pooling: {}", routing::text_of(reason::password_unknown)));
     return lines;
 }

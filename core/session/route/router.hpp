@@ -8,9 +8,9 @@ namespace pgtorii::core {
 // Applies the routing rules to a session's statements, and chooses their nodes.
 
 /// Returns true if a statement routed for this reason may be tried on any standby.
-inline bool is_read_of_any(routing::reason why)
+inline bool is_read_of_any(routing::reason reason)
 {
-    return why == routing::reason::read_balanced || why == routing::reason::catalog_unknown;
+    return reason == routing::reason::read_balanced || reason == routing::reason::catalog_unknown;
 }
 /// Returns the catalog facts for routing `facts`, or null if they are unknown or not needed.
 const routing::catalog_facts* catalog_of(analysis_parts session,
@@ -20,7 +20,7 @@ const routing::catalog_facts* catalog_of(analysis_parts session,
 routing::decision judge(route_parts session, const routing::query_facts_ptr& facts,
                         std::string_view sql, bool is_extended);
 /// Chooses the node for a decision.
-unit_route resolve(route_parts session, routing::decision why);
+unit_route resolve(route_parts session, routing::decision decision);
 /// Returns true if a read could use a standby or the cache, unless user code has changed a setting
 /// on the primary.
 bool wants_primary_checked(analysis_parts session, const unit_route& route);

@@ -20,24 +20,24 @@ bool may_have_time_parameter(const client& client, const unit_item& bind)
 }  // namespace
 
 void add_transaction_traits(analysis_parts session, std::string_view sql, bool is_extended,
-                            routing::session_traits& known)
+                            routing::session_traits& traits)
 {
     const auto& work = session.work();
     const auto& settings = *session.client().settings;
     auto& tracker = session.record().tracker;
     // A setting that did not count as a write starts to count if a reload has disabled both
     // parameters.
-    if (tracker.has_chosen_tenant() && !known.transaction_written &&
+    if (tracker.has_chosen_tenant() && !traits.transaction_written &&
         settings.causal_reads == config::causality::off && !settings.load_balance_after_set_config)
-        known.transaction_written = known.transaction_has_only_set = true;
+        traits.transaction_written = traits.transaction_has_only_set = true;
     const auto& first = work.facts->first();
     // Later reads must see what the statement writes.
-    if (known.is_remembered_write && first.kind != routing::statement_kind::explain_route)
+    if (traits.is_remembered_write && first.kind != routing::statement_kind::explain_route)
         tracker.keep_transaction();
     if (first.destination == routing::destination::all || routing::writes_rows(first) ||
-        known.balanced_node == session.transaction().node())
+        traits.balanced_node == session.transaction().node())
         return;
-    known.has_time_literal =
+    traits.has_time_literal =
         routing::may_have_time_literal(sql) ||
         (is_extended && work.way.is_single_statement &&
          may_have_time_parameter(session.client(),
@@ -57,13 +57,13 @@ routing::reason judge_bind(analysis_parts session, const unit_item& bind, bool h
         return transaction_may_write;
     const auto& facts = bind.statement->facts;
     const auto prepared = prepared_facts(session.record(), *facts);
-    routing::session_traits known;
-    known.prepared = prepared.get();
+    routing::session_traits traits;
+    traits.prepared = prepared.get();
     if (client.pool)
-        known.catalog = facts_of(session, routing::content_of(prepared ? prepared : facts));
-    known.has_time_literal = routing::may_have_time_literal(bind.statement->text) ||
-                             may_have_time_parameter(client, bind);
-    return routing::reads_transaction_time(*facts, known) ? transaction_time : read_balanced;
+        traits.catalog = facts_of(session, routing::content_of(prepared ? prepared : facts));
+    traits.has_time_literal = routing::may_have_time_literal(bind.statement->text) ||
+                              may_have_time_parameter(client, bind);
+    return routing::reads_transaction_time(*facts, traits) ? transaction_time : read_balanced;
 }
 
 }  // namespace pgtorii::core

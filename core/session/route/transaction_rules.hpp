@@ -8,7 +8,7 @@ namespace pgtorii::core {
 
 /// Completes the traits of a statement in a transaction block.
 void add_transaction_traits(analysis_parts session, std::string_view sql, bool is_extended,
-                            routing::session_traits& known);
+                            routing::session_traits& traits);
 
 /// Returns why the Bind of a read in a transaction block or a pipeline needs the primary, or
 /// read_balanced. `has_end`: the Sync of its request has arrived.

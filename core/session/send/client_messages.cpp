@@ -47,10 +47,10 @@ bool may_end_refusal(const routing::statement_facts& facts)
 /// are closed at the end of the transaction. Source: PostgreSQL, pg_proc.dat.
 bool is_of_large_objects(std::uint32_t function)
 {
-    constexpr auto numbers = std::to_array<std::uint32_t>(
+    constexpr auto oids = std::to_array<std::uint32_t>(
         {715, 764, 765, 767, 952, 953, 954, 955, 956, 957, 958, 964, 1004, 3170, 3171, 3172});
-    static_assert(std::ranges::is_sorted(numbers));
-    return std::ranges::binary_search(numbers, function);
+    static_assert(std::ranges::is_sorted(oids));
+    return std::ranges::binary_search(oids, function);
 }
 
 std::string_view prefix_of(char type)
@@ -113,24 +113,24 @@ void show_earlier_reads(session_home& home, const transaction& transaction,
 
 }  // namespace
 
-void act_on(send_parts session, server_link& link, const routing::verdict& found)
+void act_on(send_parts session, server_link& link, const routing::verdict& verdict)
 {
-    note_verdict(session, link, found);
+    note_verdict(session, link, verdict);
     auto& work = session.work();
-    if (!found.only_reads || found.leaves(~unsigned{routing::verdict::recorded_settings}))
+    if (!verdict.only_reads || verdict.leaves(~unsigned{routing::verdict::recorded_settings}))
         work.reads.note_effect();
     if (link.node() != session.lease().main_node()) return;
     if (work.commit.is_enabled()) {
-        work.commit.note_verdict(found);
-        if ((found.runs_code || !routing::is_unlikely(found.doubt)) &&
-            found.writes != routing::extent::nothing) {
+        work.commit.note_verdict(verdict);
+        if ((verdict.runs_code || !routing::is_unlikely(verdict.doubt)) &&
+            verdict.writes != routing::extent::nothing) {
             session.record().tracker.note_hidden_write();
             work.repair.forbid_repetition();
         }
     }
-    if (found.touches_data) session.transaction().note_write();
-    note_written(session, found);
-    if (found.touches_data && session.cluster().cache)
+    if (verdict.touches_data) session.transaction().note_write();
+    note_written(session, verdict);
+    if (verdict.touches_data && session.cluster().cache)
         session.cluster().cache->writers.add(link.backend_pid, session.home().loop.now());
 }
 
@@ -347,8 +347,8 @@ void note_query(send_parts session, server_link& link, std::span<const std::byte
     auto& client = session.client();
     const auto total = protocol::peek_header(bytes)->total();
 
-    const std::string_view begun{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
-    work.query_text = begun.substr(0, kept_statement_bytes);
+    const std::string_view text{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
+    work.query_text = text.substr(0, kept_statement_bytes);
     if (is_whole) {
         const std::string_view sql{reinterpret_cast<const char*>(bytes.data()) + 5, total - 6};
         count_statements(session.cluster(), link, *work.facts);
@@ -372,21 +372,21 @@ void note_query(send_parts session, server_link& link, std::span<const std::byte
         log_node_statement(client, work, link, {}, "(statement longer than analyze_bytes_max)");
     }
     if (times_statements(client)) {
-        const auto by = run_by(link.node(), session.lease().main_node(), work.way.reason);
-        if (!work.timer.is_empty() || !time_sole(client, work, *work.facts, by))
-            time_query(client, session.record(), work, begun, by);
+        const auto target = run_by(link.node(), session.lease().main_node(), work.way.reason);
+        if (!work.timer.is_empty() || !time_sole(client, work, *work.facts, target))
+            time_query(client, session.record(), work, text, target);
     }
 }
 
-void send_query(send_parts session, server_link& link, const unit& what,
+void send_query(send_parts session, server_link& link, const unit& request,
                 std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     const auto total = protocol::peek_header(bytes)->total();
-    if (what.is_whole && work.facts.get() != work.way.plain_read &&
+    if (request.is_whole && work.facts.get() != work.way.plain_read &&
         must_discard_sequences(session, link, work.facts))
         send_internal_query(session.home(), link, "DISCARD SEQUENCES");
-    note_query(session, link, bytes, what.is_whole);
+    note_query(session, link, bytes, request.is_whole);
     if (!link.statements.empty()) {
         link.statements.erase(std::string{});
         close_stale_names(session.home(), session.record(), work, link);
@@ -394,14 +394,14 @@ void send_query(send_parts session, server_link& link, const unit& what,
     end_unnamed(session.record(), work);
     const bool is_sent =
         (work.facts->uses_process_ids && send_rewritten_query(session, link, bytes)) ||
-        (work.commit.is_enabled() && what.is_whole && send_marked_query(session, link, bytes));
+        (work.commit.is_enabled() && request.is_whole && send_marked_query(session, link, bytes));
     if (!is_sent) {
         link.ledger.expect(protocol::expected_kind::query);
         link.send(bytes);
     }
     session.stream().begin_passing(total - bytes.size());
     work.now.sent_query(session.stream().passing_bytes() > 0);
-    if (!what.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
+    if (!request.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
 }
 
 void write_renamed(session_home& home, server_link& link, const unit_item& item,
@@ -426,15 +426,15 @@ void write_renamed(session_home& home, server_link& link, const unit_item& item,
     send_built(home, link);
 }
 
-void expect_item(send_parts session, server_link& link, const unit_item& item, bool is_away)
+void expect_item(send_parts session, server_link& link, const unit_item& item, bool is_on_standby)
 {
     auto& work = session.work();
     auto& lease = session.lease();
     using protocol::expected_kind;
-    std::uint32_t number = 0;
-    const bool is_of_journal = item.names_portal && !item.is_broken;  // see apply_item()
+    std::uint32_t tag = 0;
+    const bool is_journaled = item.names_portal && !item.is_broken;  // see apply_item()
     // A Parse takes a snapshot, too.
-    if (is_away && item.statement && item.statement->facts &&
+    if (is_on_standby && item.statement && item.statement->facts &&
         takes_snapshot(item.statement->facts->first())) {
         session.transaction().note_read_elsewhere();
     }
@@ -459,36 +459,36 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         if (item.statement)
             log_node_statement(session.client(), work, link, prefix_of('B'), item.statement->text);
         note_bind(session, link, item);
-        number = work.bound.add(item.statement);
-        if (is_of_journal) work.portals.note_sent('B', link.node(), number);
-        link.ledger.expect(expected_kind::bind, number);
+        tag = work.bound.add(item.statement);
+        if (is_journaled) work.portals.note_sent('B', link.node(), tag);
+        link.ledger.expect(expected_kind::bind, tag);
         break;
     case 'D':
         log_node_statement(session.client(), work, link, {}, "D message");
         // The client may rely on this description later: see must_check_result_type().
         if (item.statement &&
             (!item.statement->name.empty() || (item.statement->infers_types && !item.names_portal)))
-            number = work.described.add(item.statement);
+            tag = work.described.add(item.statement);
         link.ledger.expect(item.names_portal ? expected_kind::describe_portal
                                              : expected_kind::describe_statement,
-                           number);
+                           tag);
         break;
     case 'E':
         note_execute(session, link, item);
         // The completion of a plain read has no effects on the session.
         if (!item.statement || !item.statement->facts || !item.statement->facts->is_plain_read)
-            number = work.executes.add(item.statement);
-        link.ledger.expect(expected_kind::execute, number);
+            tag = work.executes.add(item.statement);
+        link.ledger.expect(expected_kind::execute, tag);
         break;
     case 'C':
         log_node_statement(session.client(), work, link, {}, "C message");
-        number = work.closes.add(item.names_portal ? nullptr : item.statement);
+        tag = work.closes.add(item.names_portal ? nullptr : item.statement);
         if (item.names_portal) {
-            if (is_of_journal) work.portals.note_sent('C', link.node(), number);
+            if (is_journaled) work.portals.note_sent('C', link.node(), tag);
         } else if (!item.is_broken) {
             link.note_close_sent(item.statement ? item.statement->name : item.more().unknown_name);
         }
-        link.ledger.expect(expected_kind::close, number);
+        link.ledger.expect(expected_kind::close, tag);
         break;
     case 'S':
         if (lease.links.size() > 1) end_request_elsewhere(session, &link);
@@ -505,34 +505,36 @@ void send_extended(send_parts session, server_link& link, std::span<const std::b
 {
     auto& work = session.work();
     work.now.await_sync();
-    std::size_t run = 0;
-    const bool is_away = link.node() != session.lease().main_node();
+    std::size_t unsent_from = 0;
+    const bool is_on_standby = link.node() != session.lease().main_node();
     const bool may_rename = session.lease().shares_links();
     // Send all pieces with one system call.
     link.is_corked = may_rename && std::ranges::any_of(work.items, is_renamed);
     if (must_show_earlier_reads(session.transaction(), session.lease(), work, link))
         show_earlier_reads(session.home(), session.transaction(), work, link);
     for (const auto& item : work.items) {
-        if (prepare_item(session, link, item, bytes.subspan(run, item.offset - run)))
-            run = item.offset;
+        if (prepare_item(session, link, item,
+                         bytes.subspan(unsent_from, item.offset - unsent_from)))
+            unsent_from = item.offset;
         if (work.commit.is_enabled() &&
-            mark_before_item(session, link, item, bytes.subspan(run, item.offset - run)))
-            run = item.offset;
-        expect_item(session, link, item, is_away);
+            mark_before_item(session, link, item,
+                             bytes.subspan(unsent_from, item.offset - unsent_from)))
+            unsent_from = item.offset;
+        expect_item(session, link, item, is_on_standby);
         if (may_rename && is_renamed(item)) {
-            link.send(bytes.subspan(run, item.offset - run));
-            run = item.offset + item.total;
+            link.send(bytes.subspan(unsent_from, item.offset - unsent_from));
+            unsent_from = item.offset + item.total;
             write_renamed(session.home(), link, item, bytes.subspan(item.offset, item.total));
         }
         if (const auto end = item.offset + item.total;
             needs_internal_describe(item, bytes.subspan(end))) {
             link.is_corked = true;
-            link.send(bytes.subspan(run, end - run));
-            run = end;
+            link.send(bytes.subspan(unsent_from, end - unsent_from));
+            unsent_from = end;
             send_internal_describe(session.home(), work, link, item.statement);
         }
     }
-    link.send(bytes.subspan(run));
+    link.send(bytes.subspan(unsent_from));
     link.is_corked = false;
     // Flush every connection, because a Sync may be queued on the others too. pump() detects write
     // errors.

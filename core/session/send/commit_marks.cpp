@@ -46,10 +46,10 @@ void send_mark(session_home& home, unit_at_work& work, server_link& link, commit
     const bool withholds = step == commit_tracker::step::mark_and_withhold;
     using enum protocol::expected_kind;
     const std::string name = mark_statement_name;
-    if (auto& there = link.statements[name]; there.id != mark_statement) {
+    if (auto& entry = link.statements[name]; entry.id != mark_statement) {
         home.replies.close_statement(name).parse(name, commit_mark::sql);
         for (const auto kind : {close, parse}) link.ledger.expect(kind, mark_tag, true);
-        there = {.id = mark_statement};
+        entry = {.id = mark_statement};
         link.note_brought(name);
     }
     home.replies.bind(name, name).execute(name).close_portal(name);
@@ -92,13 +92,13 @@ bool mark_before_item(send_parts session, server_link& link, const unit_item& it
 {
     auto& work = session.work();
     const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
-    const bool is_of_commit = facts && is_plain_commit(*facts);
+    const bool is_commit = facts && is_plain_commit(*facts);
     if (item.type == 'F' || item.is_broken || (item.type == 'E' && !facts)) work.commit.give_up();
     if (item.type == 'H') work.now.has_client_flush = true;
     if (item.type == 'E') work.now.wants_early_replies = work.now.has_client_flush;
-    if ((item.type == 'P' || item.type == 'B' || item.type == 'D') && !is_of_commit)
+    if ((item.type == 'P' || item.type == 'B' || item.type == 'D') && !is_commit)
         work.commit.note_message();
-    if (item.type != 'S' && !(item.type == 'E' && is_of_commit)) return false;
+    if (item.type != 'S' && !(item.type == 'E' && is_commit)) return false;
 
     const auto step = next_step(session, link, item.type == 'E');
     if (step == commit_tracker::step::none) return false;

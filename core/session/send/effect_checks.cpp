@@ -25,8 +25,8 @@ const std::array<std::string, 2>& check_names()
 
 bool is_check_prepared(const server_link& link, const std::string& name)
 {
-    const auto there = link.statements.find(name);
-    return there != link.statements.end() && there->second.id == catalog_statement;
+    const auto entry = link.statements.find(name);
+    return entry != link.statements.end() && entry->second.id == catalog_statement;
 }
 
 /// Returns a statement that fails unless those of `names` that were prepared are still pgtorii's.

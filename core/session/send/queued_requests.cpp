@@ -26,11 +26,11 @@ void expect_queued_query(send_parts session, server_link& link, std::span<const 
 void expect_queued_items(send_parts session, server_link& link, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
-    const bool is_away = link.node() != session.lease().main_node();
+    const bool is_on_standby = link.node() != session.lease().main_node();
     keep_portal(session.transaction(), work, link.node());
     work.now.await_sync();
     for (const auto& item : work.items) {
-        expect_item(session, link, item, is_away);
+        expect_item(session, link, item, is_on_standby);
         if (needs_internal_describe(item, bytes.subspan(item.offset + item.total)))
             link.ledger.expect(protocol::expected_kind::describe_statement,
                                work.described.add(item.statement), true);

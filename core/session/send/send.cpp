@@ -34,18 +34,18 @@ bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_wor
 }
 
 /// Returns true for a complete request of bounded size with one Query, or at most one Execute.
-bool is_small_request(const client& client, const unit_at_work& work, const unit& what)
+bool is_small_request(const client& client, const unit_at_work& work, const unit& request)
 {
-    if (std::cmp_greater(what.bytes, client.settings->repair_bytes_max) || !what.is_whole ||
-        !what.has_end)
+    if (std::cmp_greater(request.bytes, client.settings->repair_bytes_max) || !request.is_whole ||
+        !request.has_end)
         return false;
-    return what.type == unit::kind::query || work.way.is_single_statement ||
-           (what.type == unit::kind::extended &&
+    return request.type == unit::kind::query || work.way.is_single_statement ||
+           (request.type == unit::kind::extended &&
             std::ranges::count(work.items, 'E', &unit_item::type) <= 1);
 }
 
 /// Keeps the messages of a read outside a transaction, so that another server can run it.
-void keep_for_retry(pin_parts session, const server_link& link, const unit& what,
+void keep_for_retry(pin_parts session, const server_link& link, const unit& request,
                     std::span<const std::byte> bytes)
 {
     auto& work = session.work();
@@ -54,17 +54,17 @@ void keep_for_retry(pin_parts session, const server_link& link, const unit& what
     if (session.transaction().status() != 'I' || session.lease().is_exclusive ||
         (is_main && !is_repeatable(session.lease(), session.pinning(), work)))
         return;
-    if (is_small_request(session.client(), work, what)) work.repair.offer(bytes, is_main);
+    if (is_small_request(session.client(), work, request)) work.repair.offer(bytes, is_main);
 }
 
 /// Returns true if a request that has been sent in a transaction can be run again elsewhere.
-bool may_repeat_in_transaction(inspect_parts session, const unit& what)
+bool may_repeat_in_transaction(inspect_parts session, const unit& request)
 {
     const auto& work = session.work();
-    if (!may_move_transaction(session) || !is_small_request(session.client(), work, what))
+    if (!may_move_transaction(session) || !is_small_request(session.client(), work, request))
         return false;
     // A lost ROLLBACK is answered without a server.
-    return what.type != unit::kind::query ||
+    return request.type != unit::kind::query ||
            (!work.facts->is_multi() &&
             work.facts->first().kind != routing::statement_kind::rollback);
 }
@@ -98,46 +98,47 @@ void keep_portal(const transaction& transaction, unit_at_work& work, int node)
         work.portals.open_unnamed(work.items[work.items.size() - 2].statement, node);
 }
 
-void begin_sending(send_parts session, const server_link& link, const unit& what,
+void begin_sending(send_parts session, const server_link& link, const unit& request,
                    std::span<const std::byte> bytes)
 {
     session.transaction().forget_ended_reads();
     begin_unit(session.work());
     session.work().reads.before_read(session.cluster().view->loss_count);
-    keep_for_retry(session, link, what, bytes);
+    keep_for_retry(session, link, request, bytes);
 }
 
-void keep_for_retry_in_transaction(send_parts session, const server_link& link, const unit& what,
+void keep_for_retry_in_transaction(send_parts session, const server_link& link, const unit& request,
                                    std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     const bool may_move = link.node() != session.lease().main_node() &&
                           work.way.reason != routing::reason::portal_place;
-    if (may_move ? is_small_request(session.client(), work, what)
-                 : may_repeat_in_transaction(session, what))
+    if (may_move ? is_small_request(session.client(), work, request)
+                 : may_repeat_in_transaction(session, request))
         work.repair.offer(bytes, !may_move);
 }
 
-void send_request(send_parts session, server_link& link, const unit& what)
+void send_request(send_parts session, server_link& link, const unit& request)
 {
     auto& work = session.work();
     auto& lease = session.lease();
     auto& transaction = session.transaction();
-    const auto bytes = session.client().input.bytes().first(what.bytes);
+    const auto bytes = session.client().input.bytes().first(request.bytes);
     const bool is_new = !transaction.is_in_unit();
     const int main = lease.main_node();
     const bool begins = transaction.is_deferred() && link.node() == main;
     always_assert(!begins || (is_new && work.way.carries_begin));
-    if (is_new) begin_sending(session, link, what, bytes);
+    if (is_new) begin_sending(session, link, request, bytes);
     if (lacks_name(session.client(), link) && link.ledger.is_idle())
         send_internal_query(session.home(), link, name_statement(session.client()));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
-        close_forgotten(session.home(), session.record(), link, what.type != unit::kind::extended);
+        close_forgotten(session.home(), session.record(), link,
+                        request.type != unit::kind::extended);
     const bool is_idle = link.ledger.is_idle();
     if (link.catalog_counters.wants_baseline(session.home().loop.now()) && is_new && is_idle &&
-        link.node() == main && transaction.status() == 'I' && what.is_whole) [[unlikely]]
+        link.node() == main && transaction.status() == 'I' && request.is_whole) [[unlikely]]
         queue_counter_baseline(session, link);
-    if (what.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
+    if (request.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
     if (is_new) transaction.begin_unit(main);
     work.now.send_to(link.node());
     // The request has waited, and was analyzed with older catalog facts than the connection's last
@@ -146,10 +147,10 @@ void send_request(send_parts session, server_link& link, const unit& what)
         link.residue.add(residue::hidden_settings);
     link.last_request_at = session.home().loop.now();
     if (begins) queue_begin(session, link);
-    if (what.type != unit::kind::query && work.way.is_single_statement)
+    if (request.type != unit::kind::query && work.way.is_single_statement)
         keep_portal(transaction, work, link.node());
-    if (what.type == unit::kind::query) {
-        send_query(session, link, what, bytes);
+    if (request.type == unit::kind::query) {
+        send_query(session, link, request, bytes);
     } else if (!work.way.is_single_statement || !is_idle ||
                !send_single_statement(session, link, bytes)) {
         work.portals.place(link.node());
@@ -159,7 +160,7 @@ void send_request(send_parts session, server_link& link, const unit& what)
         if (work.now.is_open_ended()) {
             work.now.awaits_bind = is_new && session.cluster().cache && only_describes(work.items);
             work.now.continue_in_segments(
-                what.is_whole &&
+                request.is_whole &&
                 (work.now.awaits_bind || link.node() != lease.main_node() ||
                  (lease.links.size() > 1 && work.portals.has_away(lease.main_node()))));
         }
@@ -172,7 +173,7 @@ void send_request(send_parts session, server_link& link, const unit& what)
             link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
         if (!has_code && !is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
     } else if (is_new && transaction.status() == 'T') {
-        keep_for_retry_in_transaction(session, link, what, bytes);
+        keep_for_retry_in_transaction(session, link, request, bytes);
     }
     session.client().input.consume(bytes.size());
 }

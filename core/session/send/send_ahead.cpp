@@ -86,7 +86,7 @@ std::optional<routing::verdict> pipelined_verdict(analysis_parts session, bool i
 }
 
 request_effect effect_of_request(const routing::statement_facts& statement,
-                                 const routing::verdict& found, bool is_main)
+                                 const routing::verdict& verdict, bool is_main)
 {
     if (!is_main) return request_effect::read;
     switch (statement.kind) {
@@ -95,8 +95,9 @@ request_effect effect_of_request(const routing::statement_facts& statement,
     case routing::statement_kind::rollback: return request_effect::rollback;
     default: break;
     }
-    if (found.runs_code || (!statement.is_read && !found.only_reads)) return request_effect::write;
-    return found.only_reads ? request_effect::read : request_effect::unproven_read;
+    if (verdict.runs_code || (!statement.is_read && !verdict.only_reads))
+        return request_effect::write;
+    return verdict.only_reads ? request_effect::read : request_effect::unproven_read;
 }
 
 bool resolves_commits(inspect_parts session)
@@ -234,7 +235,7 @@ unit frame_next_request(client& client)
 }
 
 /// Returns true if the analyzed request needs no replay or internal query on `link`.
-bool is_prepared_for(local_parts session, server_link& link, const unit& what)
+bool is_prepared_for(local_parts session, server_link& link, const unit& request)
 {
     const auto& work = session.work();
     const auto& client = session.client();
@@ -248,22 +249,22 @@ bool is_prepared_for(local_parts session, server_link& link, const unit& what)
     // The result type is not checked in a failed transaction, which a queued request may end.
     return session.transaction().status() != 'E' &&
            !lacks_statement(session.record(), link, statement, statement.link_name()) &&
-           !must_check_result_type(session, what, link);
+           !must_check_result_type(session, request, link);
 }
 
 /// Analyzes and routes the next request. Returns false if it must wait for the earlier ones.
-bool examine_next(local_parts session, server_link& link, const unit& what, queued_request& next)
+bool examine_next(local_parts session, server_link& link, const unit& request, queued_request& next)
 {
     auto& work = session.work();
     const auto& pipeline = *work.pipeline;
     const bool is_main = link.node() == pipeline.main_node();
     const scoped_analysis scope{work, next};
-    const auto sql = analyze_ahead(session, what);
+    const auto sql = analyze_ahead(session, request);
     if (!sql || !is_pipelined_text(session.client(), *work.facts)) return false;
 
-    begin_routing(session, what.bytes);
+    begin_routing(session, request.bytes);
     const auto route =
-        resolve(session, judge(session, work.facts, *sql, what.type != unit::kind::query));
+        resolve(session, judge(session, work.facts, *sql, request.type != unit::kind::query));
     next.choice = route.choice;
     if (work.question || route.choice.target == routing::target::local) return false;
     if (route.node != link.node() || must_wait(session, route)) {
@@ -273,7 +274,7 @@ bool examine_next(local_parts session, server_link& link, const unit& what, queu
     work.way.reason = next.choice.reason;
 
     auto found = pipelined_verdict(session, is_main);
-    if (!found || !is_prepared_for(session, link, what)) return false;
+    if (!found || !is_prepared_for(session, link, request)) return false;
     next.verdict = std::move(*found);
     next.effect = effect_of_request(work.facts->first(), next.verdict, is_main);
     if (is_main && next.verdict.state != 0 && link.residue.has(residue::foreign_sequences))

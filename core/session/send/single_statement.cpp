@@ -30,31 +30,31 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     auto& work = session.work();
     const auto& first = work.items.front();
     const auto& statement = *first.statement;
-    const bool makes_it = first.type == 'P';
+    const bool has_parse = first.type == 'P';
     const bool is_plain =
         !session.cluster().cache && !is_logged(*session.client().settings) &&
-        (makes_it || !lacks_statement(session.record(), link, statement, statement.link_name()));
+        (has_parse || !lacks_statement(session.record(), link, statement, statement.link_name()));
     const bool may_need_mark = work.commit.is_enabled() &&
                                statement.facts.get() != work.way.plain_read &&
                                statement.facts->first().kind != routing::statement_kind::begin;
     if (!is_plain || may_need_mark) return false;
-    if (makes_it && needs_internal_describe(first, bytes.subspan(first.total))) return false;
+    if (has_parse && needs_internal_describe(first, bytes.subspan(first.total))) return false;
     auto& ledger = link.ledger;
-    if (makes_it) {
+    if (has_parse) {
         link.statements[statement.name] = {statement.id, statement.content};
         ledger.expect(expected_kind::parse, work.parses.add(first.statement));
     }
     // Keep the statement, so that its shared name in an error can be replaced by the client's name.
-    const bool is_named_anew = is_renamed(first);
-    ledger.expect(expected_kind::bind, is_named_anew ? work.bound.add(first.statement) : 0);
+    const bool uses_shared_name = is_renamed(first);
+    ledger.expect(expected_kind::bind, uses_shared_name ? work.bound.add(first.statement) : 0);
     const bool is_described = work.items[work.items.size() - 3].type == 'D';
     if (is_described) {
         // On a connection that the session keeps, the server itself reports a changed result type.
-        const bool tells_shape =
+        const bool records_result_type =
             !statement.name.empty() &&
             (session.lease().shares_links() || statement.described_on != link.connected_at);
         ledger.expect(expected_kind::describe_portal,
-                      tells_shape ? work.described.add(first.statement) : 0);
+                      records_result_type ? work.described.add(first.statement) : 0);
     }
     const auto& run = work.items[work.items.size() - 2].statement;
     const bool has_effects =
@@ -65,11 +65,11 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     note_sent(session, link, run->facts);
     if (run->has_bound_settings()) note_bound_settings(session, link, *run);
     if (times_statements(session.client())) {
-        const auto by = run_by(link.node(), session.lease().main_node(), work.way.reason);
-        if (!time_sole(session.client(), work, *run->facts, by))
-            time_execute(session.client(), session.record(), work, run, by);
+        const auto target = run_by(link.node(), session.lease().main_node(), work.way.reason);
+        if (!time_sole(session.client(), work, *run->facts, target))
+            time_execute(session.client(), session.record(), work, run, target);
     }
-    if (is_named_anew) {
+    if (uses_shared_name) {
         link.is_corked = true;  // one system call for all pieces
         write_renamed(session.home(), link, first, bytes.first(first.total));
         bytes = bytes.subspan(first.total);

@@ -19,9 +19,9 @@ runtime::task<bool> cancel_here(client& client, const protocol::startup_result& 
     if (!owner) co_return false;
     const runtime::awaited_value<bool> done{client.home.loop, client.events, event_login};
     services.run_on(owner->worker, [owner, pid = request.cancel_pid, id = request.peer_request_id,
-                                    deliver = done.deliver()](session_home& there) {
-        if (!id || there.services.cancels.add_request(pid, *id))
-            there.wake(owner->session, event_cancel);
+                                    deliver = done.deliver()](session_home& worker) {
+        if (!id || worker.services.cancels.add_request(pid, *id))
+            worker.wake(owner->session, event_cancel);
         deliver(true);
     });
     while (!done.is_there()) client.note(co_await client.wait());

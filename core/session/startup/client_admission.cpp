@@ -20,10 +20,10 @@ namespace {
 
 bool offers_scram(std::span<const std::byte> challenge)
 {
-    const auto asked =
+    const auto auth_request =
         protocol::read_authentication(challenge.subspan(protocol::frame_header::size));
-    if (!asked || !asked->is(protocol::authentication_code::sasl)) return false;
-    const auto offered = protocol::read_sasl_mechanisms(*asked);
+    if (!auth_request || !auth_request->is(protocol::authentication_code::sasl)) return false;
+    const auto offered = protocol::read_sasl_mechanisms(*auth_request);
     return offered && offered->contains(protocol::scram_sha_256);
 }
 
@@ -47,9 +47,9 @@ protocol::pg_error client_login::no_server_error() const
 }
 
 /// Returns a standby that can authenticate the client while the primary rejects connections, so
-/// that reads continue. Returns -1 if there is none. Unless `takes_any` is set, also returns -1
+/// that reads continue. Returns -1 if there is none. Unless `accepts_any` is set, also returns -1
 /// while a server of unknown role may be the primary.
-int client_login::stand_in(bool takes_any) const
+int client_login::stand_in(bool accepts_any) const
 {
     const auto& view = *client_.cluster().view;
     const bool is_raw = client_.settings->backend_clustering_mode == config::clustering_mode::raw;
@@ -62,7 +62,7 @@ int client_login::stand_in(bool takes_any) const
             continue;
         }
         const bool may_be_primary = view.primary < 0 && node.role == ha::node_role::unknown;
-        if (may_be_primary && !takes_any) return -1;
+        if (may_be_primary && !accepts_any) return -1;
         if (found < 0 && !lease_.avoids(node.id)) found = node.id;
     }
     return found;
@@ -136,16 +136,16 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
     // The flag "y" claims that the server lacks channel binding. A server that offers it treats
     // this as a downgrade attack.
     if (link.transport.tls() && answer && answer->data && answer->data->starts_with("y,")) {
-        const protocol::pg_error told{.sqlstate = "28000",
-                                      .message = "failed to authenticate with backend using SCRAM",
-                                      .detail =
-                                          "The SCRAM response of a client that supports channel "
-                                          "binding cannot be relayed between two TLS connections.",
-                                      .hint = unknown_password_hint};
+        const protocol::pg_error error{.sqlstate = "28000",
+                                       .message = "failed to authenticate with backend using SCRAM",
+                                       .detail =
+                                           "The SCRAM response of a client that supports channel "
+                                           "binding cannot be relayed between two TLS connections.",
+                                       .hint = unknown_password_hint};
         // Log the error, because with sslmode=prefer libpq silently retries without TLS.
         client_.log(config::message_level::log,
-                    {.message = told.message, .detail = told.detail, .hint = told.hint});
-        client_.send_fatal(told);
+                    {.message = error.message, .detail = error.detail, .hint = error.hint});
+        client_.send_fatal(error);
         co_return false;
     }
     link.send(client_.input.bytes().first(total));
@@ -159,12 +159,12 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
 bool client_login::is_lasting_limit(const protocol::pg_error& error) const
 {
     const auto routine = error.other_field('R');
-    const bool is_of_role = routine == "InitializeSessionUserId";
-    if (!is_of_role && routine != "CheckMyDatabase") return false;
+    const bool is_role_limit = routine == "InitializeSessionUserId";
+    if (!is_role_limit && routine != "CheckMyDatabase") return false;
     return std::ranges::none_of(
         client_.cluster().links.loads(home_.loop.now(), true), [&](const pool_load& each) {
-            return each.link_count > 0 &&
-                   (is_of_role ? each.user == client_.user() : each.database == client_.database());
+            return each.link_count > 0 && (is_role_limit ? each.user == client_.user()
+                                                         : each.database == client_.database());
         });
 }
 
@@ -174,7 +174,7 @@ bool client_login::is_lasting_limit(const protocol::pg_error& error) const
 task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
 {
     const auto give_up = home_.loop.now() + client_.settings->failover_hold_timeout - waited;
-    const bool is_stranger = relays && !client_.pool->credential;
+    const bool is_unauthenticated = relays && !client_.pool->credential;
     bool needs_primary = false;
     opening last;
     std::optional<protocol::pg_error> primary_full;
@@ -186,26 +186,26 @@ task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
             break;
         }
         if (node >= 0) {
-            auto made = co_await lease_.make_link(node);
-            if (!made) {
+            auto new_link = co_await lease_.make_link(node);
+            if (!new_link) {
                 last.what = opening::outcome::no_room;
                 last.error = no_room_error(node);
                 break;
             }
-            lease_.links.push_back(std::move(made));
+            lease_.links.push_back(std::move(new_link));
             auto& link = *lease_.links.back();
             const bool is_settled = needs_primary || node == client_.cluster().view->primary;
-            const bool asks = relays && (!is_stranger || is_settled);
+            const bool relays_now = relays && (!is_unauthenticated || is_settled);
             lease::challenge_relay relay;
-            if (asks) {
-                relay = [this](server_link& asking, std::span<const std::byte> said,
+            if (relays_now) {
+                relay = [this](server_link& asking, std::span<const std::byte> challenge_bytes,
                                bool is_answered) {
-                    return relay_challenge(asking, said, is_answered);
+                    return relay_challenge(asking, challenge_bytes, is_answered);
                 };
             }
             last = co_await lease_.open(link, relay);
             if (last.what == opening::outcome::ready) co_return last;
-            const bool goes_on = may_try_another(link, last);
+            const bool can_continue = may_try_another(link, last);
             lease_.drop(link);
             // A standby that lags may lack the role, its password or the database.
             if (is_settled && last.error.sqlstate == "53300") primary_full = last.error;
@@ -213,10 +213,12 @@ task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
                 last.error = *primary_full;
             // pgtorii asks for a clear-text password itself, so only MD5 and SCRAM need the
             // primary.
-            needs_primary = is_stranger && !asks && last.what == opening::outcome::challenged &&
+            needs_primary = is_unauthenticated && !relays_now &&
+                            last.what == opening::outcome::challenged &&
                             (last.asked == challenge::md5 || last.asked == challenge::scram);
-            if (!goes_on && !needs_primary) break;
-            if (goes_on && primary_full && stand_in(true) < 0 && is_lasting_limit(*primary_full)) {
+            if (!can_continue && !needs_primary) break;
+            if (can_continue && primary_full && stand_in(true) < 0 &&
+                is_lasting_limit(*primary_full)) {
                 last.what = opening::outcome::refused;
                 last.error = *primary_full;
                 break;
@@ -259,9 +261,9 @@ task<std::optional<opening>> client_login::open_unless_cached(login_question que
 {
     co_await wait_while_paused();
     auto& pool = client_.cluster().links;
-    const bool is_stranger = relays && !client_.pool->credential;
+    const bool is_unauthenticated = relays && !client_.pool->credential;
     if (!lease_.has_turn() &&
-        !(is_stranger ? pool.has_free_turn(*client_.pool) : lease_.take_turn_now()))
+        !(is_unauthenticated ? pool.has_free_turn(*client_.pool) : lease_.take_turn_now()))
         lease_.take_extra_turn();
     if (lease_.has_extra_turn()) {
         // The extra slot is never held while waiting for a client. A login that must be relayed
@@ -273,14 +275,14 @@ task<std::optional<opening>> client_login::open_unless_cached(login_question que
         if (outcome.what == opening::outcome::challenged) release_waiters();
     }
     opening outcome;
-    const auto turn = co_await lease_.take_turn(false, is_stranger);
-    if (turn == lease::turn_outcome::taken) {
+    const auto slot_result = co_await lease_.take_turn(false, is_unauthenticated);
+    if (slot_result == lease::turn_outcome::taken) {
         if (!is_cached(question)) co_return co_await open_with_turn(relays, waited);
         lease_.return_turn();
         co_return std::nullopt;
     }
     outcome.what = opening::outcome::abandoned;
-    if (turn == lease::turn_outcome::refused) {
+    if (slot_result == lease::turn_outcome::refused) {
         outcome.what = opening::outcome::no_room;
         outcome.error = {.sqlstate = "53300", .message = "sorry, too many clients already"};
     }
@@ -296,15 +298,15 @@ task<> client_login::tell_login_failure(opening outcome)
         if (client_.is_timed_out()) client_.send_fatal(protocol::authentication_late());
         co_return;
     }
-    std::string why;
+    std::string log_detail;
     const bool is_wrong_secret = outcome.error.sqlstate == protocol::sqlstate::invalid_password;
     if (is_wrong_secret && client_.pool->credential) {
         client_.cluster().links.retire(*client_.pool->credential, client_.user());
-        if (!must_be_judged_) why = "the server rejected the stored password";
+        if (!must_be_judged_) log_detail = "the server rejected the stored password";
     }
     // 28P01 would make the client ask its user for another password.
     if (is_wrong_secret && has_server_user_) outcome.error.sqlstate = "28000";
-    co_await refuse_login(std::move(outcome.error), std::move(why));
+    co_await refuse_login(std::move(outcome.error), std::move(log_detail));
 }
 
 }  // namespace pgtorii::core

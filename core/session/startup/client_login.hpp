@@ -41,7 +41,7 @@ inline constexpr const char* unknown_password_hint =
 class client_login {
 public:
     /// Returns false if the session is over. The client has then received the error, if any.
-    static runtime::task<bool> log_in(client& who, lease& links);
+    static runtime::task<bool> log_in(client& client, lease& lease);
 
 private:
     /// The information that a login needs from a server.
@@ -51,12 +51,14 @@ private:
         own_connection,  ///< The result of another login cannot be reused.
     };
 
-    client_login(client& who, lease& links) : client_(who), home_(who.home), lease_(links) {}
+    client_login(client& client, lease& lease) : client_(client), home_(client.home), lease_(lease)
+    {
+    }
 
     runtime::task<bool> log_in();
-    void join_pool(const protocol::startup_result& asked);
+    void join_pool(const protocol::startup_result& startup);
     std::string_view alias() const;
-    runtime::task<bool> authenticate(const protocol::startup_result& asked);
+    runtime::task<bool> authenticate(const protocol::startup_result& startup);
     void become_server_user(const std::string& user);
     bool may_use_password_command(std::string_view server_user) const;
     runtime::task<> learn_peer_name();
@@ -64,20 +66,20 @@ private:
     runtime::task<std::shared_ptr<const welcome>> find_cached_login();
     runtime::task<bool> complete_server_login(opening outcome);
     bool enter_with_link(const cancel_key& key);
-    bool admit(const welcome& told, const cancel_key& key, std::span<const std::byte> notices);
+    bool admit(const welcome& startup, const cancel_key& key, std::span<const std::byte> notices);
     runtime::task<> join_current_pool();
     void enter_console(const cancel_key& key);
-    void send_welcome(const welcome& told, const cancel_key& key,
+    void send_welcome(const welcome& startup, const cancel_key& key,
                       std::span<const std::byte> notices);
 
     runtime::task<> verify_password_again(clock::time_point accepted_at);
     runtime::task<> log_in_for_verification();
-    void watch_role(const welcome& told);
+    void watch_role(const welcome& startup);
     void watch_own_role();
 
-    runtime::task<bool> read_startup(protocol::startup_result& asked);
+    runtime::task<bool> read_startup(protocol::startup_result& startup);
     bool takes_tls() const;
-    bool take_place(const protocol::startup_result& asked);
+    bool take_place(const protocol::startup_result& startup);
     runtime::task<bool> answer_ssl_request(protocol::startup_parser& parser);
     runtime::task<bool> encrypt(protocol::startup_parser& parser, bool is_direct);
 
@@ -93,21 +95,21 @@ private:
     runtime::task<opening> open_with_turn(bool relays, clock::duration waited);
     bool is_lasting_limit(const protocol::pg_error& error) const;
     protocol::pg_error no_server_error() const;
-    int stand_in(bool takes_any) const;
+    int stand_in(bool accepts_any) const;
     runtime::task<int> find_login_node(bool needs_primary, clock::time_point give_up);
     bool may_try_another(const server_link& link, opening& outcome);
     runtime::task<> tell_login_failure(opening outcome);
     runtime::task<bool> relay_challenge(server_link& link, std::span<const std::byte> challenge,
                                         bool wants_answer);
 
-    runtime::task<bool> prove_by_hba(const protocol::startup_result& asked);
+    runtime::task<bool> prove_by_hba(const protocol::startup_result& startup);
     runtime::task<bool> prove_as_servers_ask();
-    runtime::task<bool> prove_without_servers(const protocol::startup_result& asked);
-    runtime::task<bool> prove_to_console(const protocol::startup_result& asked);
+    runtime::task<bool> prove_without_servers(const protocol::startup_result& startup);
+    runtime::task<bool> prove_to_console(const protocol::startup_result& startup);
     void become(credential_ptr proven);
-    runtime::task<> refuse_login(protocol::pg_error told, std::string why);
+    runtime::task<> refuse_login(protocol::pg_error error, std::string log_detail);
     runtime::task<> refuse_unknown_user();
-    void refuse_answer(const protocol::pg_error& told);
+    void refuse_answer(const protocol::pg_error& error);
     runtime::task<> pause_login(clock::duration length);
     runtime::task<bool> wait_for_login_step();
     runtime::task<std::size_t> await_answer(bool wants_sasl);
@@ -125,7 +127,7 @@ private:
     runtime::task<std::optional<protocol::scram_verifier>> verifier_for(credential_ptr known);
     runtime::task<std::optional<user_facts>> look_up_user(const login_rules& rules);
     runtime::task<const config::hba_record*> find_record(const login_rules& rules,
-                                                         const protocol::startup_result& asked,
+                                                         const protocol::startup_result& startup,
                                                          const std::vector<std::string>& roles);
     /// Runs `work` on a side thread and returns its result, or nullopt if the login has ended.
     template <class Work>

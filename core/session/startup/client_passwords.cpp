@@ -30,26 +30,28 @@ task<> client_login::pause_login(clock::duration length)
         client_.note(co_await client_.wait());
 }
 
-/// Rejects a login. `why` appears only in the log. A wrong password is reported after auth_delay.
-task<> client_login::refuse_login(protocol::pg_error told, std::string why)
+/// Rejects a login. `log_detail` appears only in the log. A wrong password is reported after
+/// auth_delay.
+task<> client_login::refuse_login(protocol::pg_error error, std::string log_detail)
 {
-    const auto detail = fmt::format("{}{}login from host={} port={}", why, why.empty() ? "" : "; ",
-                                    client_.peer_name(), client_.peer_port);
+    const auto detail =
+        fmt::format("{}{}login from host={} port={}", log_detail, log_detail.empty() ? "" : "; ",
+                    client_.peer_name(), client_.peer_port);
     client_.log(config::message_level::log,
-                {.message = told.message, .detail = detail, .sqlstate = told.sqlstate});
-    if (told.sqlstate == protocol::sqlstate::invalid_password)
+                {.message = error.message, .detail = detail, .sqlstate = error.sqlstate});
+    if (error.sqlstate == protocol::sqlstate::invalid_password)
         co_await pause_login(client_.settings->auth_delay);
-    client_.send_fatal(told);
+    client_.send_fatal(error);
 }
 
 /// Rejects a login without delay, after a protocol violation or a timeout.
-void client_login::refuse_answer(const protocol::pg_error& told)
+void client_login::refuse_answer(const protocol::pg_error& error)
 {
     const auto detail =
         fmt::format("login from host={} port={}", client_.peer_name(), client_.peer_port);
     client_.log(config::message_level::log,
-                {.message = told.message, .detail = detail, .sqlstate = told.sqlstate});
-    client_.send_fatal(told);
+                {.message = error.message, .detail = detail, .sqlstate = error.sqlstate});
+    client_.send_fatal(error);
 }
 
 /// Waits for the next event, such as a result from another thread. Returns false if the login has
@@ -67,11 +69,11 @@ task<bool> client_login::wait_for_login_step()
 /// ended.
 task<std::size_t> client_login::await_answer(bool wants_sasl)
 {
-    runtime::deadline patience{client_.events, event_pause};
-    if (lease_.has_turn()) home_.loop.arm(patience, relay_patience);
+    runtime::deadline response_deadline{client_.events, event_pause};
+    if (lease_.has_turn()) home_.loop.arm(response_deadline, relay_patience);
     for (;;) {
-        const auto present = client_.input.bytes();
-        const auto header = protocol::peek_header(present);
+        const auto buffered = client_.input.bytes();
+        const auto header = protocol::peek_header(buffered);
         if (header && header->type != 'p') {
             refuse_answer(protocol::unexpected_answer(wants_sasl, header->type));
             co_return 0;
@@ -80,13 +82,13 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
             refuse_answer({.sqlstate = "08P01", .message = "invalid message length"});
             co_return 0;
         }
-        if (header && present.size() >= header->total()) {
+        if (header && buffered.size() >= header->total()) {
             wait_.end_step();
             co_return header->total();
         }
-        const auto wanted = header ? header->total() : present.size() + 1;
+        const auto wanted = header ? header->total() : buffered.size() + 1;
         if (client_.socket.is_readable() && client_.read(wanted) &&
-            client_.input.size() > present.size())
+            client_.input.size() > buffered.size())
             continue;
         wait_.continue_step();
         if (!co_await wait_for_login_step()) co_return 0;
@@ -99,14 +101,14 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
                                         lease_.links.back()->node())});
             co_return 0;
         }
-        if (!patience.has_passed()) continue;
+        if (!response_deadline.has_passed()) continue;
         // A slow or malicious client must not keep a pool slot and a server connection from other
         // clients.
         if (lease_.is_awaited() || client_.cluster().links.has_strangers()) {
             refuse_answer(protocol::authentication_late());
             co_return 0;
         }
-        home_.loop.arm(patience, relay_patience);
+        home_.loop.arm(response_deadline, relay_patience);
     }
 }
 

@@ -24,26 +24,26 @@ constexpr std::chrono::milliseconds verification_poll{10};
 /// rejected, and keeps them if the primary is unavailable.
 task<> client_login::verify_password_again(clock::time_point accepted_at)
 {
-    const auto of = client_.pool;
+    const auto login_pool = client_.pool;
     for (;;) {
         if (client_.is_over() || client_.is_timed_out()) co_return;
-        if (of->login.is_verifying()) {
+        if (login_pool->login.is_verifying()) {
             co_await pause_login(verification_poll);
             continue;
         }
         const auto since = home_.loop.now() - verified_password_life;
-        if (accepted_at > since || of->login.is_verified_after(since)) co_return;
-        if (of->login.begin_verification(since)) break;
+        if (accepted_at > since || login_pool->login.is_verified_after(since)) co_return;
+        if (login_pool->login.begin_verification(since)) break;
     }
     try {
         co_await log_in_for_verification();
     } catch (...) {
-        of->login.abandon_verification();
+        login_pool->login.abandon_verification();
         throw;
     }
     // A client that disconnects early has not verified the password for the other clients.
-    if (client_.is_over()) co_return of->login.abandon_verification();
-    of->login.finish_verification(home_.loop.now());
+    if (client_.is_over()) co_return login_pool->login.abandon_verification();
+    login_pool->login.finish_verification(home_.loop.now());
 }
 
 task<> client_login::log_in_for_verification()
@@ -54,20 +54,21 @@ task<> client_login::log_in_for_verification()
     if (!view->is_valid(node) || lease_.lets_nobody_in(node) || lease_.is_held_back()) co_return;
     if (!lease_.has_turn()) lease_.take_extra_turn();
     const bool has_slot = lease_.has_turn() || lease_.has_extra_turn();
-    auto made = has_slot ? links.make(client_.pool, node) : nullptr;
-    if (!made) {
+    auto new_link = has_slot ? links.make(client_.pool, node) : nullptr;
+    if (!new_link) {
         links.retire(*client_.pool);  // the login waits for a slot
         co_return lease_.return_turn();
     }
-    const auto of = client_.pool;
-    auto& link = *lease_.links.emplace_back(std::move(made));
+    const auto login_pool = client_.pool;
+    auto& link = *lease_.links.emplace_back(std::move(new_link));
     timeout_.stop();
     timeout_.start(verification_limit);
     const auto outcome = co_await lease_.open(link, {});
     timeout_.stop();
     timeout_.start(client_.settings->authentication_timeout);
     // With changed defaults, the login has led to another pool.
-    if (client_.pool != of || (outcome.what == opening::outcome::ready && !outcome.is_proven))
+    if (client_.pool != login_pool ||
+        (outcome.what == opening::outcome::ready && !outcome.is_proven))
         links.retire(*client_.pool);
     // Keeping the connection would grow the pool with each verification.
     lease_.drop(link);
@@ -76,16 +77,17 @@ task<> client_login::log_in_for_verification()
 
 /// Registers the pool for the periodic role checks. The role's name is the one that the server has
 /// reported, since a proxy may have changed it.
-void client_login::watch_role(const welcome& told)
+void client_login::watch_role(const welcome& startup)
 {
-    auto& of = *client_.pool;
-    if (of.login.is_watched() || client_.is_replication) return;
-    for (const auto& [name, value] : told.parameters) {
-        if (name != "session_authorization" || !of.login.begin_watch()) continue;
+    auto& login_pool = *client_.pool;
+    if (login_pool.login.is_watched() || client_.is_replication) return;
+    for (const auto& [name, value] : startup.parameters) {
+        if (name != "session_authorization" || !login_pool.login.begin_watch()) continue;
         // A non-ASCII name is reported in the client's encoding.
         const bool is_ascii = std::ranges::all_of(value, [](unsigned char c) { return c < 0x80; });
-        client_.cluster().watch_role(client_.pool, {is_ascii ? value : of.user, of.database},
-                                     of.role_oid);
+        client_.cluster().watch_role(client_.pool,
+                                     {is_ascii ? value : login_pool.user, login_pool.database},
+                                     login_pool.role_oid);
     }
 }
 

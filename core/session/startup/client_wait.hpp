@@ -12,7 +12,7 @@ namespace pgtorii::core {
 /// time by sending single bytes.
 class client_wait {
 public:
-    explicit client_wait(client& whose) : client_(whose), check_(whose.events, event_pause) {}
+    explicit client_wait(client& owner) : client_(owner), check_(owner.events, event_pause) {}
     ~client_wait() { end_step(); }
     client_wait(const client_wait&) = delete;
     client_wait& operator=(const client_wait&) = delete;

@@ -139,9 +139,9 @@ void cluster_context::end_sessions_of(std::string_view database)
     });
 }
 
-void cluster_context::signal_session(std::uint32_t pid, session_signal what)
+void cluster_context::signal_session(std::uint32_t pid, session_signal signal)
 {
-    home_.for_each_session_in(*this, [=](hosted_session& each) { each.signal(pid, what); });
+    home_.for_each_session_in(*this, [=](hosted_session& each) { each.signal(pid, signal); });
 }
 
 void cluster_context::evict_idle_sessions(int node, node_wait awaited)

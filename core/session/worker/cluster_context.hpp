@@ -114,7 +114,7 @@ public:
     void on_causal_sample();
     void end_sessions_of(const pool_set& pools, clock::time_point begun_before);
     void end_sessions_of(std::string_view database);
-    void signal_session(std::uint32_t pid, session_signal what);
+    void signal_session(std::uint32_t pid, session_signal signal);
     /// See hosted_session::evict_if_idle.
     void evict_idle_sessions(int node, node_wait awaited);
 

@@ -68,7 +68,7 @@ public:
     /// Ends the session if it holds up this wait, and is past client_idle_limit_in_recovery.
     virtual void evict_if_idle(int node, node_wait awaited) = 0;
     /// Does nothing unless this is the session whose client was given `pid`.
-    virtual void signal(std::uint32_t pid, session_signal what) = 0;
+    virtual void signal(std::uint32_t pid, session_signal signal) = 0;
     /// Returns nullopt for a client that has not logged in to a database.
     virtual std::optional<session_process> as_process() const = 0;
     /// Describes the session for the session list.
@@ -83,7 +83,7 @@ public:
     virtual bool is_admitted_to(const std::set<std::shared_ptr<pool>>& pools,
                                 clock::time_point then) const = 0;
     /// Ends a session that has not logged in, because another client needs its slot.
-    virtual void make_room(bool is_told) = 0;
+    virtual void make_room(bool sends_error) = 0;
 };
 
 }  // namespace pgtorii::core

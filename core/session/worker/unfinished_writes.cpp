@@ -7,10 +7,10 @@
 
 namespace pgtorii::core {
 
-void unfinished_writes::keep(std::unique_ptr<pending_writes> what, const server_link& by)
+void unfinished_writes::keep(std::unique_ptr<pending_writes> writes, const server_link& link)
 {
     causal_.begin_ddl();
-    entries_.push_back({std::move(what), by.home(), by.node(), by.backend_pid});
+    entries_.push_back({std::move(writes), link.home(), link.node(), link.backend_pid});
     count_ = entries_.size();
 }
 

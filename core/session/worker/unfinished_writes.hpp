@@ -30,8 +30,8 @@ public:
     {
     }
 
-    /// `what` is null if no cached result depends on the writes.
-    void keep(std::unique_ptr<pending_writes> what, const server_link& by);
+    /// `writes` is null if no cached result depends on the writes.
+    void keep(std::unique_ptr<pending_writes> writes, const server_link& link);
     /// Asks the servers whether those processes still run. Call it each second while count() > 0.
     void look();
     std::size_t count() const { return count_.load(std::memory_order_relaxed); }
