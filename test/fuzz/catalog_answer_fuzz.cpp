@@ -1,5 +1,5 @@
-// What a server may return from its catalog. Each line is a row with tabs between its fields. Every
-// entry is made from the same rows, and the whole input is also read as each kind of source.
+// Fuzzes the results of catalog queries. Each line is a row with tabs between its fields. Every
+// entry is built from the same rows, and the whole input is also parsed as each kind of source.
 
 #include "routing/catalog/catalog_rows.hpp"
 #include "routing/catalog/effect_check.hpp"

@@ -1,5 +1,5 @@
-// What a client may send after its login. The first byte chooses the pieces in which it arrives,
-// and the second one the options below.
+// Fuzzes the messages that a client sends after its login. The first byte chooses how the stream is
+// split into pieces, and the second one the options below.
 
 #include "config/load/load.hpp"
 #include "core/session/request/client_stream.hpp"
@@ -23,8 +23,8 @@ using step_kind = client_stream::step::kind;
 namespace {
 
 constexpr std::uint8_t option_small_messages = 1;  // message_size_max is low
-constexpr std::uint8_t option_segments_fail = 2;   // the rest of their unit is dropped
-constexpr std::uint8_t option_long_stream = 4;     // more follows than is kept of a unit
+constexpr std::uint8_t option_segments_fail = 2;   // the rest of the request is dropped
+constexpr std::uint8_t option_long_stream = 4;     // the stream exceeds the request buffer
 
 struct event {
     step_kind what = step_kind::wait;
@@ -35,15 +35,16 @@ struct event {
     friend bool operator==(const event&, const event&) = default;
 };
 
-struct history {
+struct event_log {
     std::vector<event> events;
-    /// It ends before a message or unit that was too long to be kept. Whether that is noticed
-    /// depends on the pieces.
-    bool is_cut = false;
+    /// The events stop before a message or request that was too long to be buffered. Whether that
+    /// is noticed depends on how the stream was split.
+    bool is_truncated = false;
 };
 
-/// A unit consists of whole messages that may come, and only the last one can end it.
-void check_unit(const unit& found, bytes rest, const config::settings& limits)
+/// Checks that a request consists of complete, permitted messages, and that only the last one ends
+/// it.
+void check_request(const unit& found, bytes rest, const config::settings& limits)
 {
     const std::string_view types = found.type == unit::kind::query           ? "Q"
                                    : found.type == unit::kind::function_call ? "F"
@@ -62,10 +63,10 @@ void check_unit(const unit& found, bytes rest, const config::settings& limits)
     require(found.is_whole == (found.has_end || last == 'H'));
 }
 
-history play(bytes all, const std::vector<bytes>& pieces, const config::settings& limits,
-             bool segments_fail)
+event_log play(bytes all, const std::vector<bytes>& pieces, const config::settings& limits,
+               bool segments_fail)
 {
-    history seen;
+    event_log seen;
     client_stream stream;
     auto piece = pieces.begin();
     std::size_t begin = 0;
@@ -103,15 +104,15 @@ history play(bytes all, const std::vector<bytes>& pieces, const config::settings
         const auto size = is_served ? found.bytes : next.bytes;
         require(size <= present.size());
         if (is_served && !found.is_whole) {
-            seen.is_cut =
+            seen.is_truncated =
                 found.type == unit::kind::query || present.size() >= core::whole_bytes_max(limits);
-            if (seen.is_cut) return seen;
+            if (seen.is_truncated) return seen;
         }
         seen.events.push_back({next.what, begin, size, found.type, found.has_end});
         if (next.what == step_kind::refuse || found.type == unit::kind::terminate) return seen;
         require(size > 0);
         if (is_served)
-            check_unit(found, present.first(size), limits);
+            check_request(found, present.first(size), limits);
         else
             require(std::ranges::equal(present.first(size), message_buffer{}.sync().bytes()));
         begin += size;
@@ -120,7 +121,7 @@ history play(bytes all, const std::vector<bytes>& pieces, const config::settings
     }
 }
 
-/// What a reader makes of a body. If it takes it, it takes neither a byte less nor a byte more.
+/// Parses a message body. If it is accepted, checks that one byte less or more is rejected.
 template <class Read>
 auto read_exactly(Read read, bytes body)
 {
@@ -147,30 +148,32 @@ void check_bind(bytes body)
     require(!read_bind_names(copy_of(body.first(size - 1))));
 }
 
-/// What was read is written as the same bytes.
+/// Checks that a parsed message is encoded as the same bytes.
 void check_message(const message_view& message)
 {
     const auto body = copy_of(message.body);
-    message_buffer again;
+    message_buffer encoded;
     switch (message.type) {
     case 'P':
         if (const auto parse = read_exactly(read_parse, body)) {
             std::vector<std::uint32_t> types(parse->type_count);
             for (std::size_t i = 0; i < types.size(); ++i) types[i] = parse->type(i);
-            again.parse(parse->statement, parse->query, types);
+            encoded.parse(parse->statement, parse->query, types);
         }
         break;
     case 'D':
-        if (const auto of = read_exactly(read_describe, body))
-            of->kind == 'S' ? again.describe_statement(of->name) : again.describe_portal(of->name);
+        if (const auto target = read_exactly(read_describe, body))
+            target->kind == 'S' ? encoded.describe_statement(target->name)
+                                : encoded.describe_portal(target->name);
         break;
     case 'C':
-        if (const auto of = read_exactly(read_close, body))
-            of->kind == 'S' ? again.close_statement(of->name) : again.close_portal(of->name);
+        if (const auto target = read_exactly(read_close, body))
+            target->kind == 'S' ? encoded.close_statement(target->name)
+                                : encoded.close_portal(target->name);
         break;
     case 'E':
         if (const auto execute = read_exactly(read_execute, body))
-            again.execute(execute->portal, execute->row_count_max);
+            encoded.execute(execute->portal, execute->row_count_max);
         break;
     case 'F':
         if (const auto call = read_exactly(read_function_call, body))
@@ -179,7 +182,7 @@ void check_message(const message_view& message)
     case 'B': check_bind(body); break;
     default: break;
     }
-    require(again.is_empty() || std::ranges::equal(again.bytes(), message.whole));
+    require(encoded.is_empty() || std::ranges::equal(encoded.bytes(), message.whole));
 }
 
 }  // namespace
@@ -206,7 +209,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const bool segments_fail = (options & option_segments_fail) != 0;
     auto at_once = play(all, {all}, limits, segments_fail);
     auto in_pieces = play(all, pieces_of(all, data[0]), limits, segments_fail);
-    if (at_once.is_cut || in_pieces.is_cut) {
+    if (at_once.is_truncated || in_pieces.is_truncated) {
         const auto common = std::min(at_once.events.size(), in_pieces.events.size());
         at_once.events.resize(common);
         in_pieces.events.resize(common);

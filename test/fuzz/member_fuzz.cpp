@@ -1,5 +1,4 @@
-// What may come on wd_port, before and after a member has proven itself. The first byte chooses who
-// reads it.
+// Fuzzes the input on wd_port, before and after authentication. The first byte selects the parser.
 
 #include "ha/peers/member_handshake.hpp"
 
@@ -18,16 +17,16 @@ void require(bool holds)
     if (!holds) __builtin_trap();
 }
 
-/// Nobody proves himself without the key; what is said is short.
-void read_as_stranger(member_handshake talk, std::string input, std::size_t part_bytes)
+/// Checks that a peer without the key is never authenticated, and that the buffers stay bounded.
+void read_unauthenticated(member_handshake handshake, std::string input, std::size_t part_bytes)
 {
     std::string arrived;
     for (std::size_t done = 0; done < input.size(); done += part_bytes) {
         arrived += input.substr(done, part_bytes);
-        talk.take(arrived);
-        require(talk.present() != member_handshake::state::proven);
-        require(talk.take_output().size() <= member_handshake::message_bytes_max);
-        if (talk.present() == member_handshake::state::refused) return;
+        handshake.take(arrived);
+        require(handshake.present() != member_handshake::state::proven);
+        require(handshake.take_output().size() <= member_handshake::message_bytes_max);
+        if (handshake.present() == member_handshake::state::refused) return;
         require(arrived.size() < member_handshake::message_bytes_max);
     }
 }
@@ -43,9 +42,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     const std::size_t part_bytes = 1 + data[0] / 4;
     switch (data[0] % 4) {
     case 0:
-        read_as_stranger(member_handshake::of_listener(key, 1, {1, 2, 3}, {}), input, part_bytes);
+        read_unauthenticated(member_handshake::of_listener(key, 1, {1, 2, 3}, {}), input,
+                             part_bytes);
         break;
-    case 1: read_as_stranger(member_handshake::of_caller(key, 1, 2, {}), input, part_bytes); break;
+    case 1:
+        read_unauthenticated(member_handshake::of_caller(key, 1, 2, {}), input, part_bytes);
+        break;
     case 2: {
         auto sealed = input;
         const auto found = message_opener{key}.open(sealed);
@@ -53,7 +55,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
         break;
     }
     case 3: {
-        // A member is not trusted either: what it says is read, and can be said again.
+        // An authenticated node is not trusted either. A decoded message must survive a round trip.
         const auto found = decode_member_message(std::as_bytes(rest));
         if (found) require(*decode_member_message(encode(*found)) == *found);
         break;

@@ -1,5 +1,5 @@
-// What memcached may answer, and what may stand in its items. The first byte chooses the pieces in
-// which it arrives.
+// Fuzzes memcached's replies and the contents of its items. The first byte chooses how the input is
+// split into pieces.
 
 #include "core/cache/memcached_replies.hpp"
 #include "core/cache/sealed_result.hpp"
@@ -25,15 +25,15 @@ using protocol::as_text;
 
 namespace {
 
-struct heard {
+struct parsed_replies {
     std::vector<memcached_answer::values> answers;
     bool is_broken = false;
-    friend bool operator==(const heard&, const heard&) = default;
+    friend bool operator==(const parsed_replies&, const parsed_replies&) = default;
 };
 
-heard hear(const std::vector<bytes>& pieces)
+parsed_replies parse_pieces(const std::vector<bytes>& pieces)
 {
-    heard all;
+    parsed_replies all;
     memcached_answer answer;
     std::string input;
     for (const auto piece : pieces) {
@@ -49,11 +49,11 @@ heard hear(const std::vector<bytes>& pieces)
     return all;
 }
 
-/// Whatever the pieces, the same values are found, and each stood between two line ends.
+/// Checks that every split yields the same values, and that each lay between two line ends.
 void check_answers(std::string_view text, std::uint8_t seed)
 {
-    const auto all = hear({as_byte_span(text)});
-    require(all == hear(pieces_of(as_byte_span(text), seed)));
+    const auto all = parse_pieces({as_byte_span(text)});
+    require(all == parse_pieces(pieces_of(as_byte_span(text), seed)));
     for (const auto& answer : all.answers) {
         for (const auto& [name, value] : answer) {
             require(text.find(fmt::format("VALUE {} ", name)) != text.npos);
@@ -62,15 +62,16 @@ void check_answers(std::string_view text, std::uint8_t seed)
     }
 }
 
-/// Nothing in a value is taken for a word of memcached's.
+/// Checks that no part of a value is mistaken for a keyword of the protocol.
 void check_value(std::string_view value, std::uint8_t seed)
 {
     const auto text = fmt::format("VALUE name 0 {}\r\n{}\r\nEND\r\nEND\r\n", value.size(), value);
-    const heard wanted{.answers = {{{"name", std::string{value}}}, {}}};
-    require(hear(pieces_of(as_byte_span(text), seed)) == wanted);
+    const parsed_replies wanted{.answers = {{{"name", std::string{value}}}, {}}};
+    require(parse_pieces(pieces_of(as_byte_span(text), seed)) == wanted);
 }
 
-/// A result opens as it was sealed, and only so.
+/// Checks that a signed result opens only unaltered, and with the same name, key, versions and
+/// secret.
 void check_seal(std::string_view text, std::uint8_t seed)
 {
     const std::vector<std::string> versions{"1", "2"};
@@ -90,7 +91,7 @@ void check_seal(std::string_view text, std::uint8_t seed)
     require(!open_sealed("name", "key", versions, text, "secret"));
 }
 
-/// Behind the right signature, too, only what seal() writes is a result.
+/// Checks that even with a valid signature, only the output of seal() is accepted.
 void check_signed(std::string_view body)
 {
     const std::string_view secret = "secret";

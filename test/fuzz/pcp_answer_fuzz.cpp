@@ -1,4 +1,4 @@
-// What a PCP server may answer to the programs pcp_*. The first byte chooses the program.
+// Fuzzes the replies of a PCP server to the pcp_* programs. The first byte chooses the program.
 
 #include "admin/pcp_client/pcp_client_conversation.hpp"
 
@@ -35,10 +35,10 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     if (size == 0) return 0;
     const auto& program = *find_program(names[data[0] % names.size()]);
     const std::string_view answer{reinterpret_cast<const char*>(data) + 1, size - 1};
-    call asked;
-    asked.program_name = program.name;
-    asked.is_verbose = data[0] >= 128;
-    conversation exchange{"me", config::secret{"secret"}, make_request(program, asked)};
+    call invocation;
+    invocation.program_name = program.name;
+    invocation.is_verbose = data[0] >= 128;
+    conversation exchange{"me", config::secret{"secret"}, make_request(program, invocation)};
     constexpr std::string_view login{"m\0\0\0\x08saltr\0\0\0\x15"
                                      "AuthenticationOK\0",
                                      31};
@@ -48,7 +48,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     if (state != conversation::state::done) return 0;
     std::ostringstream out;
     try {
-        program.print(exchange.rows(), asked, out);
+        program.print(exchange.rows(), invocation, out);
     } catch (const refused&) {
         return 0;
     }

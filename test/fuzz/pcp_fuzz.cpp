@@ -16,7 +16,7 @@ void require(bool holds)
     if (!holds) __builtin_trap();
 }
 
-/// Whole packets, each of a length that the programs can take.
+/// Checks that the output consists of complete packets of a length that the pcp_* programs accept.
 void check_answer(std::string_view out)
 {
     while (!out.empty()) {
@@ -26,7 +26,7 @@ void check_answer(std::string_view out)
     }
 }
 
-admin::pcp_conversation a_server()
+admin::pcp_conversation make_server()
 {
     return admin::pcp_conversation{{.load_users =
                                         [] {
@@ -39,12 +39,12 @@ admin::pcp_conversation a_server()
 
 }  // namespace
 
-/// libFuzzer's entry: any bytes as a client's. The first one says whether it has logged in, and how
-/// many bytes come at a time.
+/// Fuzzes the input of the PCP server. The first byte chooses whether the client has logged in, and
+/// how many bytes arrive at a time.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size)
 {
     if (size == 0) return 0;
-    auto server = a_server();
+    auto server = make_server();
     std::string input;
     std::string out;
     if (data[0] % 2 == 1) {
@@ -77,7 +77,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
             require((what == step::command) == out.empty());
             require(what != step::command || server.is_logged_in());
         }
-        // Never more than a packet waits.
+        // At most one packet is buffered.
         require(input.size() < 260);
     }
     return 0;

@@ -1,5 +1,5 @@
-// What decisions about the primary read from outside: a record from a file or another node,
-// synchronous_standby_names, and Patroni's answer.
+// Fuzzes the external inputs of failover decisions: a cluster record from a file or another node,
+// synchronous_standby_names, and Patroni's response.
 
 #include "core/base/always_assert.hpp"
 #include "ha/consensus/agreed_record.hpp"

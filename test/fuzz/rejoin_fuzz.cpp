@@ -9,8 +9,8 @@
 #include <span>
 #include <string_view>
 
-/// libFuzzer's entry: any bytes as what a server tells about its WAL history, for pgtorii rejoin
-/// and resolve_commits. The first byte selects the parser.
+/// Fuzzes the parsers of a server's WAL history, which pgtorii rejoin and resolve_commits use. The
+/// first byte selects the parser.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size)
 {
     using namespace pgtorii;

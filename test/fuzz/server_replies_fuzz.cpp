@@ -1,5 +1,6 @@
-// What a server may reply, to a session and to a probe. The first byte chooses the pieces in which
-// it arrives. The rest of the first line is what the session sends: see ledger_check.
+// Fuzzes a server's replies to a session and to a probe. The first byte chooses how they are split
+// into pieces. The rest of the first line lists the messages that the session sends: see
+// ledger_check.
 
 #include "core/cache/recording.hpp"
 #include "ha/client/probe.hpp"
@@ -29,7 +30,7 @@ namespace {
 
 using reply = std::pair<char, std::vector<std::byte>>;
 
-/// The whole messages, and why there are no more.
+/// Returns the complete messages, and the error that ended them, if any.
 std::pair<std::vector<reply>, error_code> replies_in(const std::vector<bytes>& pieces)
 {
     ha::reply_frames frames;
@@ -44,7 +45,7 @@ std::pair<std::vector<reply>, error_code> replies_in(const std::vector<bytes>& p
     return {replies, {}};
 }
 
-/// An error that is passed on says the same.
+/// Checks that a forwarded error keeps all its fields.
 void check_error(bytes body)
 {
     const auto fields = read_error(body);
@@ -60,7 +61,7 @@ void check_error(bytes body)
             fields.is_fatal());
 }
 
-/// What was read is written as the same bytes.
+/// Checks that a parsed message is encoded as the same bytes.
 void check_message(char type, bytes body)
 {
     message_buffer again;
@@ -82,9 +83,10 @@ void check_message(char type, bytes body)
         if (const auto status = read_ready_for_query(body)) again.ready_for_query(*status);
         break;
     case 'R':
-        if (const auto asked = read_authentication(body)) {
-            if (const auto salt = read_md5_salt(*asked)) again.authentication_md5_password(*salt);
-            if (const auto offered = read_sasl_mechanisms(*asked))
+        if (const auto auth_request = read_authentication(body)) {
+            if (const auto salt = read_md5_salt(*auth_request))
+                again.authentication_md5_password(*salt);
+            if (const auto offered = read_sasl_mechanisms(*auth_request))
                 again.authentication_sasl(std::span{offered->names}.first(offered->count));
         }
         break;
@@ -98,41 +100,42 @@ void check_message(char type, bytes body)
             std::ranges::equal(again.bytes().subspan(frame_header::size), body));
 }
 
-/// Each expectation ends once, and no reply is given to another one than the oldest.
+/// Checks that each sent message is completed once, and that replies are matched to the oldest one.
 class ledger_check {
 public:
-    /// `script`: a letter of `letters` sends that message, and in lower case it is our own. "!"
-    /// ends a COPY, and "." waits for a reply.
+    /// In `script`, a letter of `letters` sends that message, as an internal one if it is in lower
+    /// case. "!" ends a COPY, and "." waits for a reply.
     explicit ledger_check(std::string_view script) : script_(script) {}
 
-    /// False: the link is closed.
+    /// Returns false if the reply closes the server connection.
     bool take(char type, bytes body)
     {
         send_some();
-        const auto made = ledger_.on_message(type, body);
-        // A session shows only as much of a body as has arrived.
-        const auto other = brief_.on_message(type, type == 'Z' || type == 'E' ? body : bytes{});
-        require(other.what == made.what);
-        if (made.what == verdict::misfit) return false;
-        require(other.tag == made.tag && other.completes == made.completes &&
-                other.skipped == made.skipped);
-        check_owner(type, made);
-        if (made.completes) require(owed_.erase(made.tag) == 1);
-        if (made.skipped != 0) {
-            require(ledger_.skipped().size() == made.skipped);
-            for (const auto& each : ledger_.skipped()) require(owed_.erase(each.tag) == 1);
+        const auto matched = ledger_.on_message(type, body);
+        // A session passes only the part of a body that has arrived.
+        const auto other =
+            bodiless_ledger_.on_message(type, type == 'Z' || type == 'E' ? body : bytes{});
+        require(other.what == matched.what);
+        if (matched.what == verdict::misfit) return false;
+        require(other.tag == matched.tag && other.completes == matched.completes &&
+                other.skipped == matched.skipped);
+        check_owner(type, matched);
+        if (matched.completes) require(pending_.erase(matched.tag) == 1);
+        if (matched.skipped != 0) {
+            require(ledger_.skipped().size() == matched.skipped);
+            for (const auto& each : ledger_.skipped()) require(pending_.erase(each.tag) == 1);
         }
-        require(ledger_.size() == owed_.size());
-        if (!owed_.empty()) {
-            require(ledger_.front().tag == owed_.begin()->first);
-            require(made.tag <= ledger_.front().tag);
+        require(ledger_.size() == pending_.size());
+        if (!pending_.empty()) {
+            require(ledger_.front().tag == pending_.begin()->first);
+            require(matched.tag <= ledger_.front().tag);
         }
         if (ledger_.is_idle()) require(ledger_.is_settled() && !ledger_.awaits_sync());
         if (ledger_.is_settled()) {
-            for (const auto& [tag, each] : owed_) require(each.kind == expected_kind::sync);
+            for (const auto& [tag, each] : pending_) require(each.kind == expected_kind::sync);
         }
-        if (type == 'Z') require(made.completes && read_ready_for_query(body).has_value());
-        return !made.is_fatal;
+        if (type == 'Z') require(matched.completes && read_ready_for_query(body).has_value());
+        return !matched.is_fatal;
     }
 
 private:
@@ -149,34 +152,34 @@ private:
             if (letter == '.') return;
             if (letter == '!') {
                 ledger_.copy_ended();
-                brief_.copy_ended();
+                bodiless_ledger_.copy_ended();
             }
-            const auto place = letters.find(letter);
-            if (place == letters.npos) continue;
+            const auto letter_index = letters.find(letter);
+            if (letter_index == letters.npos) continue;
             const reply_ledger::entry sent{
                 .tag = ++tag_,
-                .kind = static_cast<expected_kind>(place % std::size(replies)),
-                .swallow = place >= std::size(replies)};
-            brief_.expect(sent.kind, sent.tag, sent.swallow);
-            if (ledger_.expect(sent.kind, sent.tag, sent.swallow)) owed_.emplace(sent.tag, sent);
+                .kind = static_cast<expected_kind>(letter_index % std::size(replies)),
+                .swallow = letter_index >= std::size(replies)};
+            bodiless_ledger_.expect(sent.kind, sent.tag, sent.swallow);
+            if (ledger_.expect(sent.kind, sent.tag, sent.swallow)) pending_.emplace(sent.tag, sent);
         }
     }
 
-    void check_owner(char type, const step& made) const
+    void check_owner(char type, const step& matched) const
     {
-        const bool is_unasked = type == 'N' || type == 'A' || type == 'S' || made.is_fatal;
-        if (owed_.empty()) return require(is_unasked && made.what == verdict::forward);
-        const auto owner = owed_.find(made.tag);
-        require(owner != owed_.end() && owner->second.kind == made.kind);
-        require((made.what == verdict::swallow) == (owner->second.swallow && type != 'A'));
-        const auto possible = replies[static_cast<std::size_t>(made.kind)];
-        require(is_unasked || type == 'E' || possible.find(type) != possible.npos);
+        const bool is_asynchronous = type == 'N' || type == 'A' || type == 'S' || matched.is_fatal;
+        if (pending_.empty()) return require(is_asynchronous && matched.what == verdict::forward);
+        const auto owner = pending_.find(matched.tag);
+        require(owner != pending_.end() && owner->second.kind == matched.kind);
+        require((matched.what == verdict::swallow) == (owner->second.swallow && type != 'A'));
+        const auto possible = replies[static_cast<std::size_t>(matched.kind)];
+        require(is_asynchronous || type == 'E' || possible.find(type) != possible.npos);
     }
 
     std::string_view script_;
     reply_ledger ledger_;
-    reply_ledger brief_;
-    std::map<std::uint32_t, reply_ledger::entry> owed_;
+    reply_ledger bodiless_ledger_;
+    std::map<std::uint32_t, reply_ledger::entry> pending_;
     std::uint32_t tag_ = 0;
 };
 

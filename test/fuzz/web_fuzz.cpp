@@ -19,19 +19,18 @@ void require(bool holds)
     if (!holds) __builtin_trap();
 }
 
-/// What is said to a client is one whole answer with a body of JSON.
-void check_refusal(const admin::web_answer& told)
+/// Checks that a refusal has an error status and a JSON object as its body.
+void check_refusal(const admin::web_answer& response)
 {
-    require(told.status >= 400);
+    require(response.status >= 400);
     boost::system::error_code failure;
-    const auto body = boost::json::parse({told.body.data(), told.body.size()}, failure);
+    const auto body = boost::json::parse({response.body.data(), response.body.size()}, failure);
     require(!failure && body.is_object());
 }
 
 }  // namespace
 
-/// libFuzzer's entry: any bytes as what a client of REST sends. The first one says how many come at
-/// a time.
+/// Fuzzes the input of the REST server. The first byte chooses how many bytes arrive at a time.
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size)
 {
     if (size == 0) return 0;

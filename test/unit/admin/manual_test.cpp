@@ -9,7 +9,7 @@
 
 using namespace pgtorii::admin;
 
-TEST_CASE("Every parameter of today stands in the manual, and every option")
+TEST_CASE("The manual lists every current parameter and every option")
 {
     const auto markdown = manual_page("parameters.md").value();
     const auto roff = manual_page("pgtorii-config.5").value();
@@ -26,7 +26,7 @@ TEST_CASE("Every parameter of today stands in the manual, and every option")
     CHECK_FALSE(manual_page("pgtorii.2").has_value());
 }
 
-TEST_CASE("docs/parameters.md is what the table says")
+TEST_CASE("docs/parameters.md matches the parameter table")
 {
     const std::ifstream file{PGTORII_SOURCE_DIR "/docs/parameters.md"};
     std::stringstream text;

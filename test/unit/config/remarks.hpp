@@ -6,7 +6,7 @@
 
 namespace pgtorii::test {
 
-/// All that is said of a file, a line for each remark.
+/// Returns all diagnostics of a file, one per line.
 inline std::string remarks(const config::load_outcome& outcome)
 {
     std::string text;

@@ -24,7 +24,7 @@ namespace {
 using namespace pgtorii::core;
 namespace runtime = pgtorii::runtime;
 
-/// On a free port of this machine.
+/// Listens on a free loopback port.
 std::vector<listening_socket> open_sockets()
 {
     auto made = listening_socket::open_tcp({"127.0.0.1"}, 0, 16);
@@ -32,12 +32,12 @@ std::vector<listening_socket> open_sockets()
     return std::move(made.opened);
 }
 
-runtime::descriptor connect_to(const listening_socket& there)
+runtime::descriptor connect_to(const listening_socket& listener)
 {
     sockaddr_storage address{};
     socklen_t length = sizeof address;
     auto* const plain = reinterpret_cast<sockaddr*>(&address);
-    REQUIRE(::getsockname(there.fd(), plain, &length) == 0);
+    REQUIRE(::getsockname(listener.fd(), plain, &length) == 0);
     runtime::descriptor made{::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0)};
     REQUIRE(::connect(made.get(), plain, length) == 0);
     return made;
@@ -49,18 +49,18 @@ void request_tls(const runtime::descriptor& client)
     REQUIRE(::send(client.get(), request.data(), request.size(), MSG_NOSIGNAL) == 8);
 }
 
-/// Returns the first byte of the answer, or 0 if there is none within `patience`.
-char answer_within(const runtime::descriptor& client, std::chrono::microseconds patience)
+/// Returns the first byte of the answer, or 0 if there is none within `timeout`.
+char answer_within(const runtime::descriptor& client, std::chrono::microseconds timeout)
 {
-    const timeval limit{.tv_sec = patience.count() / 1'000'000,
-                        .tv_usec = patience.count() % 1'000'000};
+    const timeval limit{.tv_sec = timeout.count() / 1'000'000,
+                        .tv_usec = timeout.count() % 1'000'000};
     REQUIRE(::setsockopt(client.get(), SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit) == 0);
     char answer = 0;
     [[maybe_unused]] const auto got = ::recv(client.get(), &answer, 1, 0);
     return answer;
 }
 
-char ask(const runtime::descriptor& client)
+char tls_reply(const runtime::descriptor& client)
 {
     request_tls(client);
     return answer_within(client, std::chrono::seconds{10});
@@ -115,15 +115,15 @@ TEST_CASE("Whichever worker accepts a client, the one with the fewest sessions s
 {
     constexpr std::size_t count = 10;
     const auto sockets = open_sockets();
-    session_stage first;
-    session_stage second;
+    session_fixture first;
+    session_fixture second;
     const std::vector<session_home*> homes{&first.home(), &second.home()};
-    // Only one acceptor: its worker has to give half of its clients away.
+    // There is only one acceptor, so its worker must pass half of the clients to the other worker.
     auto acceptor = open_acceptor(first.home(), homes, sockets);
     std::vector<runtime::descriptor> clients;
     for (std::size_t i = 0; i < 2 * count; ++i) {
         clients.push_back(connect_to(sockets.front()));
-        CHECK(ask(clients.back()) == 'N');
+        CHECK(tls_reply(clients.back()) == 'N');
     }
     CHECK(first.home().session_count == count);
     CHECK(second.home().session_count == count);
@@ -134,26 +134,26 @@ TEST_CASE("Whichever worker accepts a client, the one with the fewest sessions s
     CHECK(second.has_ended());
 }
 
-TEST_CASE("A client that there is no room for is told so")
+TEST_CASE("A client that exceeds the file descriptor limit gets an error")
 {
     const auto sockets = open_sockets();
-    session_stage stage;
-    const std::vector<session_home*> homes{&stage.home()};
-    auto acceptor = open_acceptor(stage.home(), homes, sockets);
-    constexpr std::size_t many = 1'000;  // as many as the stage's process may open files
-    stage.home().session_count += many;
-    CHECK(ask(connect_to(sockets.front())) == 'E');
-    stage.home().session_count -= many;
-    CHECK(ask(connect_to(sockets.front())) == 'N');
-    run_on(stage.home(), [&] { acceptor.reset(); });
+    session_fixture fixture;
+    const std::vector<session_home*> homes{&fixture.home()};
+    auto acceptor = open_acceptor(fixture.home(), homes, sockets);
+    constexpr std::size_t many = 1'000;  // the fixture's limit on file descriptors
+    fixture.home().session_count += many;
+    CHECK(tls_reply(connect_to(sockets.front())) == 'E');
+    fixture.home().session_count -= many;
+    CHECK(tls_reply(connect_to(sockets.front())) == 'N');
+    run_on(fixture.home(), [&] { acceptor.reset(); });
 }
 
-TEST_CASE("A client that comes while open files are short is served when there are some again")
+TEST_CASE("A client that connects during a shortage of file descriptors is served afterward")
 {
     const auto sockets = open_sockets();
-    session_stage stage;
-    const std::vector<session_home*> homes{&stage.home()};
-    auto acceptor = open_acceptor(stage.home(), homes, sockets);
+    session_fixture fixture;
+    const std::vector<session_home*> homes{&fixture.home()};
+    auto acceptor = open_acceptor(fixture.home(), homes, sockets);
     const auto client = connect_to(sockets.front());
     rlimit usual{};
     REQUIRE(::getrlimit(RLIMIT_NOFILE, &usual) == 0);
@@ -168,5 +168,5 @@ TEST_CASE("A client that comes while open files are short is served when there a
     REQUIRE(::setrlimit(RLIMIT_NOFILE, &usual) == 0);
     CHECK(early == '\0');
     CHECK(answer_within(client, std::chrono::seconds{10}) == 'N');
-    run_on(stage.home(), [&] { acceptor.reset(); });
+    run_on(fixture.home(), [&] { acceptor.reset(); });
 }

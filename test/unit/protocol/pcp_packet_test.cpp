@@ -27,7 +27,7 @@ TEST_CASE("PCP packets are made as Pgpool-II makes them")
     CHECK(made.substr(0, 6) == "m\0\0\1\x30x"s);
 }
 
-TEST_CASE("PCP packets are found one after the other, however they come")
+TEST_CASE("PCP packets are parsed in sequence, each only when it is complete")
 {
     std::string stream;
     add_pcp_packet(stream, 'R', {"pgpool", "d5ee9f08fa1679790beef769df9128e4"});
@@ -50,7 +50,7 @@ TEST_CASE("PCP packets are found one after the other, however they come")
     CHECK((*second)->body.empty());
 }
 
-TEST_CASE("The length of a PCP packet is judged before its body is awaited")
+TEST_CASE("The length of a PCP packet is checked before its body is awaited")
 {
     CHECK(next_pcp_packet("P\0\0\0\3"s, body_max).error() == errc::length_too_small);
     CHECK(next_pcp_packet("P\0\0\0\0"s, body_max).error() == errc::length_too_small);
@@ -78,9 +78,9 @@ TEST_CASE("The PCP digest is that of Pgpool-II's clients")
     CHECK(pcp_digest(stored, "pgpool", "\x6e\xc8\x34").empty());
 }
 
-TEST_CASE("Random bytes are packets, parts of packets or errors, and never read beyond")
+TEST_CASE("The PCP parser never reads past the end of random input")
 {
-    std::mt19937 random(13);  // always the same
+    std::mt19937 random(13);  // a fixed seed
     for (int round = 0; round < 20'000; ++round) {
         std::string bytes(random() % 40, '\0');
         for (auto& each : bytes) each = static_cast<char>(random() % 4 == 0 ? random() : 0);

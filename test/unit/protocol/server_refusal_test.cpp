@@ -4,7 +4,7 @@
 
 using namespace pgtorii::protocol;
 
-TEST_CASE("A server that starts, ends or is full speaks of itself, and not of the client")
+TEST_CASE("Login errors for startup, shutdown and lack of resources are attributed to the server")
 {
     for (const auto* const code : {"57P01", "57P02", "57P03"}) {
         CAPTURE(code);
@@ -18,10 +18,10 @@ TEST_CASE("A server that starts, ends or is full speaks of itself, and not of th
     }
 }
 
-TEST_CASE("Whatever else a server says at a login is the client's matter")
+TEST_CASE("All other login errors are attributed to the client")
 {
-    // A wrong password, no such role or database, a database that takes nobody or was dropped, no
-    // right to connect, a parameter that doesn't exist; what is no SQLSTATE at all.
+    // A wrong password, an unknown role or database, a database that rejects connections or was
+    // dropped, no CONNECT privilege, an unknown parameter, and invalid SQLSTATEs.
     for (const auto* const code : {"28P01", "28000", "3D000", "55000", "57P04", "42501", "42704",
                                    "57014", "XX000", "", "5", "57P0", "057P03"}) {
         CAPTURE(code);

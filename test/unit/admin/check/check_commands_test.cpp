@@ -12,8 +12,8 @@ namespace fs = std::filesystem;
 
 namespace {
 
-/// Another user than the one that runs the test, so that modes of files count for root, too.
-const runner stranger{.name = "joe", .user = 4'000'000, .groups = {4'000'000}, .is_self = false};
+/// A user other than the one that runs the test, so that file permissions apply even under root.
+const runner other_user{.name = "joe", .user = 4'000'000, .groups = {4'000'000}, .is_self = false};
 
 void make_program(const fs::path& path, const std::string& text, mode_t mode = 0755)
 {
@@ -34,7 +34,7 @@ TEST_CASE("The program of a shell command is its first word")
         CHECK_FALSE(program_of(each));
 }
 
-TEST_CASE("Only commands that are set are looked at")
+TEST_CASE("Only commands that are set are checked")
 {
     config::settings values;
     CHECK(commands_of(values).empty());
@@ -43,43 +43,44 @@ TEST_CASE("Only commands that are set are looked at")
     CHECK(commands_of(values)[0].parameter == "fence_command");
 }
 
-TEST_CASE("Why a program cannot be run")
+TEST_CASE("The reason why a program cannot be run is identified")
 {
-    const temporary_directory here;
-    REQUIRE(::chmod(here.path().c_str(), 0755) == 0);
+    const temporary_directory temp_dir;
+    REQUIRE(::chmod(temp_dir.path().c_str(), 0755) == 0);
     const auto fault_of = [](const fs::path& path) {
-        return look_at_program(path, stranger).fault;
+        return look_at_program(path, other_user).fault;
     };
-    make_program(here / "good", "#!/bin/sh\n");
-    CHECK(fault_of(here / "good") == program_fault::none);
+    make_program(temp_dir / "good", "#!/bin/sh\n");
+    CHECK(fault_of(temp_dir / "good") == program_fault::none);
     CHECK(fault_of("sh") == program_fault::none);
     CHECK(fault_of("no-such-program") == program_fault::unknown);
     CHECK(fault_of("./good") == program_fault::relative);
-    CHECK(fault_of(here / "none") == program_fault::absent);
-    CHECK(fault_of(here.path()) == program_fault::directory);
-    make_program(here / "plain", "#!/bin/sh\n", 0644);
-    CHECK(fault_of(here / "plain") == program_fault::not_executable);
-    make_program(here / "mine", "#!/bin/sh\n", 0700);
-    CHECK(fault_of(here / "mine") == program_fault::not_executable);
-    make_program(here / "old", "#!/bin/no-such-shell -e\n");
-    CHECK(fault_of(here / "old") == program_fault::no_interpreter);
-    make_program(here / "dos", "#!/bin/sh\r\n");
-    CHECK(fault_of(here / "dos") == program_fault::windows_lines);
-    fs::create_directory(here / "closed");
-    make_program(here / "closed" / "run", "#!/bin/sh\n");
-    REQUIRE(::chmod((here / "closed").c_str(), 0700) == 0);
-    const auto hidden = look_at_program(here / "closed" / "run", stranger);
+    CHECK(fault_of(temp_dir / "none") == program_fault::absent);
+    CHECK(fault_of(temp_dir.path()) == program_fault::directory);
+    make_program(temp_dir / "plain", "#!/bin/sh\n", 0644);
+    CHECK(fault_of(temp_dir / "plain") == program_fault::not_executable);
+    make_program(temp_dir / "mine", "#!/bin/sh\n", 0700);
+    CHECK(fault_of(temp_dir / "mine") == program_fault::not_executable);
+    make_program(temp_dir / "old", "#!/bin/no-such-shell -e\n");
+    CHECK(fault_of(temp_dir / "old") == program_fault::no_interpreter);
+    make_program(temp_dir / "dos", "#!/bin/sh\r\n");
+    CHECK(fault_of(temp_dir / "dos") == program_fault::windows_lines);
+    fs::create_directory(temp_dir / "closed");
+    make_program(temp_dir / "closed" / "run", "#!/bin/sh\n");
+    REQUIRE(::chmod((temp_dir / "closed").c_str(), 0700) == 0);
+    const auto hidden = look_at_program(temp_dir / "closed" / "run", other_user);
     CHECK(hidden.fault == program_fault::unreachable);
-    CHECK(hidden.where == here / "closed");
+    CHECK(hidden.where == temp_dir / "closed");
 }
 
-TEST_CASE("A fault is told with the command that mends it")
+TEST_CASE("A program's fault is reported with the command that fixes it")
 {
-    const auto told = check_program("pgpool.conf", "failover_command",
-                                    {program_fault::not_executable, "/etc/failover.sh"}, stranger);
-    REQUIRE(told);
-    CHECK(to_text(*told) ==
+    const auto finding =
+        check_program("pgpool.conf", "failover_command",
+                      {program_fault::not_executable, "/etc/failover.sh"}, other_user);
+    REQUIRE(finding);
+    CHECK(to_text(*finding) ==
           "pgpool.conf: error: failover_command cannot be run: /etc/failover.sh is "
           "not executable by user joe; hint: Run chmod +x /etc/failover.sh");
-    CHECK_FALSE(check_program("pgpool.conf", "failover_command", {}, stranger));
+    CHECK_FALSE(check_program("pgpool.conf", "failover_command", {}, other_user));
 }

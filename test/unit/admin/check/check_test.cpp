@@ -13,9 +13,9 @@ using namespace pgtorii::admin::check;
 
 namespace {
 
-/// A primary and a standby that nothing is wrong with.
-struct world {
-    explicit world(const std::string& more = "")
+/// The configuration and probe results of a healthy primary and standby.
+struct check_fixture {
+    explicit check_fixture(const std::string& more = "")
     {
         const auto loaded = config::load_text("pgpool.conf", R"(
             backend_hostname0 = 'db0'
@@ -45,14 +45,14 @@ struct world {
             server.rights = user_rights{true, true};
             facts.servers.push_back(server);
         }
-        told(0).receivers.push_back(
+        facts_at(0).receivers.push_back(
             {.application_name = "second", .state = "streaming", .sync_state = "async"});
-        told(1).in_recovery = true;
-        told(1).is_receiving = true;
+        facts_at(1).in_recovery = true;
+        facts_at(1).is_receiving = true;
         facts.asked_node = 0;
     }
 
-    ha::server_facts& told(std::size_t node) { return facts.servers.at(node).look.seen.facts; }
+    ha::server_facts& facts_at(std::size_t node) { return facts.servers.at(node).look.seen.facts; }
 
     std::string findings() const
     {
@@ -88,9 +88,9 @@ ha::observation failure(ha::verdict how, error_code why)
 
 std::string finding_on(const std::string& more, const ha::observation& seen)
 {
-    world here{more};
-    here.facts.servers[1].look.seen = seen;
-    return here.findings();
+    check_fixture fixture{more};
+    fixture.facts.servers[1].look.seen = seen;
+    return fixture.findings();
 }
 
 secret_facts secret(core::credential::kind kind, ha::observation seen)
@@ -104,19 +104,19 @@ secret_facts secret(core::credential::kind kind, ha::observation seen)
 
 std::string finding_on(const secret_facts& what)
 {
-    world here;
-    here.facts.secrets = {what};
-    return here.findings();
+    check_fixture fixture;
+    fixture.facts.secrets = {what};
+    return fixture.findings();
 }
 
 }  // namespace
 
 TEST_CASE("A sound cluster has no finding")
 {
-    CHECK(world{}.findings().empty());
+    CHECK(check_fixture{}.findings().empty());
 }
 
-TEST_CASE("A server that can't be reached has one line")
+TEST_CASE("An unreachable server is reported in one line")
 {
     const auto refused =
         boost::system::errc::make_error_code(boost::system::errc::connection_refused);
@@ -129,7 +129,7 @@ TEST_CASE("A server that can't be reached has one line")
                Catch::Contains("no response within connect_timeout"));
 }
 
-TEST_CASE("A login that fails names user, server, PostgreSQL's words and what to write")
+TEST_CASE("A failed login is reported with the user, the server, PostgreSQL's message and a fix")
 {
     const auto wrong = refusal("28P01", "password authentication failed for user \"checker\"");
     CHECK(finding_on("", wrong) ==
@@ -157,35 +157,36 @@ TEST_CASE("A login that fails names user, server, PostgreSQL's words and what to
                Catch::Contains("GRANT CONNECT ON DATABASE \"postgres\" TO \"checker\""));
 }
 
-TEST_CASE("A server's text does nothing to a terminal, and takes one line")
+TEST_CASE("A server's message is printed on one line, without control characters")
 {
-    const auto told = finding_on("", refusal("XX000", "\x1b[2J\n" + std::string(5'000, 'x')));
-    CHECK(told.find('\x1b') == std::string::npos);
-    CHECK(std::count(told.begin(), told.end(), '\n') == 1);
-    CHECK(told.size() < 1'000);
+    const auto reported = finding_on("", refusal("XX000", "\x1b[2J\n" + std::string(5'000, 'x')));
+    CHECK(reported.find('\x1b') == std::string::npos);
+    CHECK(std::count(reported.begin(), reported.end(), '\n') == 1);
+    CHECK(reported.size() < 1'000);
 }
 
 TEST_CASE("Each user and database logs in once")
 {
-    const world here{"health_check_user = 'checker'\nhealth_check_period = 5\n"
-                     "recovery_user = 'checker'\nauth_query = 'x'\nauth_user = 'asker'\n"};
-    const auto logins = logins_at(here.of, here.of.node(0));
+    const check_fixture fixture{
+        "health_check_user = 'checker'\nhealth_check_period = 5\n"
+        "recovery_user = 'checker'\nauth_query = 'x'\nauth_user = 'asker'\n"};
+    const auto logins = logins_at(fixture.of, fixture.of.node(0));
     REQUIRE(logins.size() == 2);
     CHECK(logins[0].as.user == "checker");
     CHECK(logins[1].what == purpose::directory);
     CHECK(logins[1].as.application_name == "pgtorii check");
 }
 
-TEST_CASE("Other users than that of the look have their own parameters")
+TEST_CASE("The hint for a failed login of recovery_user names recovery_password")
 {
-    world here{"recovery_user = 'root'\n"};
-    here.facts.servers[0].others.push_back(
-        {.by = logins_at(here.of, here.of.node(0)).at(1), .seen = refusal("28P01", "no")});
-    CHECK_THAT(here.findings(), Catch::Contains("recovery_user \"root\" could not log in") &&
-                                    Catch::Contains("set recovery_password = '...'"));
+    check_fixture fixture{"recovery_user = 'root'\n"};
+    fixture.facts.servers[0].others.push_back(
+        {.by = logins_at(fixture.of, fixture.of.node(0)).at(1), .seen = refusal("28P01", "no")});
+    CHECK_THAT(fixture.findings(), Catch::Contains("recovery_user \"root\" could not log in") &&
+                                       Catch::Contains("set recovery_password = '...'"));
 }
 
-TEST_CASE("Secrets of pool_passwd that could not log in")
+TEST_CASE("A secret in pool_passwd that fails to log in is reported")
 {
     using kind = core::credential::kind;
     const auto unsupported = failure(ha::verdict::refused, ha::errc::authentication_unsupported);
@@ -209,11 +210,11 @@ TEST_CASE("Secrets of pool_passwd that could not log in")
     CHECK(finding_on(secret(kind::password, refusal("28000", "no pg_hba.conf entry"))).empty());
 }
 
-TEST_CASE("More connections than a server lets in, and how many would fit")
+TEST_CASE("A pool that exceeds a server's connection limit is reported with a size that fits")
 {
-    world here{"num_init_children = 32\nmax_pool = 4\n"};
-    here.told(1).connection_count_max = 200;
-    CHECK_THAT(here.findings(),
+    check_fixture fixture{"num_init_children = 32\nmax_pool = 4\n"};
+    fixture.facts_at(1).connection_count_max = 200;
+    CHECK_THAT(fixture.findings(),
                Catch::StartsWith("node 0 (db0:5432): warning: node 0 accepts 97 connections") &&
                    Catch::Contains("hint: Set num_init_children = 22. Alternatively: ") &&
                    !Catch::Contains("node 1"));
@@ -221,90 +222,90 @@ TEST_CASE("More connections than a server lets in, and how many would fit")
 
 TEST_CASE("Watchdog nodes share the connections of a server")
 {
-    world here;
-    here.of.values.watchdog_nodes.assign(3, {.configured = true});
-    CHECK_THAT(here.findings(), !Catch::Contains("accepts 97"));
-    here.of.values.use_watchdog = true;
-    CHECK_THAT(here.findings(),
+    check_fixture fixture;
+    fixture.of.values.watchdog_nodes.assign(3, {.configured = true});
+    CHECK_THAT(fixture.findings(), !Catch::Contains("accepts 97"));
+    fixture.of.values.use_watchdog = true;
+    CHECK_THAT(fixture.findings(),
                Catch::Contains("but 3 watchdog nodes together may open up to 114") &&
                    Catch::Contains("Set num_init_children = 6."));
 }
 
-TEST_CASE("Roles that don't fit")
+TEST_CASE("An inconsistent replication topology is reported in one line")
 {
-    world here;
+    check_fixture fixture;
     SECTION("no primary")
     {
-        here.told(0).in_recovery = here.told(0).is_receiving = true;
-        CHECK_THAT(here.findings(),
+        fixture.facts_at(0).in_recovery = fixture.facts_at(0).is_receiving = true;
+        CHECK_THAT(fixture.findings(),
                    Catch::Contains("there is no primary: all servers are standbys"));
     }
     SECTION("two primaries")
     {
-        here.told(1).in_recovery = false;
-        CHECK_THAT(here.findings(), Catch::Contains("nodes 0 and 1 are running as primaries"));
+        fixture.facts_at(1).in_recovery = false;
+        CHECK_THAT(fixture.findings(), Catch::Contains("nodes 0 and 1 are running as primaries"));
     }
     SECTION("another cluster")
     {
-        here.told(1).system_identifier = 8;
+        fixture.facts_at(1).system_identifier = 8;
         CHECK_THAT(
-            here.findings(),
+            fixture.findings(),
             Catch::StartsWith("node 1 (db1:5433): error: server is not in the same cluster"));
     }
     SECTION("one server twice")
     {
-        here.told(1) = here.told(0);
-        CHECK_THAT(here.findings(), Catch::Contains("server is also configured as node 0"));
+        fixture.facts_at(1) = fixture.facts_at(0);
+        CHECK_THAT(fixture.findings(), Catch::Contains("server is also configured as node 0"));
     }
     SECTION("a standby that doesn't stream")
     {
-        here.told(1).is_receiving = false;
-        here.told(0).receivers.clear();
-        CHECK_THAT(here.findings(), Catch::Contains("is not streaming from the primary") &&
-                                        Catch::Contains("must point to db0, port 5432"));
+        fixture.facts_at(1).is_receiving = false;
+        fixture.facts_at(0).receivers.clear();
+        CHECK_THAT(fixture.findings(), Catch::Contains("is not streaming from the primary") &&
+                                           Catch::Contains("must point to db0, port 5432"));
     }
-    CHECK(std::ranges::count(here.findings(), '\n') == 1);
+    CHECK(std::ranges::count(fixture.findings(), '\n') == 1);
 }
 
-TEST_CASE("An application_name that matches no standby")
+TEST_CASE("An application_name that matches no standby is reported")
 {
-    world here;
-    here.told(0).receivers[0].application_name = "walreceiver";
+    check_fixture fixture;
+    fixture.facts_at(0).receivers[0].application_name = "walreceiver";
     CHECK(
-        here.findings() ==
+        fixture.findings() ==
         "pgpool.conf: warning: backend_application_name1 = 'second' matches no standby: "
         "pg_stat_replication of node 0 has \"walreceiver\"; hint: Set backend_application_name1 = "
         "'walreceiver', or set application_name=second in primary_conninfo of node 1.\n");
 }
 
-TEST_CASE("Rights that sr_check_user lacks")
+TEST_CASE("Privileges that sr_check_user lacks are reported")
 {
-    world here{"auto_promote = on\n"};
-    for (auto& each : here.facts.servers) each.rights = user_rights{false, true};
-    CHECK_THAT(here.findings(), Catch::Contains("ALTER ROLE \"checker\" SUPERUSER"));
-    world other;
+    check_fixture fixture{"auto_promote = on\n"};
+    for (auto& each : fixture.facts.servers) each.rights = user_rights{false, true};
+    CHECK_THAT(fixture.findings(), Catch::Contains("ALTER ROLE \"checker\" SUPERUSER"));
+    check_fixture other;
     for (auto& each : other.facts.servers) each.rights = user_rights{false, false};
     CHECK_THAT(other.findings(), Catch::Contains("GRANT pg_monitor TO \"checker\""));
 }
 
-TEST_CASE("What an online recovery would fail for")
+TEST_CASE("Missing prerequisites of online recovery are reported")
 {
-    world here{"recovery_user = 'checker'\nrecovery_1st_stage_command = 'copy'\n"};
-    here.facts.recovery = recovery_facts{};
-    CHECK(here.findings().empty());
-    here.facts.recovery = recovery_facts{false, false, false, false};
-    const auto told = here.findings();
-    CHECK(std::ranges::count(told, '\n') == 4);
-    CHECK_THAT(told, Catch::Contains("CREATE EXTENSION pgpool_recovery") &&
-                         Catch::Contains("no script \"copy\"") &&
-                         Catch::Contains("no script \"pgpool_remote_start\""));
+    check_fixture fixture{"recovery_user = 'checker'\nrecovery_1st_stage_command = 'copy'\n"};
+    fixture.facts.recovery = recovery_facts{};
+    CHECK(fixture.findings().empty());
+    fixture.facts.recovery = recovery_facts{false, false, false, false};
+    const auto reported = fixture.findings();
+    CHECK(std::ranges::count(reported, '\n') == 4);
+    CHECK_THAT(reported, Catch::Contains("CREATE EXTENSION pgpool_recovery") &&
+                             Catch::Contains("no script \"copy\"") &&
+                             Catch::Contains("no script \"pgpool_remote_start\""));
 }
 
 TEST_CASE("The detection time follows from the periods, timeouts and retries")
 {
     using Catch::Contains;
     const auto described = [](const std::string& more) {
-        return describe_detection(world{more}.of);
+        return describe_detection(check_fixture{more}.of);
     };
     CHECK_THAT(described(""), Contains("20 s for a lost host, and 30 s"));
     const std::string retried = "health_check_period = 5\nhealth_check_max_retries = 2\n";
@@ -319,13 +320,13 @@ TEST_CASE("The detection time follows from the periods, timeouts and retries")
 
 TEST_CASE("A candidate is ready only if everything was verified")
 {
-    world here{"auto_promote = on"};
-    for (auto& each : here.facts.servers) {
+    check_fixture fixture{"auto_promote = on"};
+    for (auto& each : fixture.facts.servers) {
         each.look.seen.facts.may_alter_system = true;
         each.look.seen.facts.hot_standby_settings = {100, 8, 1, 0, 64};
         each.rehearsal = {.free_slot_count = 0, .client_rules = "same"};
     }
-    auto& stream = here.facts.servers[0].rehearsal.streams[1];
+    auto& stream = fixture.facts.servers[0].rehearsal.streams[1];
     stream.what = stream_test::outcome::connected;
     std::string expected = "ready";
     SECTION("nothing is wrong") {}
@@ -336,20 +337,21 @@ TEST_CASE("A candidate is ready only if everything was verified")
     }
     SECTION("max_wal_senders is too low")
     {
-        here.told(0).hot_standby_settings[2] = here.told(1).hot_standby_settings[2] = 0;
+        fixture.facts_at(0).hot_standby_settings[2] = fixture.facts_at(1).hot_standby_settings[2] =
+            0;
         expected = "at risk: it will lack WAL senders";
     }
     SECTION("a setting is lower than on the primary")
     {
-        here.told(1).hot_standby_settings[4] = 32;
+        fixture.facts_at(1).hot_standby_settings[4] = 32;
         expected = "at risk: it can shut down";
     }
     SECTION("allow_alter_system is off")
     {
-        here.told(1).may_alter_system = false;
+        fixture.facts_at(1).may_alter_system = false;
         expected = "at risk: it cannot be sealed";
     }
-    CHECK(rehearse_failovers(here.of, here.facts, {}).verdicts ==
+    CHECK(rehearse_failovers(fixture.of, fixture.facts, {}).verdicts ==
           std::vector{"failover to node 1 (db1:5433): " + expected});
 }
 
@@ -361,18 +363,18 @@ TEST_CASE("Hints suit a cluster manager and discovered nodes")
     CHECK_THAT(finding_on("cluster_manager = none", absent),
                Contains("backend_port1. Use the cluster manager") && !Contains("rejoin"));
 
-    world here{"cluster_manager = patroni"};
-    here.told(1).in_recovery = false;
-    CHECK_THAT(here.findings(), Contains("patronictl") && !Contains("rejoin"));
-    here.told(0).slots.push_back({.name = "n", .is_physical = true, .restart_lsn = 1});
+    check_fixture fixture{"cluster_manager = patroni"};
+    fixture.facts_at(1).in_recovery = false;
+    CHECK_THAT(fixture.findings(), Contains("patronictl") && !Contains("rejoin"));
+    fixture.facts_at(0).slots.push_back({.name = "n", .is_physical = true, .restart_lsn = 1});
     const auto slots = admin::problems::find_slot_problems(
-        here.of, evidence_of(here.of, here.facts).servers[0], {});
+        fixture.of, evidence_of(fixture.of, fixture.facts).servers[0], {});
     CHECK(slots.at(0).grace.count() > 0);
     CHECK_THAT(slots.at(0).hint, !Contains("pg_drop"));
 
-    here.of.cluster.nodes[1].is_discovered = true;
-    here.facts.servers[1].look.seen = absent;
-    CHECK_THAT(here.findings(), Contains("backend_discovery") && !Contains("backend_hostname"));
-    here.facts.servers[1].look.seen.failure = runtime::make_certificate_error(1);
-    CHECK_THAT(here.findings(), Contains("backend_discovery_ssl_name"));
+    fixture.of.cluster.nodes[1].is_discovered = true;
+    fixture.facts.servers[1].look.seen = absent;
+    CHECK_THAT(fixture.findings(), Contains("backend_discovery") && !Contains("backend_hostname"));
+    fixture.facts.servers[1].look.seen.failure = runtime::make_certificate_error(1);
+    CHECK_THAT(fixture.findings(), Contains("backend_discovery_ssl_name"));
 }

@@ -36,7 +36,7 @@ program_outcome run_program(decltype(admin::run_pg_md5)& program,
 
 }  // namespace
 
-TEST_CASE("pg_md5 and pg_enc print what scripts look for")
+TEST_CASE("pg_md5 and pg_enc print the output that scripts expect")
 {
     CHECK(run_program(admin::run_pg_md5, {"secret"}).out == "5ebe2294ecd0e0f08eab7690d2a6ee69\n");
     CHECK(run_program(admin::run_pg_md5, {"-p"}, "secret").out ==
@@ -65,7 +65,7 @@ TEST_CASE("pg_md5 and pg_enc take pairs from a file and put them into pool_passw
     CHECK(read_file(directory / "passwords") == "x:AESc6l7kf+GIqkgqMNiHP6HaA==\n");
 }
 
-TEST_CASE("pg_md5 and pg_enc refuse what makes no sense")
+TEST_CASE("pg_md5 and pg_enc reject invalid arguments")
 {
     for (const auto& wrong : std::vector<std::vector<std::string>>{
              {}, {"my", "password"}, {"-p"}, {""}, {"-K", "key", "secret"}, {"--update-pass", "x"}})

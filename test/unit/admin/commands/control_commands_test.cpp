@@ -23,11 +23,11 @@ json::value two_servers()
 
 TEST_CASE("A control command takes only its own options and operands")
 {
-    const auto asked = parsed({"-f", "status", "switchover", "db2", "--dry-run"});
-    CHECK(asked.command == "switchover");
-    CHECK(asked.config_file == "status");
-    CHECK(asked.server == "db2");
-    CHECK(asked.is_dry_run);
+    const auto parsed_options = parsed({"-f", "status", "switchover", "db2", "--dry-run"});
+    CHECK(parsed_options.command == "switchover");
+    CHECK(parsed_options.config_file == "status");
+    CHECK(parsed_options.server == "db2");
+    CHECK(parsed_options.is_dry_run);
     CHECK(parsed({"attach", "--help"}).wants_help);
     CHECK_THROWS_WITH(parsed({"attach"}), "no server specified");
     CHECK_THROWS_WITH(parsed({"detach", "db2", "--dry-run"}), "unrecognized option \"--dry-run\"");

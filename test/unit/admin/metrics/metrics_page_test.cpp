@@ -6,7 +6,7 @@ using namespace pgtorii;
 using namespace pgtorii::admin;
 using namespace std::chrono_literals;
 
-TEST_CASE("Samples stand below what they are")
+TEST_CASE("The samples of a metric follow its HELP and TYPE lines")
 {
     metrics_page page;
     page.begin("a_total", "counter", "Help.");
@@ -16,7 +16,7 @@ TEST_CASE("Samples stand below what they are")
                          "a_total{x=\"1\",y=\"2\"} 0.5\n");
 }
 
-TEST_CASE("No text of others can make a line or a label of its own")
+TEST_CASE("A label value cannot inject a line or another label")
 {
     metrics_page page;
     page.begin("a", "gauge", "Help.");
@@ -24,7 +24,7 @@ TEST_CASE("No text of others can make a line or a label of its own")
     CHECK(page.take().ends_with("a{x=\"\\\"} 1\\nb\\\\ \xEF\xBF\xBD\"} 1\n"));
 }
 
-TEST_CASE("A histogram counts all durations up to an end")
+TEST_CASE("Histogram buckets are cumulative")
 {
     duration_counts lengths;
     lengths.add(50us);

@@ -14,8 +14,8 @@ using namespace std::string_literals;
 
 namespace {
 
-/// As the first of them sees it; the second one leads.
-ha::watchdog_report two_members()
+/// Returns the report of watchdog node 0. Node 1 is the leader.
+ha::watchdog_report two_watchdog_nodes()
 {
     ha::watchdog_report report{.is_on = true,
                                .self = 0,
@@ -38,10 +38,10 @@ ha::watchdog_report two_members()
     return report;
 }
 
-/// A gate with two servers and one busy session.
-class gate_stand_in final : public core::operations, public core::cluster_operations {
+/// A fake pgtorii process with two servers and one busy session.
+class fake_proxy final : public core::operations, public core::cluster_operations {
 public:
-    explicit gate_stand_in(const std::string& more = {})
+    explicit fake_proxy(const std::string& more = {})
     {
         ::setenv("TZ", "UTC", 1);
         ::tzset();
@@ -142,25 +142,25 @@ max_pool = 1
     }
     runtime::awaitable<ha::outcome> attach(int node) override
     {
-        done += "attach" + std::to_string(node) + " ";
+        call_log += "attach" + std::to_string(node) + " ";
         co_return std::nullopt;
     }
     runtime::awaitable<ha::outcome> detach(int node, bool gracefully) override
     {
         if (node > 1) co_return ha::refusal{.message = "no such node"};
-        done += (gracefully ? "drain" : "detach") + std::to_string(node) + " ";
+        call_log += (gracefully ? "drain" : "detach") + std::to_string(node) + " ";
         co_return std::nullopt;
     }
     runtime::awaitable<core::promotion_result> promote(core::promotion_request request) override
     {
-        done +=
+        call_log +=
             "promote" + std::to_string(*request.node) + (request.is_graceful ? ",graceful " : " ");
         co_return core::promotion_result{.candidate = *request.node};
     }
     runtime::awaitable<ha::outcome> recover(int node) override
     {
         if (node == 0) co_return ha::refusal{.message = "node recovery failed"};
-        done += "recover" + std::to_string(node) + " ";
+        call_log += "recover" + std::to_string(node) + " ";
         co_return std::nullopt;
     }
     std::vector<ha::failover_record> failovers() const override
@@ -175,31 +175,31 @@ max_pool = 1
     }
     runtime::awaitable<core::reload_result> reload() override
     {
-        done += "reload ";
+        call_log += "reload ";
         co_return reloaded;
     }
     const core::reload_result& last_reload() const override { return reloaded; }
     config::load_outcome preview_reload() const override { return {}; }
     core::reload_result reloaded;
-    void stop(core::stop_mode /*mode*/) override { done += "stop "; }
+    void stop(core::stop_mode /*mode*/) override { call_log += "stop "; }
     ha::outcome rotate_log() override
     {
-        done += "rotate ";
+        call_log += "rotate ";
         return std::nullopt;
     }
     runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override
     {
-        done += "others" + std::to_string(static_cast<int>(what)) + " ";
-        co_return elsewhere;
+        call_log += "others" + std::to_string(static_cast<int>(what)) + " ";
+        co_return remote_outcome;
     }
     runtime::task_group& admin_tasks() override { return tasks_; }
 
     /// The answer to a command, or the refusal as "ERROR message / detail".
-    std::string ask(const admin::pcp_request& what)
+    std::string run_command(const admin::pcp_request& what)
     {
         std::string out;
         ha::outcome refused;
-        // NOLINTNEXTLINE: the group keeps it to its end
+        // NOLINTNEXTLINE: the task group keeps the closure alive
         tasks_.spawn([&]() -> runtime::awaitable<> {
             refused = co_await admin::carry_out(*this, what, out);
         });
@@ -213,8 +213,8 @@ max_pool = 1
 
     bool is_stuck = false;
     std::unique_ptr<core::query_cache> results;
-    std::string done;
-    ha::outcome elsewhere;  // how the other members do what all are to do
+    std::string call_log;
+    ha::outcome remote_outcome;  // the result of a cluster-wide command on the other nodes
     ha::watchdog_report watchdog_report;
 
 private:
@@ -247,67 +247,69 @@ using packets = std::vector<std::string>;
 
 }  // namespace
 
-TEST_CASE("PCP tells of nodes in the layout of its clients")
+TEST_CASE("PCP reports nodes in the format of pcp_client_version")
 {
     const admin::pcp_request all{.letter = 'I', .number = -1, .text = "-1"};
     const std::string first = "i:NodeInfo|10.0.0.1|5432|2|0|up|1073741823.500000|2|primary";
     const std::string second = "i:NodeInfo|db2|5433|3|0|down|1073741823.500000|3|unknown";
-    CHECK(packets_of(gate_stand_in{}.ask(all)) ==
+    CHECK(packets_of(fake_proxy{}.run_command(all)) ==
           packets{"i:ArraySize|2", first + "|0|0|||1795383959", second + "|0|77|||1795383959",
                   "i:CommandComplete"});
-    CHECK(packets_of(gate_stand_in{"pcp_client_version = 4.3"}.ask(all)) ==
+    CHECK(packets_of(fake_proxy{"pcp_client_version = 4.3"}.run_command(all)) ==
           packets{"i:ArraySize|2", first + "|0|||1795383959", second + "|77|||1795383959",
                   "i:CommandComplete"});
-    CHECK(packets_of(gate_stand_in{}.ask({.letter = 'I', .number = 1, .text = "1"})).size() == 3);
+    CHECK(packets_of(fake_proxy{}.run_command({.letter = 'I', .number = 1, .text = "1"})).size() ==
+          3);
     for (const int node : {2, 128, -2}) {
         const auto text = std::to_string(node);
-        CHECK(gate_stand_in{}.ask({.letter = 'I', .number = node, .text = text}) ==
+        CHECK(fake_proxy{}.run_command({.letter = 'I', .number = node, .text = text}) ==
               "ERROR informing node info failed / invalid node ID : " + text);
     }
-    CHECK(gate_stand_in{}.ask({.letter = 'L'}) == "l\0\0\0\x16"s + "CommandComplete\0"s + "2\0"s);
+    CHECK(fake_proxy{}.run_command({.letter = 'L'}) ==
+          "l\0\0\0\x16"s + "CommandComplete\0"s + "2\0"s);
 }
 
-TEST_CASE("PCP tells of sessions where Pgpool-II has processes")
+TEST_CASE("PCP reports sessions in place of Pgpool-II's processes")
 {
-    gate_stand_in gate;
-    CHECK(packets_of(gate.ask({.letter = 'N'})) == packets{"n:CommandComplete|1|4711"});
+    fake_proxy proxy;
+    CHECK(packets_of(proxy.run_command({.letter = 'N'})) == packets{"n:CommandComplete|1|4711"});
 
-    const auto all = packets_of(gate.ask({.letter = 'P', .number = 0, .text = "0"}));
+    const auto all = packets_of(proxy.run_command({.letter = 'P', .number = 0, .text = "0"}));
     REQUIRE(all.size() == 6);
     CHECK(all.front() == "p:ArraySize|4");
     CHECK(all[1].find("|Execute command|0|127.0.0.1|59510|") != std::string::npos);
     CHECK(all[2].find("|Execute command|0|127.0.0.1|59510|SELECT pg_sleep(1)") !=
           std::string::npos);
 
-    const auto older = packets_of(
-        gate_stand_in{"pcp_client_version = 4.6"}.ask({.letter = 'P', .number = 0, .text = "0"}));
+    const auto older = packets_of(fake_proxy{"pcp_client_version = 4.6"}.run_command(
+        {.letter = 'P', .number = 0, .text = "0"}));
     CHECK(older[1].ends_with("|Execute command|0"));
 
-    CHECK(packets_of(gate.ask({.letter = 'P', .number = 4711, .text = "4711"})).front() ==
+    CHECK(packets_of(proxy.run_command({.letter = 'P', .number = 4711, .text = "4711"})).front() ==
           "p:ArraySize|2");
-    CHECK(gate.ask({.letter = 'P', .number = 4712, .text = "4712"}) ==
+    CHECK(proxy.run_command({.letter = 'P', .number = 4712, .text = "4712"}) ==
           "ERROR informing process info failed / invalid process ID : 4712");
-    gate.is_stuck = true;
-    CHECK(gate.ask({.letter = 'N'}).starts_with("ERROR "));
+    proxy.is_stuck = true;
+    CHECK(proxy.run_command({.letter = 'N'}).starts_with("ERROR "));
 }
 
-TEST_CASE("PCP tells of health checks as SHOW does")
+TEST_CASE("PCP reports the same health check statistics as SHOW")
 {
-    gate_stand_in gate;
-    CHECK(packets_of(gate.ask({.letter = 'H', .number = 0})) ==
+    fake_proxy proxy;
+    CHECK(packets_of(proxy.run_command({.letter = 'H', .number = 0})) ==
           packets{"h:CommandComplete|0|10.0.0.1|5432|up|primary|2026-11-22 21:45:59|13|12|0|0|0|"
                   "0.000000|0|0|0|0.000000||||"});
-    CHECK(packets_of(gate.ask({.letter = 'H', .number = 1})).size() == 1);
-    CHECK(gate.ask({.letter = 'H', .number = 2}) ==
+    CHECK(packets_of(proxy.run_command({.letter = 'H', .number = 1})).size() == 1);
+    CHECK(proxy.run_command({.letter = 'H', .number = 2}) ==
           "ERROR informing health check stats info failed / stats data for node ID 2 does not "
           "exist");
-    CHECK(gate.ask({.letter = 'H', .number = 3}) ==
+    CHECK(proxy.run_command({.letter = 'H', .number = 3}) ==
           "ERROR informing health check stats info failed / invalid node ID 3");
 }
 
 TEST_CASE("PCP counts the rows of the pool status in binary")
 {
-    const auto answer = gate_stand_in{}.ask({.letter = 'B'});
+    const auto answer = fake_proxy{}.run_command({.letter = 'B'});
     const auto found = packets_of(answer);
     const auto count = found.size() - 2;
     REQUIRE(count < 256);
@@ -317,80 +319,93 @@ TEST_CASE("PCP counts the rows of the pool status in binary")
     CHECK(found.back() == "b:CommandComplete");
 }
 
-TEST_CASE("PCP commands act on the gate, and are answered as by Pgpool-II")
+TEST_CASE("PCP commands are executed, and get Pgpool-II's replies")
 {
-    gate_stand_in gate;
-    CHECK(packets_of(gate.ask({.letter = 'Z', .option = 'l'})) == packets{"z:CommandComplete"});
-    CHECK(packets_of(gate.ask({.letter = 'V', .option = 'l'})) == packets{"v:CommandComplete"});
-    CHECK(gate.done == "reload rotate ");
-    CHECK(gate.ask({.letter = 'F'}).empty());
-    gate.done.clear();
-    CHECK(packets_of(gate.ask({.letter = 'C', .number = 1})) == packets{"c:CommandComplete"});
-    CHECK(packets_of(gate.ask({.letter = 'D', .number = 1})) == packets{"d:CommandComplete"});
-    CHECK(packets_of(gate.ask({.letter = 'd', .number = 0})) == packets{"d:CommandComplete"});
-    CHECK(packets_of(gate.ask({.letter = 'O', .number = 1})) == packets{"c:CommandComplete"});
-    CHECK(gate.ask({.letter = 'O', .number = 0}) == "ERROR node recovery failed / ");
-    CHECK(gate.done == "attach1 detach1 drain0 recover1 ");
-    CHECK(gate.ask({.letter = 'D', .number = 2}) == "ERROR no such node / ");
+    fake_proxy proxy;
+    CHECK(packets_of(proxy.run_command({.letter = 'Z', .option = 'l'})) ==
+          packets{"z:CommandComplete"});
+    CHECK(packets_of(proxy.run_command({.letter = 'V', .option = 'l'})) ==
+          packets{"v:CommandComplete"});
+    CHECK(proxy.call_log == "reload rotate ");
+    CHECK(proxy.run_command({.letter = 'F'}).empty());
+    proxy.call_log.clear();
+    CHECK(packets_of(proxy.run_command({.letter = 'C', .number = 1})) ==
+          packets{"c:CommandComplete"});
+    CHECK(packets_of(proxy.run_command({.letter = 'D', .number = 1})) ==
+          packets{"d:CommandComplete"});
+    CHECK(packets_of(proxy.run_command({.letter = 'd', .number = 0})) ==
+          packets{"d:CommandComplete"});
+    CHECK(packets_of(proxy.run_command({.letter = 'O', .number = 1})) ==
+          packets{"c:CommandComplete"});
+    CHECK(proxy.run_command({.letter = 'O', .number = 0}) == "ERROR node recovery failed / ");
+    CHECK(proxy.call_log == "attach1 detach1 drain0 recover1 ");
+    CHECK(proxy.run_command({.letter = 'D', .number = 2}) == "ERROR no such node / ");
 
     SECTION("a stop is answered before it begins")
     {
-        CHECK(packets_of(gate.ask({.letter = 'T', .option = 'f'})) == packets{"t:CommandComplete"});
-        CHECK(gate.done == "attach1 detach1 drain0 recover1 ");
+        CHECK(packets_of(proxy.run_command({.letter = 'T', .option = 'f'})) ==
+              packets{"t:CommandComplete"});
+        CHECK(proxy.call_log == "attach1 detach1 drain0 recover1 ");
         CHECK(admin::stop_wanted_by({.letter = 'T', .option = 'f'}) == core::stop_mode::fast);
         CHECK(admin::stop_wanted_by({.letter = 't', .option = 's'}) == core::stop_mode::smart);
-        CHECK(gate.ask({.letter = 'T', .option = 'q'}) ==
+        CHECK(proxy.run_command({.letter = 'T', .option = 'q'}) ==
               "ERROR PCP: error while processing shutdown request / invalid shutdown mode \"q\"");
     }
-    SECTION("what is for all members of the watchdog goes to the others first")
+    SECTION("a cluster-wide command goes to the other watchdog nodes first")
     {
-        gate.done.clear();
-        CHECK(packets_of(gate.ask({.letter = 'Z', .option = 'c'})) == packets{"z:CommandComplete"});
-        CHECK(packets_of(gate.ask({.letter = 'V', .option = 'c'})) == packets{"v:CommandComplete"});
-        CHECK(packets_of(gate.ask({.letter = 't', .option = 'f'})) == packets{"t:CommandComplete"});
-        CHECK(gate.done == "others0 reload others1 rotate others3 ");
-        gate.done.clear();
-        gate.elsewhere = ha::refusal{.message = "not all", .detail = "db3:9000: no"};
-        CHECK(gate.ask({.letter = 'Z', .option = 'c'}) ==
+        proxy.call_log.clear();
+        CHECK(packets_of(proxy.run_command({.letter = 'Z', .option = 'c'})) ==
+              packets{"z:CommandComplete"});
+        CHECK(packets_of(proxy.run_command({.letter = 'V', .option = 'c'})) ==
+              packets{"v:CommandComplete"});
+        CHECK(packets_of(proxy.run_command({.letter = 't', .option = 'f'})) ==
+              packets{"t:CommandComplete"});
+        CHECK(proxy.call_log == "others0 reload others1 rotate others3 ");
+        proxy.call_log.clear();
+        proxy.remote_outcome = ha::refusal{.message = "not all", .detail = "db3:9000: no"};
+        CHECK(proxy.run_command({.letter = 'Z', .option = 'c'}) ==
               "ERROR PCP: error while processing reload config request for cluster / db3:9000: no");
-        CHECK(gate.done == "others0 reload ");
-        CHECK(packets_of(gate.ask({.letter = 't', .option = 's'})) == packets{"t:CommandComplete"});
-        CHECK(gate.ask({.letter = 't', .option = 'q'}) ==
+        CHECK(proxy.call_log == "others0 reload ");
+        CHECK(packets_of(proxy.run_command({.letter = 't', .option = 's'})) ==
+              packets{"t:CommandComplete"});
+        CHECK(proxy.run_command({.letter = 't', .option = 'q'}) ==
               "ERROR PCP: error while processing shutdown request / invalid shutdown mode \"q\"");
     }
-    SECTION("the one parameter of a connection")
+    SECTION("only client_min_messages can be set")
     {
-        CHECK(
-            packets_of(gate.ask({.letter = 'A', .text = "client_min_messages", .value = "LOG"})) ==
-            packets{"a:CommandComplete"});
-        CHECK(gate.ask({.letter = 'A', .text = "client_min_messages", .value = "x"}) ==
+        CHECK(packets_of(proxy.run_command(
+                  {.letter = 'A', .text = "client_min_messages", .value = "LOG"})) ==
+              packets{"a:CommandComplete"});
+        CHECK(proxy.run_command({.letter = 'A', .text = "client_min_messages", .value = "x"}) ==
               "ERROR PCP: set configuration parameter failed / invalid value \"x\" for parameter "
               "\"client_min_messages\"");
-        CHECK(gate.ask({.letter = 'A', .text = "foo", .value = "log"}) ==
+        CHECK(proxy.run_command({.letter = 'A', .text = "foo", .value = "log"}) ==
               "ERROR PCP: set configuration parameter failed / invalid parameter \"foo\"");
     }
-    SECTION("what can't be promoted")
+    SECTION("invalid promotion requests are refused")
     {
-        CHECK(gate.ask({.letter = 'J', .number = 7}) ==
+        CHECK(proxy.run_command({.letter = 'J', .number = 7}) ==
               "ERROR could not process promote request / node id 7 is not valid");
-        CHECK(gate.ask({.letter = 'j', .number = 0}) ==
+        CHECK(proxy.run_command({.letter = 'j', .number = 0}) ==
               "FATAL invalid promote request / specified node is already primary node, can't "
               "promote node id 0");
-        gate_stand_in raw{"backend_clustering_mode = raw"};
-        CHECK(raw.ask({.letter = 'J', .number = 1}) ==
+        fake_proxy raw{"backend_clustering_mode = raw"};
+        CHECK(raw.run_command({.letter = 'J', .number = 1}) ==
               "FATAL invalid pgpool mode for process promote request / not in streaming "
               "replication mode, can't promote node id 1");
     }
     SECTION("a standby is promoted; with -g open transactions may take longer")
     {
-        gate.done.clear();
-        CHECK(packets_of(gate.ask({.letter = 'J', .number = 1})) == packets{"d:CommandComplete"});
-        CHECK(packets_of(gate.ask({.letter = 'j', .number = 1})) == packets{"d:CommandComplete"});
-        CHECK(gate.done == "promote1 promote1,graceful ");
+        proxy.call_log.clear();
+        CHECK(packets_of(proxy.run_command({.letter = 'J', .number = 1})) ==
+              packets{"d:CommandComplete"});
+        CHECK(packets_of(proxy.run_command({.letter = 'j', .number = 1})) ==
+              packets{"d:CommandComplete"});
+        CHECK(proxy.call_log == "promote1 promote1,graceful ");
     }
-    SECTION("what has happened")
+    SECTION("the failover history is listed")
     {
-        CHECK(packets_of(gate.ask({.letter = 'Y'})) ==
+        CHECK(packets_of(proxy.run_command({.letter = 'Y'})) ==
               packets{"y:ArraySize|1",
                       "y:Failover|3|failover|0|1|1970-01-01 00:00:00|110|"
                       "choosing 20 ms, promoting 90 ms|done||0||",
@@ -398,27 +413,27 @@ TEST_CASE("PCP commands act on the gate, and are answered as by Pgpool-II")
     }
     SECTION("no watchdog and no query cache")
     {
-        CHECK(gate.ask({.letter = 'W', .number = -1}) ==
+        CHECK(proxy.run_command({.letter = 'W', .number = -1}) ==
               "ERROR PCP: informing watchdog info failed / watchdog is not enabled");
-        CHECK(gate.ask({.letter = 'G'}) == "ERROR query cache is not enabled / ");
+        CHECK(proxy.run_command({.letter = 'G'}) == "ERROR query cache is not enabled / ");
     }
-    SECTION("the watchdog")
+    SECTION("the watchdog status is returned as JSON")
     {
-        gate.watchdog_report = two_members();
-        CHECK(gate.ask({.letter = 'W', .number = 3}) ==
+        proxy.watchdog_report = two_watchdog_nodes();
+        CHECK(proxy.run_command({.letter = 'W', .number = 3}) ==
               "ERROR PCP: informing watchdog info failed / invalid watchdog index");
         const auto leader = R"({"ID":1,"State":4,"NodeName":"b:9999 Linux b","HostName":"b",)"
                             R"("StateName":"LEADER","Membership":0,"MembershipString":"MEMBER",)"
                             R"("DelegateIP":"10.0.0.9","WdPort":9000,"PgpoolPort":9999,)"
                             R"("Priority":2})"s;
-        const auto answer = packets_of(gate.ask({.letter = 'W', .number = 1}));
+        const auto answer = packets_of(proxy.run_command({.letter = 'W', .number = 1}));
         CHECK(answer == packets{R"(w:CommandComplete|{"RemoteNodeCount":1,)"
                                 R"("MemberRemoteNodeCount":1,"NodesRequireForQuorum":2,)"
                                 R"("QuorumStatus":1,"AliveNodeCount":1,"Escalated":0,)"
                                 R"("LeaderNodeName":"b:9999 Linux b","LeaderHostName":"b",)"
                                 R"("NodeCount":1,"WatchdogNodes":[)" +
                                 leader + "]}"});
-        const auto all = packets_of(gate.ask({.letter = 'W', .number = -1}));
+        const auto all = packets_of(proxy.run_command({.letter = 'W', .number = -1}));
         REQUIRE(all.size() == 1);
         CHECK(all.front().find(R"("NodeCount":2,"WatchdogNodes":[{"ID":0,"State":7,)") !=
               std::string::npos);

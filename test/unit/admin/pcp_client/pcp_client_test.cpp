@@ -18,33 +18,33 @@ using namespace std::string_literals;
 
 namespace {
 
-const program& named(std::string_view name)
+const program& program_named(std::string_view name)
 {
     const auto* const found = find_program(name);
     REQUIRE(found != nullptr);
     return *found;
 }
 
-call parsed(std::string_view name, std::vector<const char*> words)
+call parsed(std::string_view name, std::vector<const char*> arguments)
 {
-    words.insert(words.begin(), "called");
-    return parse_call(named(name), words);
+    arguments.insert(arguments.begin(), "called");
+    return parse_call(program_named(name), arguments);
 }
 
-std::string refusal_of(std::string_view name, const std::vector<const char*>& words)
+std::string refusal_of(std::string_view name, const std::vector<const char*>& arguments)
 {
     try {
-        parsed(name, words);
-    } catch (const refused& wrong) {
-        return wrong.what();
+        parsed(name, arguments);
+    } catch (const refused& error) {
+        return error.what();
     }
     return "taken";
 }
 
 /// The body of a program's request.
-std::string body_of(std::string_view name, const std::vector<const char*>& words)
+std::string body_of(std::string_view name, const std::vector<const char*>& arguments)
 {
-    const auto made = make_request(named(name), parsed(name, words));
+    const auto made = make_request(program_named(name), parsed(name, arguments));
     return std::string{made.type} + made.body;
 }
 
@@ -57,23 +57,24 @@ std::string packet(char type, std::initializer_list<std::string_view> texts)
 
 const auto salt = "m\0\0\0\x08\x6e\xc8\x34\xd6"s;
 
-conversation conversation_of(std::string_view name, const std::vector<const char*>& words = {})
+conversation conversation_of(std::string_view name, const std::vector<const char*>& arguments = {})
 {
-    return {"pgpool", config::secret{"secret"}, make_request(named(name), parsed(name, words))};
+    return {"pgpool", config::secret{"secret"},
+            make_request(program_named(name), parsed(name, arguments))};
 }
 
-/// What the program prints when the server answers this after the login; or its error.
+/// Returns the program's output, or its error, if the server sends `answer` after the login.
 std::string printed(std::string_view name, const std::string& answer,
-                    const std::vector<const char*>& words = {})
+                    const std::vector<const char*>& arguments = {})
 {
-    auto exchange = conversation_of(name, words);
+    auto exchange = conversation_of(name, arguments);
     exchange.take(salt + packet('r', {"AuthenticationOK"}) + answer);
     if (!exchange.failure().empty()) return exchange.failure();
     std::ostringstream out;
     try {
-        named(name).print(exchange.rows(), parsed(name, words), out);
-    } catch (const refused& wrong) {
-        return wrong.what();
+        program_named(name).print(exchange.rows(), parsed(name, arguments), out);
+    } catch (const refused& error) {
+        return error.what();
     }
     return out.str();
 }
@@ -82,7 +83,7 @@ const auto invalid = "command failed. invalid response"s;
 
 }  // namespace
 
-TEST_CASE("The programs of PCP ask in Pgpool-II's packets")
+TEST_CASE("The PCP programs send the same packets as Pgpool-II's")
 {
     CHECK(body_of("pcp_attach_node", {"1"}) == "C1\0"s);
     CHECK(body_of("pcp_detach_node", {"-n", "2"}) == "D2\0"s);
@@ -108,7 +109,7 @@ TEST_CASE("The programs of PCP ask in Pgpool-II's packets")
     CHECK(find_program("pcp_nothing") == nullptr);
 }
 
-TEST_CASE("A program of PCP refuses numbers and words that mean nothing")
+TEST_CASE("A PCP program rejects invalid arguments")
 {
     CHECK(refusal_of("pcp_detach_node", {"x"}) ==
           "pcp_detach_node: Invalid node-id \"x\", must be between 0 and 128");
@@ -130,7 +131,7 @@ TEST_CASE("A program of PCP refuses numbers and words that mean nothing")
     CHECK(parsed("pcp_node_info", {"1", "2"}).ignored == std::vector{"2"s});
 }
 
-TEST_CASE("A program of PCP logs in, asks and takes the answer, however the bytes come")
+TEST_CASE("A PCP program logs in and gets its reply, even if the bytes arrive one at a time")
 {
     const auto answer = salt + packet('r', {"AuthenticationOK"}) +
                         packet('N', {"SNOTICE", "Mx", ""}) + packet('l', {"CommandComplete", "2"});
@@ -151,7 +152,7 @@ TEST_CASE("A program of PCP logs in, asks and takes the answer, however the byte
           "DEBUG: recv: tos=\"l\", len=22\n");
 }
 
-TEST_CASE("What is no answer ends the conversation with an error")
+TEST_CASE("A PCP program fails on an error or an invalid reply")
 {
     auto exchange = conversation_of("pcp_node_count");
     SECTION("an error packet, in any order of its fields")
@@ -174,12 +175,12 @@ TEST_CASE("What is no answer ends the conversation with an error")
         exchange.take(packet('m', {"ab"}));
         CHECK(exchange.failure() == invalid);
     }
-    SECTION("another verdict")
+    SECTION("a failed authentication")
     {
         exchange.take(salt + packet('r', {"no\x1b[2J"}));
         CHECK(exchange.failure() == "ERROR: authentication failed. reason=\"no\\x1b[2J\"");
     }
-    SECTION("a length beyond all answers")
+    SECTION("an excessive length")
     {
         exchange.take("m\x7f\xff\xff\xff"s);
         CHECK(exchange.failure() == invalid);
@@ -197,11 +198,11 @@ TEST_CASE("What is no answer ends the conversation with an error")
 TEST_CASE("Nodes are printed as each version of the server describes them")
 {
     const auto shown = [](std::initializer_list<std::string_view> fields,
-                          const std::vector<const char*>& words = {}) {
+                          const std::vector<const char*>& arguments = {}) {
         return printed("pcp_node_info",
                        packet('i', {"ArraySize", "1"}) + packet('i', fields) +
                            packet('i', {"CommandComplete"}),
-                       words);
+                       arguments);
     };
     ::setenv("TZ", "UTC", 1);
     ::tzset();
@@ -267,7 +268,7 @@ TEST_CASE("Answers of one packet are printed")
           invalid);
 }
 
-TEST_CASE("The configuration is printed behind a count in binary")
+TEST_CASE("pcp_pool_status prints the rows that follow the binary row count")
 {
     auto answer = "b\0\0\0\x12"s + "ArraySize\0\0\0\0\1"s +
                   packet('b', {"ProcessConfig", "port", "9999", "where"}) +
@@ -277,7 +278,7 @@ TEST_CASE("The configuration is printed behind a count in binary")
           "Name [  0]:\tport\nValue:      \t9999\nDescription:\twhere\n\n");
 }
 
-TEST_CASE("The watchdog's nodes are printed from JSON that may be anything")
+TEST_CASE("pcp_watchdog_info prints valid JSON and rejects any other")
 {
     const auto node =
         R"({"ID":0,"State":4,"Membership":0,"WdPort":9000,"PgpoolPort":9999,"Priority":1,"NodeName":)"
@@ -303,13 +304,13 @@ TEST_CASE("The watchdog's nodes are printed from JSON that may be anything")
           invalid);
 }
 
-TEST_CASE("A damaged answer is an error or an answer, and never more")
+TEST_CASE("A corrupted PCP reply causes no crash and prints no escape sequence")
 {
     const auto whole = salt + packet('r', {"AuthenticationOK"}) + packet('i', {"ArraySize", "1"}) +
                        packet('i', {"NodeInfo", "db1", "5432", "2", "0", "up", "0.5", "2",
                                     "primary", "0", "7", "", "", "1795383959"}) +
                        packet('i', {"CommandComplete"});
-    std::mt19937 random(7);  // always the same
+    std::mt19937 random(7);  // a fixed seed
     for (int round = 0; round < pgtorii::test::rounds(20'000); ++round) {
         auto bytes = whole;
         for (auto count = random() % 4; count > 0; --count)
@@ -321,7 +322,7 @@ TEST_CASE("A damaged answer is an error or an answer, and never more")
             continue;
         std::ostringstream out;
         try {
-            named("pcp_node_info").print(exchange.rows(), call{}, out);
+            program_named("pcp_node_info").print(exchange.rows(), call{}, out);
         } catch (const refused&) {
         }
         CHECK(out.str().find('\x1b') == std::string::npos);
@@ -346,7 +347,7 @@ TEST_CASE("The password file is read as Pgpool-II reads it")
     CHECK(found("*:*:*\n*\n\n:\n\\") == "nothing");
 }
 
-TEST_CASE("A password file that others may read is left alone")
+TEST_CASE("A password file with group or world access is ignored")
 {
     const test::temporary_directory directory;
     const auto path = (directory / "pcppass").string();

@@ -86,10 +86,10 @@ TEST_CASE("rejoin changes only the address in an existing primary_conninfo")
     ha::conninfo_options current{{"primary_slot_name", "own"},
                                  {"recovery_target_timeline", "latest"},
                                  {"restore_command", ""}};
-    options asked;
+    options requested;
     const auto wanted = [&](const char* conninfo) {
         current["primary_conninfo"] = conninfo;
-        return make_standby_settings(current, asked, {{"user", "admin"}}, {"new", 5432}, "db1");
+        return make_standby_settings(current, requested, {{"user", "admin"}}, {"new", 5432}, "db1");
     };
     const auto sender = [&](const char* conninfo) {
         return find_upstream(
@@ -106,7 +106,7 @@ TEST_CASE("rejoin changes only the address in an existing primary_conninfo")
     CHECK(sender("host=down") == upstream::none);
     CHECK(sender("pgtorii_sealed=7 host=new") == upstream::none);
     CHECK(wanted("pgtorii_sealed=7 postgres://r@old").conninfo == wanted("user=r").conninfo);
-    asked.replication_user = "other";
+    requested.replication_user = "other";
     CHECK_FALSE(wanted("user=r password=x").conninfo.contains("password"));
     CHECK(sender("host=new") == upstream::none);
 }
@@ -118,13 +118,13 @@ TEST_CASE("A login taken from another server keeps this server's name and TLS mo
         *read_unsealed("hostaddr=::1 user=r application_name=b sslmode=prefer"), "b"};
     auto taken = own;
     taken["user"] = "r";
-    options asked;
+    options requested;
     const auto logins = [&](const char* current) {
-        return logins_to_try({{"primary_conninfo", current}}, asked, own, {{}, other, other});
+        return logins_to_try({{"primary_conninfo", current}}, requested, own, {{}, other, other});
     };
     CHECK(logins("") == std::vector{taken, own});
     CHECK(logins("user=admin") == std::vector{own, taken});
-    asked.replication_user = "admin";
+    requested.replication_user = "admin";
     CHECK(logins("") == std::vector{own});
 
     CHECK(needs_default_slot("", {{}, other}));
@@ -133,7 +133,7 @@ TEST_CASE("A login taken from another server keeps this server's name and TLS mo
     CHECK_FALSE(needs_default_slot("", {{}, {}}));
 }
 
-TEST_CASE("rejoin tells PostgreSQL's files from others with similar names")
+TEST_CASE("rejoin distinguishes PostgreSQL's files from others with similar names")
 {
     for (const auto* const path :
          {"pg_xact/0A00", "base/5/16384_fsm.1", "base/5/t3_16384", "pg_tblspc/9/PG_15_1/5/7",

@@ -105,7 +105,7 @@ TEST_CASE_METHOD(after_failover, "rejoin needs a base backup if pg_rewind cannot
     {
         local.has_own_wal = false;
     }
-    SECTION("it was tried")
+    SECTION("pg_rewind has already failed")
     {
         local.rewind_has_failed = true;
     }

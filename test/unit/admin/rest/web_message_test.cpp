@@ -40,7 +40,7 @@ std::string basic(std::string_view text)
 
 }  // namespace
 
-TEST_CASE("A request is read however it is cut")
+TEST_CASE("An HTTP request is parsed wherever it is split")
 {
     for (std::size_t cut = 0; cut <= request_text.size(); ++cut) {
         web_reader reader;
@@ -60,7 +60,7 @@ TEST_CASE("A request is read however it is cut")
     }
 }
 
-TEST_CASE("Two requests that come together are two")
+TEST_CASE("Two pipelined HTTP requests are parsed separately")
 {
     web_reader reader;
     std::string input = request_text + request_text;
@@ -69,7 +69,7 @@ TEST_CASE("Two requests that come together are two")
     CHECK(reader.next(input) == web_step::wait);
 }
 
-TEST_CASE("A client that asks whether to go on is invited once")
+TEST_CASE("Expect: 100-continue is answered once")
 {
     web_reader reader;
     std::string input = "POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n";
@@ -79,7 +79,7 @@ TEST_CASE("A client that asks whether to go on is invited once")
     CHECK(reader.next(input) == web_step::request);
 }
 
-TEST_CASE("What is no request, or too long, is refused")
+TEST_CASE("A malformed or oversized HTTP request is refused")
 {
     const auto status_of = [](std::string input) {
         web_reader reader;
@@ -93,11 +93,11 @@ TEST_CASE("What is no request, or too long, is refused")
     CHECK(status_of("POST / HTTP/1.1\r\nContent-Length: 300000\r\n\r\n") == 413);
 }
 
-TEST_CASE("Who shows what may do what")
+TEST_CASE("REST credentials determine the access level")
 {
     config::settings settings;
-    const auto right_of = [&](const std::string& shown) {
-        return find_visitor(shown, settings, [] { return users_of("anna", "pass:word"); });
+    const auto right_of = [&](const std::string& credentials) {
+        return find_visitor(credentials, settings, [] { return users_of("anna", "pass:word"); });
     };
     CHECK(right_of("").right == web_right::none);
     CHECK_FALSE(right_of("").is_denied);
@@ -114,7 +114,7 @@ TEST_CASE("Who shows what may do what")
     CHECK(right_of("Digest a").is_denied);
 }
 
-TEST_CASE("A request finds its route, or hears what there is")
+TEST_CASE("An HTTP request matches its route, or gets 404 or 405")
 {
     const auto status_of = [](std::string method, std::string path) {
         const auto found = find_route(request_with(std::move(method), std::move(path)));
@@ -130,7 +130,7 @@ TEST_CASE("A request finds its route, or hears what there is")
         CHECK(status_of("POST", path) == 404);
 }
 
-TEST_CASE("GET changes nothing, and what acts needs the right to act")
+TEST_CASE("GET routes change nothing, and every action requires the act privilege")
 {
     for (const auto& route : web_routes()) {
         CHECK((route.method == "GET" || route.method == "POST"));

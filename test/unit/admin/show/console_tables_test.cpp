@@ -6,7 +6,7 @@ using namespace pgtorii;
 using namespace pgtorii::admin;
 using namespace std::chrono_literals;
 
-TEST_CASE("Averages are of the time since the last sample but one")
+TEST_CASE("Averages cover the time since the second-to-last sample")
 {
     const auto begun = clock::now();
     const auto after = [](std::uint64_t queries, std::chrono::microseconds time) {
@@ -17,12 +17,12 @@ TEST_CASE("Averages are of the time since the last sample but one")
     period.take(after(100, 1s), begun);
     period.take(after(500, 2s), begun + 30s);
     const auto seen = period.averages(after(700, 4s), begun + 60s).at("app");
-    CHECK(seen.queries == 10);          // a second
-    CHECK(seen.query_time == 5'000);    // microseconds of each
-    CHECK(seen.transaction_time == 0);  // there was none
+    CHECK(seen.queries == 10);          // per second
+    CHECK(seen.query_time == 5'000);    // microseconds per query
+    CHECK(seen.transaction_time == 0);  // there was no transaction
 }
 
-TEST_CASE("A database that is new has been at work since the sample")
+TEST_CASE("The averages of a new database start from zero at the sample")
 {
     const auto begun = clock::now();
     stats_period period;

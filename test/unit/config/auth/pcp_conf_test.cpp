@@ -49,23 +49,23 @@ TEST_CASE("Users of PCP are read however an editor has saved the file")
     CHECK(load_pcp_conf_text("f", "j\xf6rg:" + std::string(hash)).diagnostics.size() == 1);
 }
 
-TEST_CASE("A line that lets nobody in is told, without its password")
+TEST_CASE("An invalid line of pcp.conf is reported without its password")
 {
     for (const auto& line : {"postgres:secret"s, "postgres:md5" + std::string(hash), "postgres"s,
                              ":" + std::string(hash), "postgres:" + std::string(31, 'a')}) {
         INFO(line);
         const auto in = load_pcp_conf_text("f", "\n" + line + "\nann:" + std::string(hash));
         REQUIRE(in.diagnostics.size() == 1);
-        const auto told = to_text(in.diagnostics[0]);
-        CHECK(told.starts_with("f:2: warning: "));
-        CHECK(told.find("passwd --pcp") != std::string::npos);
-        CHECK(told.find("secret") == std::string::npos);
+        const auto message = to_text(in.diagnostics[0]);
+        CHECK(message.starts_with("f:2: warning: "));
+        CHECK(message.find("passwd --pcp") != std::string::npos);
+        CHECK(message.find("secret") == std::string::npos);
         CHECK(hashes(in, "postgres").empty());
         CHECK(hashes(in, "ann").size() == 1);
     }
 }
 
-TEST_CASE("pcp.conf is read from disk, and is not for everybody")
+TEST_CASE("pcp.conf is read from disk, with a warning if it is world-readable")
 {
     const pgtorii::test::temporary_directory directory;
     const auto path = (directory / "pcp.conf").string();

@@ -76,14 +76,14 @@ TEST_CASE("An error on a line proposes a line that is accepted")
     }
 }
 
-TEST_CASE("What a spreadsheet makes of comments and empty lines can be undone")
+TEST_CASE("Comments and empty lines that a spreadsheet has mangled get a correction")
 {
     CHECK(load_text("f", "\"# one, two\"").diagnostics.at(0).instead ==
           std::vector<std::string>{"# one, two"});
     CHECK(load_text("f", ";;;").diagnostics.at(0).instead == std::vector<std::string>{});
 }
 
-TEST_CASE("A template that is not filled in is told")
+TEST_CASE("A template with unreplaced placeholders is reported")
 {
     for (const auto* text : {"port = {{ port }}", "{% for node in nodes %}", "port = <%= @port %>",
                              "backend_hostname0 = ${HOST}"}) {
@@ -94,13 +94,13 @@ TEST_CASE("A template that is not filled in is told")
     }
 }
 
-TEST_CASE("Comments of other languages are told")
+TEST_CASE("The comment syntax of other languages is reported")
 {
     for (const auto* text : {"// x", "-- x", "; x", "/* x */"})
         CHECK(remarks(load_text("f", text)).ends_with("hint: A comment begins with #.\n"));
 }
 
-TEST_CASE("Nothing is proposed where the meaning is open")
+TEST_CASE("No correction is proposed for an ambiguous line")
 {
     for (const auto* text :
          {"port = abc;", "backend_weight0 = 1,000", "log_statement = none;",
@@ -120,7 +120,7 @@ TEST_CASE("Nothing is proposed where the meaning is open")
           "point or separators.\n");
 }
 
-TEST_CASE("A value over several lines is one remark, with the line to write")
+TEST_CASE("A value that spans several lines gets one diagnostic with the corrected line")
 {
     const auto* const text = "read_only_function_list = 'a,\n  b, \\\n  c'\nport = 5555\n";
     const auto outcome = load_text("f", text);
@@ -128,7 +128,7 @@ TEST_CASE("A value over several lines is one remark, with the line to write")
           "f:1: error: the value of \"read_only_function_list\" continues on the next line; hint: "
           "Write it on one line: read_only_function_list = 'a, b, c'.\n");
     CHECK(outcome.values.port == 5555);
-    SECTION("and one that lacks just its quote ends on its line")
+    SECTION("a value that only lacks its closing quote ends on its line")
     {
         for (const auto* rest : {"port = '5555'", "foo = 'a'", "# it's", "", "\nit's"})
             CHECK(remarks(load_text("f", std::string("listen_addresses = '*\n") + rest))
@@ -137,7 +137,7 @@ TEST_CASE("A value over several lines is one remark, with the line to write")
     }
 }
 
-TEST_CASE("Another file than pgpool.conf is told once, by name")
+TEST_CASE("A file of another kind than pgpool.conf is identified in one diagnostic")
 {
     const std::string hash = "e8a48653851e28c69d0506508fb27fc5";
     for (const auto& [text, name] : {
@@ -151,14 +151,14 @@ TEST_CASE("Another file than pgpool.conf is told once, by name")
                   "; hint: Specify the path of pgpool.conf instead.\n");
 }
 
-TEST_CASE("A backend without a port is no remark where another line is an error")
+TEST_CASE("A backend's missing port is not reported if another line has an error")
 {
     CHECK(remarks(load_text("f", "backend_hostname0 = 'a'")).find("no port") != std::string::npos);
     CHECK(remarks(load_text("f", "backend_hostname0 = 'a'\nbackend_port0 = x")).find("no port") ==
           std::string::npos);
 }
 
-TEST_CASE("A value that is not in UTF-8 is told")
+TEST_CASE("A value that is not valid UTF-8 is reported")
 {
     const auto outcome = load_text("f", "# B\xfcro\nsr_check_user = 'j\xf6rg'");
     CHECK(outcome.values.sr_check_user == "j\xf6rg");
@@ -167,7 +167,7 @@ TEST_CASE("A value that is not in UTF-8 is told")
     CHECK(load_text("f", "sr_check_user = 'j\xc3\xb6rg'").diagnostics.empty());
 }
 
-TEST_CASE("What Pgpool-II takes and means only one thing is taken, with a warning")
+TEST_CASE("Unambiguous syntax that Pgpool-II tolerates is accepted with a warning")
 {
     const auto taken = [](const char* text) {
         const auto outcome = load_text("f", text);
@@ -186,7 +186,7 @@ TEST_CASE("What Pgpool-II takes and means only one thing is taken, with a warnin
     CHECK(taken("authentication_timeout = 30 s\nport = 5555").port == 5555);
 }
 
-TEST_CASE("Secrets never stand in a message")
+TEST_CASE("Secrets never appear in a diagnostic")
 {
     for (const auto* text :
          {"sr_check_password = \"geheim\"", "sr_check_password = \xe2\x80\x98geheim\xe2\x80\x99",
@@ -198,14 +198,14 @@ TEST_CASE("Secrets never stand in a message")
           "failover_command = \"psql postgresql://u:geheim@h\"",
           "failover_command psql postgresql://u:geheim@h", "auth_password = 'a\ngeheim'",
           "ssl_passphrase_command = echo geheim", "auth_password = 'geheim"}) {
-        const auto told = remarks(load_text("f", text));
-        INFO(told);
-        CHECK_FALSE(told.empty());
-        CHECK(told.find("geheim") == std::string::npos);
+        const auto messages = remarks(load_text("f", text));
+        INFO(messages);
+        CHECK_FALSE(messages.empty());
+        CHECK(messages.find("geheim") == std::string::npos);
     }
 }
 
-TEST_CASE("A name that is set twice in a file is told, with the line that counts")
+TEST_CASE("A parameter that is set twice is reported at the line that applies")
 {
     const auto outcome = load_text("f", "port = 5555\nmax_pool = 3\nport = 5556");
     CHECK(outcome.values.port == 5556);
@@ -218,14 +218,14 @@ TEST_CASE("A name that is set twice in a file is told, with the line that counts
     CHECK_FALSE(load_text("f", twice).has_errors());
 }
 
-TEST_CASE("A character in a quoted value that can't be seen is told")
+TEST_CASE("An invisible character in a quoted value is reported")
 {
     const auto outcome = load_text("f", "listen_addresses = 'localhost\xc2\xa0'");
     CHECK_FALSE(outcome.has_errors());
     CHECK(remarks(outcome).find("a no-break space (U+00A0)") != std::string::npos);
 }
 
-TEST_CASE("Remarks stand in the order of lines")
+TEST_CASE("Diagnostics are sorted by line")
 {
     const auto outcome = load_text("f", "use_watchdog = on\nssl = maybe\n9x\nprot = 1\nport = 80");
     std::vector<std::size_t> lines;

@@ -52,7 +52,7 @@ TEST_CASE("A reload resets an access parameter only with the line of its hint")
     CHECK(reload_errors("rest_act_token = 'a'\nadmin_users = 'a'\n", "").empty());
 }
 
-TEST_CASE("A reload tells a truncated file from deleted last lines")
+TEST_CASE("A reload distinguishes a truncated file from deleted last lines")
 {
     CHECK_THAT(reload_errors("max_pool = 81\n", "max_pool = 8"), Contains("truncated"));
     CHECK_THAT(reload_errors("auto_promote = on\n", ""), Contains("truncated"));

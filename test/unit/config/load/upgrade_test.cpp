@@ -27,7 +27,7 @@ std::string upgraded(std::string_view text)
 
 }  // namespace
 
-TEST_CASE("A file of today is upgraded to itself")
+TEST_CASE("Upgrading a current file changes nothing")
 {
     for (const auto* text : {"", "# a comment\n\n  port = 5555   # another\n", "port = '5555'\n"})
         CHECK(upgraded(text) == text);
@@ -74,7 +74,7 @@ TEST_CASE("A file of an older version may have the wrong quotes, too")
     }
 }
 
-TEST_CASE("An upgraded file means what the old one did")
+TEST_CASE("An upgraded file yields the same settings as the old one")
 {
     for (const auto* text : {"logdir = ''\n", "delegate_IP = ''\n", "master_slave_mode = on\n",
                              "backend_hostname = 'a'\nbackend_port = 5432\n"}) {
@@ -89,7 +89,7 @@ TEST_CASE("An upgraded file means what the old one did")
     CHECK(load_text("f", upgraded("logdir = ''\n")).values.work_dir == settings{}.work_dir);
 }
 
-TEST_CASE("TLS without a certificate becomes what Pgpool-II makes of it")
+TEST_CASE("ssl = on without a certificate is upgraded to TLS to servers only")
 {
     const std::string rest = "  # without a certificate, ssl = on meant TLS to servers only\n";
     CHECK(upgraded("ssl = on\n") == "ssl = off  # was: ssl = on\nbackend_ssl_mode = prefer" + rest);
@@ -106,7 +106,7 @@ TEST_CASE("TLS without a certificate becomes what Pgpool-II makes of it")
     }
 }
 
-TEST_CASE("What can't be served or understood is told, and nothing is written")
+TEST_CASE("An upgrade reports unsupported or invalid settings, and writes nothing")
 {
     for (const auto* text : {"port = 5555\nreplication_mode = on\n", "parallel_mode = on\n",
                              "port = abc\n", "backend_clustering_mode = native_replication\n"}) {

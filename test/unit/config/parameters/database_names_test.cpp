@@ -14,7 +14,7 @@ TEST_CASE("Without lists a database name stands for itself")
     CHECK_FALSE(server_user_of(values, "shop"));
 }
 
-TEST_CASE("A database name is looked up once, and its own pair comes before the star")
+TEST_CASE("A database alias is resolved once, and an exact entry overrides the wildcard")
 {
     const auto values = load_text("f", "database_alias_list = 'a : b, b:c, *:rest, own:*'\n"
                                        "server_user_list = 'a:web'")

@@ -50,7 +50,7 @@ TEST_CASE("A pgbouncer.ini is read as PgBouncer reads it")
     CHECK(read("[a]\nx=1\n\ny=2").entries[1].line == 4);
 }
 
-TEST_CASE("What a pgbouncer.ini includes goes on in its section")
+TEST_CASE("A file that pgbouncer.ini includes continues the current section")
 {
     const auto file =
         read("[databases]\n%include more.ini\nb=\n", {{"/etc/more.ini", "a=\n[users]\nc=\n"}});
@@ -100,7 +100,7 @@ TEST_CASE("Secrets of userlist.txt become those of pool_passwd")
         CHECK(to_text(each).find("alice") == std::string::npos);
 }
 
-TEST_CASE("Random bytes are legal in PgBouncer's files")
+TEST_CASE("The parsers of PgBouncer's files survive random bytes")
 {
     std::mt19937 random(7);
     constexpr std::string_view likely = "[]='\" \n;#%*ab=1\0\r\t\\\xff$:";

@@ -36,7 +36,7 @@ pgbouncer_import import_text(const std::string& text, std::vector<std::string> d
                             memory_files(std::move(files)));
 }
 
-/// What is made of a file that can be taken over. It must load without a remark.
+/// Imports a valid file, and checks that the result loads without diagnostics.
 result imported(const std::string& text, std::vector<std::string> databases = {},
                 std::map<std::string, std::string> files = {})
 {
@@ -48,9 +48,9 @@ result imported(const std::string& text, std::vector<std::string> databases = {}
     INFO(shown.remarks);
     CHECK_FALSE(made.has_errors());
     const auto loaded = load_text("pgpool.conf", made.conf);
-    std::string wrong;
-    for (const auto& each : loaded.diagnostics) wrong += to_text(each) + "\n";
-    CHECK(wrong.empty());
+    std::string load_errors;
+    for (const auto& each : loaded.diagnostics) load_errors += to_text(each) + "\n";
+    CHECK(load_errors.empty());
     CHECK(load_pool_hba("hba", loaded.values.ssl, memory_files({{"hba", made.hba}}))
               .diagnostics.empty());
     shown.values = loaded.values;
@@ -65,21 +65,21 @@ bool has(const std::string& text, std::string_view part)
     return text.find(part) != std::string::npos;
 }
 
-std::string with(const std::string& databases, const std::string& settings = "")
+std::string ini_with(const std::string& databases, const std::string& settings = "")
 {
     return "[databases]\n" + databases + "[pgbouncer]\nauth_file = users\n" + settings;
 }
 
 }  // namespace
 
-TEST_CASE("A plain pgbouncer.ini is taken over without a remark")
+TEST_CASE("A plain pgbouncer.ini is imported without diagnostics")
 {
-    const auto made =
-        imported(with("app = host=db1\n", "listen_addr = *\nlisten_port = 6432\nauth_type = md5\n"
-                                          "pool_mode = transaction\nmax_client_conn = 500\n"
-                                          "default_pool_size = 10\nserver_idle_timeout = 60\n"
-                                          "query_wait_timeout = 0.5\nserver_connect_timeout = 1.5\n"
-                                          "admin_users = alice\nserver_lifetime = 3600\n"));
+    const auto made = imported(ini_with("app = host=db1\n",
+                                        "listen_addr = *\nlisten_port = 6432\nauth_type = md5\n"
+                                        "pool_mode = transaction\nmax_client_conn = 500\n"
+                                        "default_pool_size = 10\nserver_idle_timeout = 60\n"
+                                        "query_wait_timeout = 0.5\nserver_connect_timeout = 1.5\n"
+                                        "admin_users = alice\nserver_lifetime = 3600\n"));
     CHECK(made.remarks.empty());
     const auto& values = made.values;
     CHECK(values.port == 6432);
@@ -101,9 +101,9 @@ TEST_CASE("A plain pgbouncer.ini is taken over without a remark")
     CHECK_FALSE(has(made.text, "secret"));
 }
 
-TEST_CASE("PgBouncer's defaults hold where its file is silent")
+TEST_CASE("PgBouncer's defaults apply to the settings that its file omits")
 {
-    const auto made = imported(with("app =\n"));
+    const auto made = imported(ini_with("app =\n"));
     CHECK(made.values.port == 6432);
     CHECK(made.values.listen_addresses.text.empty());
     CHECK(made.values.max_client_connections == 100);
@@ -115,8 +115,8 @@ TEST_CASE("PgBouncer's defaults hold where its file is silent")
 
 TEST_CASE("A database of one name on several servers makes them a cluster")
 {
-    const auto made = imported(with("app = host=db1\napp_ro = host=db2,db3 dbname=app\n"
-                                    "same = host=DB1\nother = host=db9\n"));
+    const auto made = imported(ini_with("app = host=db1\napp_ro = host=db2,db3 dbname=app\n"
+                                        "same = host=DB1\nother = host=db9\n"));
     CHECK(made.values.backends.size() == 3);
     CHECK(made.values.backends.at(2).backend_hostname == "db3");
     CHECK(made.values.backend_clustering_mode == clustering_mode::streaming_replication);
@@ -124,19 +124,19 @@ TEST_CASE("A database of one name on several servers makes them a cluster")
     CHECK(made.values.database_alias_list.text == "app_ro:app");
     CHECK(made.values.allowed_database_list.text == "app,app_ro,same");
     CHECK(has(made.remarks, "b.ini:5: warning: database \"other\" is not imported"));
-    const auto other = imported(with("app = host=db1\nother = host=db9\n"), {"other"});
+    const auto other = imported(ini_with("app = host=db1\nother = host=db9\n"), {"other"});
     CHECK(other.values.backends.at(0).backend_hostname == "db9");
-    const auto both = imported(with("app = host=db1\nother = host=db9\n"), {"other", "app"});
+    const auto both = imported(ini_with("app = host=db1\nother = host=db9\n"), {"other", "app"});
     CHECK(both.values.backends.size() == 2);
     CHECK_FALSE(has(both.remarks, "not imported"));
     CHECK(
         has(both.remarks, "writes to \"other\" go to the primary, even if db9:5432 is a standby"));
-    CHECK(import_text(with("app =\n"), {"none"}).has_errors());
+    CHECK(import_text(ini_with("app =\n"), {"none"}).has_errors());
 }
 
 TEST_CASE("Addresses of this machine are one server")
 {
-    const auto made = imported(with("a = host=localhost\nb = host=127.0.0.1\nc =\n"));
+    const auto made = imported(ini_with("a = host=localhost\nb = host=127.0.0.1\nc =\n"));
     CHECK(made.values.backends.size() == 1);
     CHECK(made.remarks.empty());
 }
@@ -169,11 +169,11 @@ TEST_CASE("Limits on clients keep their defaults and the names that clients use"
     CHECK(made.values.database_client_limit_list.text == "shop:5,*:20");
 }
 
-TEST_CASE("What has no counterpart is told with what to do instead")
+TEST_CASE("A PgBouncer setting without an equivalent is reported with an alternative")
 {
-    const auto made = imported(with("app = host=db1 timezone='Europe/Berlin' user=web "
-                                    "password=hidden connect_query='select 1'\n",
-                                    "server_lifetime = 60\nquery_timeout = 5\nnosuch = 1\n"));
+    const auto made = imported(ini_with("app = host=db1 timezone='Europe/Berlin' user=web "
+                                        "password=hidden connect_query='select 1'\n",
+                                        "server_lifetime = 60\nquery_timeout = 5\nnosuch = 1\n"));
     for (const auto* each :
          {"b.ini:2: warning: timezone of database \"app\" has no equivalent in pgtorii; hint: Set "
           "it in PostgreSQL: ALTER DATABASE app SET timezone = 'Europe/Berlin'.",
@@ -187,11 +187,11 @@ TEST_CASE("What has no counterpart is told with what to do instead")
     CHECK(has(made.passwords, "server_user/web:TEXThidden\n"));
 }
 
-TEST_CASE("Who gets in is as before")
+TEST_CASE("The imported pool_hba.conf accepts the same clients as PgBouncer")
 {
     const auto hba = [](const std::string& settings,
                         std::map<std::string, std::string> files = {}) {
-        return imported(with("app = host=db1\n", settings), {}, std::move(files)).hba;
+        return imported(ini_with("app = host=db1\n", settings), {}, std::move(files)).hba;
     };
     const std::string tls = "client_tls_cert_file = c\nclient_tls_key_file = k\n";
     CHECK(has(hba("auth_type = trust\n"), "host all \"alice\",\"bob\" all trust\n"));
@@ -212,10 +212,10 @@ TEST_CASE("Records of auth_hba_file allow no more than they did")
 {
     const std::string last = "local all all md5\n";
     const auto converted = [&last](const std::string& line, const std::string& settings = "") {
-        const auto hba =
-            imported(with("app = host=db1\n", "auth_type = hba\nauth_hba_file = hba\n" + settings),
-                     {}, {{"/etc/hba", line + "\n" + last}})
-                .hba;
+        const auto hba = imported(ini_with("app = host=db1\n",
+                                           "auth_type = hba\nauth_hba_file = hba\n" + settings),
+                                  {}, {{"/etc/hba", line + "\n" + last}})
+                             .hba;
         return hba.substr(0, hba.size() - last.size()).substr(hba.find('\n') + 1);
     };
     CHECK(
@@ -237,53 +237,53 @@ TEST_CASE("Records of auth_hba_file allow no more than they did")
     CHECK(converted("hostnossl all all ::/0 md5", verified).starts_with("#"));
 }
 
-TEST_CASE("An imported name stands for itself, whatever pool_hba.conf would read into it")
+TEST_CASE("An imported name is matched literally, even if it looks like pool_hba.conf syntax")
 {
     const auto is_accepted = [](const std::string& hba, std::string_view database,
                                 std::string_view user) {
         const auto loaded = load_pool_hba("hba", false, memory_files({{"hba", hba}}));
-        hba_question asked;
-        asked.is_local = true;
-        asked.database = database;
-        asked.user = user;
-        const auto* const record = loaded.rules.match(asked).record;
+        hba_question attempt;
+        attempt.is_local = true;
+        attempt.database = database;
+        attempt.user = user;
+        const auto* const record = loaded.rules.match(attempt).record;
         return record != nullptr && record->method != hba_method::reject;
     };
     for (const std::string name : {"/", "/o", "/.*", "/(", "/a|o", "/[[.o.]]", "/\\b", "/ö", "+o",
                                    "@o", "all", "o,p", "o#"}) {
         INFO(name);
-        const auto hba = imported(with("app = host=db1\n", "auth_type = trust\n"), {},
+        const auto hba = imported(ini_with("app = host=db1\n", "auth_type = trust\n"), {},
                                   {{"/etc/users", '"' + name + "\" \"secret\"\n"}})
                              .hba;
         CHECK(is_accepted(hba, "app", name));
         for (const auto& other : {std::string{"o"}, "x" + name, name + "x", name + "\n"})
             CHECK_FALSE(is_accepted(hba, "app", other));
     }
-    const auto hba = imported(with("\"/a\" = auth_user=alice\napp =\n")).hba;
+    const auto hba = imported(ini_with("\"/a\" = auth_user=alice\napp =\n")).hba;
     CHECK(is_accepted(hba, "/a", "eve"));
     CHECK_FALSE(is_accepted(hba, "app", "eve"));
 }
 
-TEST_CASE("auth_query lets users into those databases only that had an auth_user")
+TEST_CASE("auth_query authenticates users only for the databases that had an auth_user")
 {
-    CHECK(has(imported(with("a = auth_user=alice\nb =\n")).hba,
+    CHECK(has(imported(ini_with("a = auth_user=alice\nb =\n")).hba,
               "host \"a\" all all md5\nlocal all \"alice\",\"bob\" md5\n"));
-    CHECK(has(imported(with("* = auth_user=alice\nb =\n")).hba,
+    CHECK(has(imported(ini_with("* = auth_user=alice\nb =\n")).hba,
               "host \"b\" \"alice\",\"bob\" all md5\nlocal \"b\" all reject\n"
               "host \"b\" all all reject\nlocal all all md5\n"));
 }
 
-TEST_CASE("The answer of auth_query in one database lets nobody into another")
+TEST_CASE("The result of auth_query in one database grants no access to another")
 {
     const std::string own = "auth_user = alice\nauth_query = SELECT u, p FROM own WHERE u = $1\n";
     for (const auto& text :
-         {with("a =\nb =\n", own), with("a = auth_user=alice\nb = auth_user=bob\n")}) {
+         {ini_with("a =\nb =\n", own), ini_with("a = auth_user=alice\nb = auth_user=bob\n")}) {
         const auto made = imported(text);
         CHECK(has(made.hba, "host \"a\" all all md5\nlocal all \"alice\",\"bob\" md5\n"));
         CHECK(has(made.remarks, "\"b\" accepts only the users in auth_file"));
     }
-    CHECK(imported(with("a =\nb =\n", own + "auth_dbname = a\n")).remarks.empty());
-    CHECK(imported(with("a =\nb =\n", "auth_user = alice\n")).remarks.empty());
+    CHECK(imported(ini_with("a =\nb =\n", own + "auth_dbname = a\n")).remarks.empty());
+    CHECK(imported(ini_with("a =\nb =\n", "auth_user = alice\n")).remarks.empty());
 }
 
 TEST_CASE(
@@ -292,9 +292,9 @@ TEST_CASE(
     const auto converted = [](const std::string& databases, const std::string& source,
                               const std::string& named = "all") {
         const auto hba =
-            imported(with(databases, "auth_type = hba\nauth_hba_file = hba\nauth_user = alice\n"
-                                     "auth_query = SELECT u, p FROM " +
-                                         source + "\n"),
+            imported(ini_with(databases, "auth_type = hba\nauth_hba_file = hba\nauth_user = alice\n"
+                                         "auth_query = SELECT u, p FROM " +
+                                             source + "\n"),
                      {}, {{"/etc/hba", "local " + named + " all md5\n"}})
                 .hba;
         return hba.substr(hba.find('\n') + 1);
@@ -312,23 +312,24 @@ TEST_CASE(
           "local \"b\" \"alice\",\"bob\" md5\nlocal \"b\" all reject\nlocal all all md5\n");
 }
 
-TEST_CASE("Lines keep their names from the fallback")
+TEST_CASE("PgBouncer's fallback database does not apply to databases that have their own line")
 {
     const auto values =
-        imported(with("a = host=db1\nb = host=db9\n* = host=db1 dbname=rest user=web\n")).values;
+        imported(ini_with("a = host=db1\nb = host=db9\n* = host=db1 dbname=rest user=web\n"))
+            .values;
     CHECK(values.allowed_database_list.empty());
     CHECK(values.denied_database_list.text == "b");
     CHECK(values.database_alias_list.text == "a:*,*:rest");
     CHECK(values.server_user_list.text == "a:*,*:web");
-    CHECK(import_text(with("a = user='x,y'\n")).has_errors());
-    CHECK(import_text(with("a =\n", "auth_type = any\n")).has_errors());
+    CHECK(import_text(ini_with("a = user='x,y'\n")).has_errors());
+    CHECK(import_text(ini_with("a =\n", "auth_type = any\n")).has_errors());
 }
 
-TEST_CASE("The times of connections and the client's address are taken over")
+TEST_CASE("Connection timeouts and application_name_add_host are imported")
 {
     const auto values =
-        imported(with("a =\n", "tcp_keepidle = 60\ntcp_keepintvl = 5\ntcp_keepcnt = 3\n"
-                               "tcp_user_timeout = 9000\napplication_name_add_host = 1\n"))
+        imported(ini_with("a =\n", "tcp_keepidle = 60\ntcp_keepintvl = 5\ntcp_keepcnt = 3\n"
+                                   "tcp_user_timeout = 9000\napplication_name_add_host = 1\n"))
             .values;
     CHECK(values.tcp_keepalives_idle.count() == 60);
     CHECK(values.tcp_keepalives_interval.count() == 5);
@@ -339,30 +340,31 @@ TEST_CASE("The times of connections and the client's address are taken over")
     CHECK(values.child_life_time.count() == 0);
 }
 
-TEST_CASE("An import tells of a check user without a password, and of a blank that is none")
+TEST_CASE("An import reports an sr_check_user without a usable password, and a no-break space")
 {
-    CHECK(
-        has(imported(with("a =\n"), {}, {{"/etc/users", "\"bob\" \"SCRAM-SHA-256$4096:a$b:c\"\n"}})
-                .remarks,
-            "sr_check_user \"bob\" cannot authenticate"));
-    const auto made = import_text(with("a = host=db1\xC2\xA0port=5433\n"));
+    CHECK(has(
+        imported(ini_with("a =\n"), {}, {{"/etc/users", "\"bob\" \"SCRAM-SHA-256$4096:a$b:c\"\n"}})
+            .remarks,
+        "sr_check_user \"bob\" cannot authenticate"));
+    const auto made = import_text(ini_with("a = host=db1\xC2\xA0port=5433\n"));
     REQUIRE(made.has_errors());
     CHECK(has(made.diagnostics.front().message, "no-break space"));
 }
 
-TEST_CASE("A user of auth_query is taken over")
+TEST_CASE("auth_user and auth_query are imported")
 {
-    const auto made = imported(with("app = host=db1\n", "auth_user = bob\n"
-                                                        "auth_query = SELECT 'a''b', $1 \\ x\n"));
+    const auto made =
+        imported(ini_with("app = host=db1\n", "auth_user = bob\n"
+                                              "auth_query = SELECT 'a''b', $1 \\ x\n"));
     CHECK(made.values.auth_query == "SELECT 'a''b', $1 \\ x");
     CHECK(made.values.auth_user == "bob");
     CHECK(made.values.auth_dbname == "app");
-    CHECK(made.values.sr_check_user == "alice");  // whose password is known
+    CHECK(made.values.sr_check_user == "alice");  // her password is available as plain text
 }
 
-TEST_CASE("TLS at both sides is taken over")
+TEST_CASE("TLS settings for clients and servers are imported")
 {
-    const auto made = imported(with(
+    const auto made = imported(ini_with(
         "app = host=db1\n", "client_tls_sslmode = allow\nclient_tls_cert_file = /c\n"
                             "client_tls_key_file = k\nclient_tls_ciphers = HIGH\n"
                             "server_tls_sslmode = verify-full\nclient_tls_protocols = tlsv1.3\n"
@@ -374,15 +376,16 @@ TEST_CASE("TLS at both sides is taken over")
     CHECK(made.values.backend_ssl_mode == server_tls::verify_full);
     CHECK(made.values.backend_ssl_ca_cert == "system");
     CHECK(made.values.ssl_min_protocol_version == tls_version::tls_1_3);
-    CHECK(import_text(with("app =\n", "client_tls_sslmode = require\n")).has_errors());
+    CHECK(import_text(ini_with("app =\n", "client_tls_sslmode = require\n")).has_errors());
 }
 
-TEST_CASE("A file that PgBouncer does not load gives nothing")
+TEST_CASE("A file that PgBouncer rejects is not imported")
 {
     for (const auto& text :
-         {std::string("[pgbouncer]\n"), with("app = host\n"), with("app =\n", "x\n"),
-          with("app =\n", "listen_port = many\n"), with("app =\n", "query_wait_timeout = 1min\n"),
-          with("app =\n", "default_pool_size = x\n")}) {
+         {std::string("[pgbouncer]\n"), ini_with("app = host\n"), ini_with("app =\n", "x\n"),
+          ini_with("app =\n", "listen_port = many\n"),
+          ini_with("app =\n", "query_wait_timeout = 1min\n"),
+          ini_with("app =\n", "default_pool_size = x\n")}) {
         const auto made = import_text(text);
         INFO(text);
         CHECK(made.has_errors());
@@ -391,14 +394,14 @@ TEST_CASE("A file that PgBouncer does not load gives nothing")
     CHECK(import_pgbouncer("/none", {}, memory_files({})).has_errors());
 }
 
-TEST_CASE("A value that pgtorii does not take is left out and told")
+TEST_CASE("A value that pgtorii does not accept is omitted and reported")
 {
-    const auto made = imported(with("app =\n", "listen_port = 80\n"));
+    const auto made = imported(ini_with("app =\n", "listen_port = 80\n"));
     CHECK(made.values.port == 9999);
     CHECK(has(made.remarks, "b.ini:5: warning: listen_port is not imported"));
 }
 
-TEST_CASE("Each row names a parameter that there is, and stands once")
+TEST_CASE("Each row of the PgBouncer table is unique, and names an existing parameter")
 {
     std::set<std::pair<pgbouncer_section, std::string_view>> names;
     for (const auto& row : pgbouncer_rows()) {

@@ -38,7 +38,7 @@ TEST_CASE("The lines of a file are the same however an editor has saved it")
     CHECK(lines_of("a\nb") == two);
     CHECK(lines_of("a\nb\n") == two);
     CHECK(lines_of("\xef\xbb\xbf\xef\xbb\xbf"
-                   "a\nb") == two);  // marked twice
+                   "a\nb") == two);  // two byte order marks
     CHECK(file_text("\xef\xbb\xbf%PDF-1.4").refusal());
     CHECK(lines_of("a\r\nb\r\n") == two);
     CHECK(lines_of("a\rb\r") == two);
@@ -51,7 +51,7 @@ TEST_CASE("The lines of a file are the same however an editor has saved it")
     CHECK(lines_of("\xef\xbb\xbf").empty());
 }
 
-TEST_CASE("What is no text is refused by its name, in one remark")
+TEST_CASE("A file that is not plain text is refused in one diagnostic that names its format")
 {
     const std::string text = "# pgpool\nport = 5555\nmax_pool = 3\n";
     for (const auto& bytes : {"\xff\xfe" + in_utf16(text, false), "\xfe\xff" + in_utf16(text, true),
@@ -67,7 +67,7 @@ TEST_CASE("What is no text is refused by its name, in one remark")
     CHECK(lines_of("PK\x03\x04 x\n").empty());
 }
 
-TEST_CASE("A zero byte alone makes no UTF-16")
+TEST_CASE("Zero bytes alone do not mark a file as UTF-16")
 {
     CHECK_FALSE(file_text(std::string_view("port = 5555\n\0", 13)).refusal());
     CHECK_FALSE(file_text("").refusal());

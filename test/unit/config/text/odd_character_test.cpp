@@ -32,7 +32,7 @@ TEST_CASE("Characters of word processors are found and named, in UTF-8 and in Wi
     }
 }
 
-TEST_CASE("Letters of all languages are no odd characters")
+TEST_CASE("Non-ASCII letters are not reported as typographic characters")
 {
     CHECK_FALSE(find_odd_character("M\xc3\xbcller, \xe6\x9d\xb1\xe4\xba\xac, \xf0\x9f\x90\x98"));
     CHECK_FALSE(find_odd_character("M\xfcller"));
@@ -40,7 +40,7 @@ TEST_CASE("Letters of all languages are no odd characters")
     CHECK_FALSE(find_odd_character(""));
 }
 
-TEST_CASE("Plain characters take the place of odd ones")
+TEST_CASE("Typographic characters are replaced with their ASCII equivalents")
 {
     CHECK(with_plain_characters("port\xc2\xa0= \xe2\x80\x98"
                                 "1\xe2\x80\x99\xe2\x80\x8b") == "port = '1'");

@@ -5,7 +5,7 @@
 using namespace pgtorii;
 using namespace std::chrono_literals;
 
-TEST_CASE("Each duration falls into the first class that it does not exceed")
+TEST_CASE("Each duration falls into the first bucket whose bound it does not exceed")
 {
     for (std::size_t i = 0; i + 1 < duration_counts::class_count; ++i) {
         const auto end = duration_counts::end_of(i);
@@ -16,7 +16,7 @@ TEST_CASE("Each duration falls into the first class that it does not exceed")
     CHECK(duration_counts::class_of(24h) == duration_counts::class_count - 1);
 }
 
-TEST_CASE("What one thread adds another one reads")
+TEST_CASE("A shared histogram returns the durations that were added")
 {
     duration_tally tally;
     tally.add(3ms);

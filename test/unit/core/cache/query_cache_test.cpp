@@ -27,12 +27,12 @@ std::string answer(std::size_t row_count)
     return {reinterpret_cast<const char*>(out.bytes().data()), out.size()};
 }
 
-/// A key of these parts behind database, user and text.
+/// Returns the cache key of a database, a user, a query text and further parts.
 std::string key_of(std::string_view database, std::string_view user, std::string_view sql,
                    std::initializer_list<std::string_view> more = {})
 {
-    std::string room = "what was there before";
-    cache_key key{room, database, user, sql};
+    std::string buffer = "what was there before";
+    cache_key key{buffer, database, user, sql};
     for (const auto each : more) key.add(each);
     return std::string{key.text()};
 }
@@ -44,7 +44,7 @@ std::span<const std::byte> bytes_of(const std::string& text)
 
 }  // namespace
 
-TEST_CASE("An answer is kept as it came, in whatever pieces")
+TEST_CASE("A result is recorded unchanged, wherever it is split")
 {
     const auto whole = answer(3);
     for (std::size_t cut = 0; cut < whole.size(); ++cut) {
@@ -55,7 +55,7 @@ TEST_CASE("An answer is kept as it came, in whatever pieces")
         REQUIRE(result);
         CHECK(result->description + result->rows + whole.substr(whole.size() - 6) == whole);
     }
-    SECTION("not if it isn't whole, or too large")
+    SECTION("an incomplete or oversized result is not recorded")
     {
         for (std::size_t size = 0; size < whole.size(); ++size) {
             recording made{"key", 0, {}, whole.size()};
@@ -69,7 +69,7 @@ TEST_CASE("An answer is kept as it came, in whatever pieces")
         CHECK(made.is_too_large());
         CHECK_FALSE(made.finish());
     }
-    SECTION("not with a message that one client is told once")
+    SECTION("a result with a notice is not recorded")
     {
         protocol::message_buffer notice;
         notice.notice_response({.severity = "NOTICE", .sqlstate = "00000", .message = "hello"});
@@ -88,16 +88,16 @@ TEST_CASE("Keys are equal only if all their parts are")
     CHECK(key_of("d", "u", "s", {"ab"}) != key_of("d", "u", "s"));
 }
 
-TEST_CASE("Nothing of a table is given out while a server may commit a write of it")
+TEST_CASE("No cached result of a table is valid while a write to it may be committing")
 {
     table_versions tables{[] { return 7; }};
     const auto table = tables.of("d", "public.t");
     const auto before = table->now();
-    CHECK(table->ticket() == 7);  // what was written before is not known
+    CHECK(table->ticket() == 7);  // earlier writes are unknown
     pending_writes writes;
     writes.add(table);
     writes.add(table);
-    CHECK(table->now() == before);  // it can't be committed yet
+    CHECK(table->now() == before);  // the write cannot commit yet
     writes.begin();
     CHECK_FALSE(table_version::is_quiet(table->now()));
     {
@@ -107,13 +107,13 @@ TEST_CASE("Nothing of a table is given out while a server may commit a write of 
         writes.end(9);
         CHECK_FALSE(table_version::is_quiet(table->now()));
         CHECK(table->ticket() == 9);
-    }  // its session has ended
+    }  // the other session ends
     CHECK(table_version::is_quiet(table->now()));
     CHECK(table->now() != before);
     CHECK(writes.is_empty());
 }
 
-TEST_CASE("All results of a text are forgotten, whatever its parameters")
+TEST_CASE("All cached results of a query text are invalidated, whatever their parameters")
 {
     query_cache cache{{.bytes_max = 100'000, .count_max = 100}, 1, [] { return 0; }};
     cache.results.add(key_of("d", "u", "SELECT 1", {"x"}), {});
@@ -124,10 +124,10 @@ TEST_CASE("All results of a text are forgotten, whatever its parameters")
     CHECK_FALSE(cache.forget("d", "u", "SELECT 1"));
     cache.count_hit(0);
     cache.count_miss(0, routing::cache_refusal::changing);
-    const auto told = report_of(&cache);
-    CHECK(told.store.count == 2);
-    CHECK(told.hits == 1);
-    CHECK(told.miss_count() == 1);
+    const auto report = report_of(&cache);
+    CHECK(report.store.count == 2);
+    CHECK(report.hits == 1);
+    CHECK(report.miss_count() == 1);
     cache.forget_all();
     CHECK(report_of(&cache).store.count == 0);
     CHECK_FALSE(report_of(nullptr).is_on);

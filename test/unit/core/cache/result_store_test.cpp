@@ -15,7 +15,7 @@ using namespace pgtorii::core;
 
 namespace {
 
-constexpr std::size_t roomy = 1'000'000;
+constexpr std::size_t ample_bytes = 1'000'000;
 
 cached_result result_of(std::string rows, const std::vector<table_versions::pointer>& tables)
 {
@@ -37,12 +37,12 @@ std::string found(result_store& store, std::string_view key, pgtorii::clock::tim
 
 }  // namespace
 
-TEST_CASE("A result is given out until one of its tables is written")
+TEST_CASE("A cached result is returned until one of its tables is written")
 {
     table_versions tables{[] { return 0; }};
     const auto a = tables.of("d", "public.a");
     const auto b = tables.of("d", "public.b");
-    result_store store{{.bytes_max = roomy, .count_max = 10}, 1, 1};
+    result_store store{{.bytes_max = ample_bytes, .count_max = 10}, 1, 1};
     store.add("key", result_of("rows", {a}));
     CHECK(found(store, "key") == "rows");
     CHECK(found(store, "kex").empty());
@@ -57,16 +57,16 @@ TEST_CASE("A result is given out until one of its tables is written")
     CHECK(tables.of("e", "public.a") != a);
 }
 
-TEST_CASE("A result goes when its time is over")
+TEST_CASE("A cached result expires after its lifetime")
 {
     result_store store{
-        {.bytes_max = roomy, .count_max = 10, .life_time = std::chrono::seconds{5}}, 1, 1};
+        {.bytes_max = ample_bytes, .count_max = 10, .life_time = std::chrono::seconds{5}}, 1, 1};
     store.add("key", result_of("rows", {}));
     CHECK(found(store, "key", pgtorii::clock::time_point{std::chrono::seconds{4}}) == "rows");
     CHECK(found(store, "key", pgtorii::clock::time_point{std::chrono::seconds{5}}).empty());
 }
 
-TEST_CASE("Room is made by what nobody uses")
+TEST_CASE("Unused results are evicted first")
 {
     const std::string rows(1000, 'x');
     result_store store{{.bytes_max = 10'000, .count_max = 100}, 1, 1};
@@ -88,10 +88,10 @@ TEST_CASE("Room is made by what nobody uses")
     CHECK(store.now().bytes == 0);
 }
 
-TEST_CASE("Who adds a result looks at few others, even if all are in use")
+TEST_CASE("An eviction scans few results, even if all are in use")
 {
     constexpr std::size_t count = 1000;
-    result_store store{{.bytes_max = 100 * roomy, .count_max = count}, 1, 1};
+    result_store store{{.bytes_max = 100 * ample_bytes, .count_max = count}, 1, 1};
     for (std::size_t i = 0; i < count; ++i) store.add(std::to_string(i), result_of("row", {}));
     for (std::size_t i = 0; i < count; ++i) REQUIRE(found(store, std::to_string(i)) == "row");
     store.add("new", result_of("row", {}));
@@ -101,12 +101,12 @@ TEST_CASE("Who adds a result looks at few others, even if all are in use")
     CHECK(store.now().count == count);
 }
 
-TEST_CASE("The store agrees with a plain table")
+TEST_CASE("The result store agrees with a plain hash map")
 {
     for (unsigned seed = 1; seed <= pgtorii::test::rounds(50U); ++seed) {
         INFO("seed " << seed);
         std::mt19937 random{seed};
-        result_store store{{.bytes_max = roomy, .count_max = 1000}, 1, seed};
+        result_store store{{.bytes_max = ample_bytes, .count_max = 1000}, 1, seed};
         std::unordered_map<std::string, std::string> model;
         for (int i = 0; i < 300; ++i) {
             const auto key = std::to_string(random() % 40);
@@ -126,7 +126,7 @@ TEST_CASE("The store agrees with a plain table")
     }
 }
 
-TEST_CASE("Readers that take no lock see whole results, whatever happens to them")
+TEST_CASE("Lock-free readers see intact results during replacement and eviction")
 {
     constexpr int reader_count = 3;
     table_versions tables{[] { return 0; }};
@@ -147,7 +147,7 @@ TEST_CASE("Readers that take no lock see whole results, whatever happens to them
             }
         });
     }
-    std::mt19937 random{9};  // NOLINT: a failure must come again
+    std::mt19937 random{9};  // NOLINT: a fixed seed makes failures reproducible
     for (int i = 0; i < 20'000; ++i) {
         const auto key = std::to_string(random() % 50);
         if (random() % 100 == 0) {

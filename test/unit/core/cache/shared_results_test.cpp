@@ -7,7 +7,7 @@
 
 using namespace pgtorii::core;
 
-TEST_CASE("An answer of memcached is read in whatever pieces it comes")
+TEST_CASE("A reply of memcached is parsed wherever it is split")
 {
     const std::string first = "VALUE a 0 5\r\nx\r\nEN\r\nVALUE b 0 0\r\n\r\nEND\r\n";
     const std::string whole = first + "END\r\n";
@@ -41,7 +41,7 @@ TEST_CASE("An answer of memcached is read in whatever pieces it comes")
     CHECK(answer.is_broken());
 }
 
-TEST_CASE("Only who knows the secret makes a result, and only for its own place")
+TEST_CASE("A shared result is valid only with the right secret, item name, key and versions")
 {
     cached_result result;
     result.description = "columns";

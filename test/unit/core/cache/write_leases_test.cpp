@@ -13,7 +13,7 @@ using pgtorii::core::item_name;
 using pgtorii::core::write_leases;
 
 /// Two writers and a reader with one memcached, in the generation "g".
-struct sharing_members {
+struct shared_cache_fixture {
     const std::string first_name = std::string(write_leases::name_bytes, 'a');
     write_leases first{first_name};
     write_leases second{std::string(write_leases::name_bytes, 'b')};
@@ -24,20 +24,20 @@ struct sharing_members {
     {
         std::istringstream lines{commands};
         for (std::string line; std::getline(lines, line);) {
-            std::string verb;
+            std::string command;
             std::string name;
             std::uint64_t by = 0;
-            std::istringstream{line} >> verb >> name >> by;
-            if (verb == "incr" || verb == "decr") {
+            std::istringstream{line} >> command >> name >> by;
+            if (command == "incr" || command == "decr") {
                 const auto count = std::stoull(items.at(name));
-                items[name] = std::to_string(verb == "incr" ? count + by : count - by);
+                items[name] = std::to_string(command == "incr" ? count + by : count - by);
                 continue;
             }
             std::getline(lines, line);
             line.pop_back();
-            if (verb == "set") items[name] = line;
-            if (verb == "add") items.emplace(name, line);
-            if (verb == "append") items.at(name) += line;
+            if (command == "set") items[name] = line;
+            if (command == "add") items.emplace(name, line);
+            if (command == "append") items.at(name) += line;
         }
     }
     void begin(write_leases& member, const std::string& write, std::vector<std::string> tables)
@@ -50,7 +50,7 @@ struct sharing_members {
         member.end(write);
         run(member.tell("g"));
     }
-    void let_first_lapse() { items.erase(item_name("g", 'l', first_name)); }
+    void expire_first_lease() { items.erase(item_name("g", 'l', first_name)); }
     write_leases::verdict judge(const std::string& table, const std::string& generation = "g")
     {
         reader.note_members(generation, items);
@@ -61,71 +61,71 @@ struct sharing_members {
 
 }  // namespace
 
-TEST_CASE("A table is written until the last write of a living member has ended")
+TEST_CASE("A table counts as being written until the last write of a live process has ended")
 {
-    sharing_members it;
-    it.begin(it.first, "1", {"t"});
-    it.begin(it.second, "1", {"t"});
-    it.begin(it.second, "2", {"t", "u"});
-    it.end(it.second, "1");
-    it.end(it.second, "never begun");
-    CHECK(it.judge("t").is_written);
-    CHECK_FALSE(it.judge("v").is_written);
+    shared_cache_fixture fixture;
+    fixture.begin(fixture.first, "1", {"t"});
+    fixture.begin(fixture.second, "1", {"t"});
+    fixture.begin(fixture.second, "2", {"t", "u"});
+    fixture.end(fixture.second, "1");
+    fixture.end(fixture.second, "never begun");
+    CHECK(fixture.judge("t").is_written);
+    CHECK_FALSE(fixture.judge("v").is_written);
 
     SECTION("all end their writes")
     {
-        it.end(it.second, "2");
-        CHECK(it.judge("t").is_written);
-        it.end(it.first, "1");
-        CHECK_FALSE(it.judge("t").is_written);
-        CHECK(it.items.at(item_name("g", 'w', "t")) == "0");
+        fixture.end(fixture.second, "2");
+        CHECK(fixture.judge("t").is_written);
+        fixture.end(fixture.first, "1");
+        CHECK_FALSE(fixture.judge("t").is_written);
+        CHECK(fixture.items.at(item_name("g", 'w', "t")) == "0");
     }
-    SECTION("one dies, and its name marks the results from then on")
+    SECTION("one writer's lease expires, and its name marks later results")
     {
-        it.let_first_lapse();
-        CHECK(it.judge("t").is_written);
-        it.end(it.second, "2");
-        CHECK_FALSE(it.judge("t").is_written);
-        CHECK(it.judge("t").lapsed == it.first_name);
-        CHECK(it.judge("u").lapsed.empty());
-        it.run(it.first.tell("g"));  // it was only slow
-        CHECK(it.judge("t").is_written);
+        fixture.expire_first_lease();
+        CHECK(fixture.judge("t").is_written);
+        fixture.end(fixture.second, "2");
+        CHECK_FALSE(fixture.judge("t").is_written);
+        CHECK(fixture.judge("t").lapsed == fixture.first_name);
+        CHECK(fixture.judge("u").lapsed.empty());
+        fixture.run(fixture.first.tell("g"));  // the writer was only slow
+        CHECK(fixture.judge("t").is_written);
     }
-    SECTION("a new generation is told of them")
+    SECTION("open writes are announced again in a new generation")
     {
-        it.run(it.second.tell("h"));
-        CHECK(it.judge("u", "h").is_written);
+        fixture.run(fixture.second.tell("h"));
+        CHECK(fixture.judge("u", "h").is_written);
     }
 }
 
-TEST_CASE("The share of a dead member hides no other write")
+TEST_CASE("The unfinished write of a dead process hides no other write")
 {
-    sharing_members it;
-    it.begin(it.first, "1", {"t"});
-    it.let_first_lapse();
-    REQUIRE_FALSE(it.judge("t").is_written);
+    shared_cache_fixture fixture;
+    fixture.begin(fixture.first, "1", {"t"});
+    fixture.expire_first_lease();
+    REQUIRE_FALSE(fixture.judge("t").is_written);
 
-    SECTION("of a release without leases")
+    SECTION("a write by a release without leases")
     {
-        it.run(pgtorii::core::count_command(item_name("g", 'w', "t"), true));
-        CHECK(it.judge("t").is_written);
+        fixture.run(pgtorii::core::count_command(item_name("g", 'w', "t"), true));
+        CHECK(fixture.judge("t").is_written);
     }
-    SECTION("of a member that the reader does not know yet")
+    SECTION("a write by a process that the reader does not know yet")
     {
-        it.begin(it.second, "1", {"t"});
-        CHECK(it.reader.judge("g", "t", it.items).is_written);
+        fixture.begin(fixture.second, "1", {"t"});
+        CHECK(fixture.reader.judge("g", "t", fixture.items).is_written);
     }
-    SECTION("of more tables than a lease names")
+    SECTION("a write to more tables than a lease can list")
     {
         std::vector<std::string> tables(write_leases::named_count_max + 1, "t");
         for (std::size_t i = 1; i < tables.size(); ++i) tables[i] = std::to_string(i);
-        it.begin(it.second, "1", tables);
-        CHECK(it.judge("t").is_written);
+        fixture.begin(fixture.second, "1", tables);
+        CHECK(fixture.judge("t").is_written);
     }
-    SECTION("behind a list of members that makes no sense")
+    SECTION("any write while the list of processes is corrupt")
     {
-        it.items[item_name("g", 'm', {})] = "x\r\nflush_all\r\n  ";
-        CHECK(it.judge("t").is_written);
-        CHECK(it.reader.items("g").find('\n') == std::string::npos);
+        fixture.items[item_name("g", 'm', {})] = "x\r\nflush_all\r\n  ";
+        CHECK(fixture.judge("t").is_written);
+        CHECK(fixture.reader.items("g").find('\n') == std::string::npos);
     }
 }

@@ -58,7 +58,7 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
         CHECK_FALSE(catalog.is_unchanged_since(start));
         CHECK(catalog.has_changed_since(begun, 0));
     }
-    SECTION("DDL overtakes the requests that use its names, and a suspicion overtakes all")
+    SECTION("DDL outdates the requests that use its names, and suspected DDL outdates all")
     {
         const auto names = routing::mask_of("t");
         catalog.changed(routing::ddl_scope::relations, names);

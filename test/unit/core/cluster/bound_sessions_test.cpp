@@ -49,7 +49,7 @@ TEST_CASE("Session state blocks a switchover unless the idle limit ends the sess
     CHECK_FALSE(judged(session).is_terminated);
 }
 
-TEST_CASE("Only a session that stays bound remains a suspect")
+TEST_CASE("Only a session that stays pinned is still suspected of blocking a switchover")
 {
     const bound_session first{.watchdog_node = 0, .pid = 1, .is_blocking = true};
     std::vector<bound_session> suspects{first, {.watchdog_node = 1, .pid = 1, .is_blocking = true}};

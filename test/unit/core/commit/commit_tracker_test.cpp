@@ -14,9 +14,9 @@ using routing::statement_kind;
 namespace {
 
 /// Sends random extended requests to a model of a server, and judges a loss after each message.
-class commit_play {
+class commit_simulation {
 public:
-    explicit commit_play(unsigned seed) : random_(seed) {}
+    explicit commit_simulation(unsigned seed) : random_(seed) {}
 
     void request()
     {
@@ -90,12 +90,12 @@ private:
 
 }  // namespace
 
-TEST_CASE("A request is resolved only by the mark of the one transaction that it commits")
+TEST_CASE("A lost request is resolved only by the ID of the one transaction that it commits")
 {
     int resolved_count = 0;
     for (unsigned seed = 0; seed < 5000; ++seed) {
         CAPTURE(seed);
-        commit_play play{seed};
+        commit_simulation play{seed};
         for (int i = 0; i < 10; ++i) play.request();
         resolved_count += play.resolved_count;
     }

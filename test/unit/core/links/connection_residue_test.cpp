@@ -59,14 +59,14 @@ bool follows_rules(const connection_residue& carried)
 
 }  // namespace
 
-TEST_CASE("Each residue has one row")
+TEST_CASE("Each kind of leftover connection state has one rule")
 {
     REQUIRE(residue_rules.back().what == residue::foreign_sequences);
     for (std::size_t i = 0; i < residue_rules.size(); ++i)
         CHECK(static_cast<std::size_t>(residue_rules[i].what) == i);
 }
 
-TEST_CASE("No combination of residues reaches another client without its cleanup")
+TEST_CASE("No combination of leftover state reaches another client without its cleanup")
 {
     const std::uint32_t count = 1U << residue_rules.size();
     std::uint32_t bits = 0;

@@ -16,27 +16,27 @@ std::string_view text_of(std::span<const std::byte> bytes)
 template <class Output>
 void check_order()
 {
-    const std::string_view told = "what was told";
+    const std::string_view sample = "what was told";
     Output output;
     CHECK(output.is_empty());
     output.append({});
     CHECK(output.is_empty());
-    output.append(std::as_bytes(std::span{told}).first(4));
+    output.append(std::as_bytes(std::span{sample}).first(4));
     output.consume(2);
-    output.append(std::as_bytes(std::span{told}).subspan(4));
+    output.append(std::as_bytes(std::span{sample}).subspan(4));
     CHECK(text_of(output.bytes()) == "at was told");
     output.consume(output.bytes().size());
     CHECK(output.is_empty());
     CHECK(output.bytes().empty());
-    output.append(std::as_bytes(std::span{told}));
-    CHECK(text_of(output.bytes()) == told);
+    output.append(std::as_bytes(std::span{sample}));
+    CHECK(text_of(output.bytes()) == sample);
     output.clear();
     CHECK(output.is_empty());
 }
 
 }  // namespace
 
-TEST_CASE("What the socket has not taken goes out once and in its order")
+TEST_CASE("Output that the socket has not accepted is sent once and in order")
 {
     check_order<pgtorii::core::pending_output>();
     check_order<pgtorii::core::rare_output>();

@@ -13,12 +13,12 @@ using namespace std::chrono_literals;
 using pgtorii::clock;
 
 /// A budget whose clients record what it decides.
-struct budget_world {
+struct budget_fixture {
     struct client : slot_request {
         enum : std::uint8_t { idle, waiting, holding, rejected } state = idle;
     };
 
-    explicit budget_world(turn_limits limits) : budget(std::move(limits)) {}
+    explicit budget_fixture(turn_limits limits) : budget(std::move(limits)) {}
 
     budget_account& add_pool(const char* user, const char* database)
     {
@@ -30,37 +30,37 @@ struct budget_world {
         for (auto* const each : last.granted) static_cast<client*>(each)->state = client::holding;
         for (auto* const each : last.rejected) static_cast<client*>(each)->state = client::rejected;
     }
-    void ask(client& who)
+    void request_slot(client& requester)
     {
-        who.since = now += 1ms;
-        switch (budget.take_or_queue(who)) {
-        case pool_budget::outcome::taken: who.state = client::holding; break;
-        case pool_budget::outcome::queued: who.state = client::waiting; break;
-        case pool_budget::outcome::refused: who.state = client::rejected; break;
+        requester.since = now += 1ms;
+        switch (budget.take_or_queue(requester)) {
+        case pool_budget::outcome::taken: requester.state = client::holding; break;
+        case pool_budget::outcome::queued: requester.state = client::waiting; break;
+        case pool_budget::outcome::refused: requester.state = client::rejected; break;
         }
         settle();
     }
-    client& ask(budget_account& of, int worker = 0)
+    client& request_slot(budget_account& of, int worker = 0)
     {
-        auto& who = clients.emplace_back();
-        who.slot = {&of, worker};
-        ask(who);
-        return who;
+        auto& requester = clients.emplace_back();
+        requester.slot = {&of, worker};
+        request_slot(requester);
+        return requester;
     }
-    void finish(client& who, bool has_connection = false)
+    void finish(client& requester, bool has_connection = false)
     {
-        const auto before = std::exchange(who.state, client::idle);
-        if (before == client::waiting) budget.leave(who);
+        const auto before = std::exchange(requester.state, client::idle);
+        if (before == client::waiting) budget.leave(requester);
         if (before == client::holding) {
-            if (who.is_unauthenticated) budget.end_authentication();
-            if (auto* const next = has_connection ? budget.successor(who.slot, now) : nullptr)
-                budget.pass(who.slot, *next);
+            if (requester.is_unauthenticated) budget.end_authentication();
+            if (auto* const next = has_connection ? budget.successor(requester.slot, now) : nullptr)
+                budget.pass(requester.slot, *next);
             else
-                budget.release(who.slot);
+                budget.release(requester.slot);
         }
         settle();
     }
-    ~budget_world()
+    ~budget_fixture()
     {
         for (auto& each : clients) finish(each);
     }
@@ -71,13 +71,13 @@ struct budget_world {
     pool_budget::effects last;
     clock::time_point now{};
 };
-using budget_client = budget_world::client;
+using budget_client = budget_fixture::client;
 
-/// Plays random clients of two users, two databases and two servers, and counts their slots anew
+/// Simulates random clients of two users, two databases and two servers, and recounts their slots
 /// after each step.
-class budget_simulation : budget_world {
+class budget_simulation : budget_fixture {
 public:
-    explicit budget_simulation(unsigned seed) : budget_world({}), random_(seed)
+    explicit budget_simulation(unsigned seed) : budget_fixture({}), random_(seed)
     {
         for (std::size_t i = 0; i < pool_count; ++i) add_pool(user_of(i), database_of(i));
         clients.resize(4 * pool_count);
@@ -149,11 +149,12 @@ private:
     void arrive(std::size_t i, bool is_unauthenticated)
     {
         const int server = is_unauthenticated || draw(3) > 0 ? primary_budget : 1;
-        auto& who = clients[i];
-        who.slot = {&budget.account(*pools[i % pool_count], server), static_cast<int>(draw(3))};
-        who.is_unauthenticated = is_unauthenticated;
-        ask(who);
-        if (who.state == client::holding) last.granted.push_back(&who);
+        auto& requester = clients[i];
+        requester.slot = {&budget.account(*pools[i % pool_count], server),
+                          static_cast<int>(draw(3))};
+        requester.is_unauthenticated = is_unauthenticated;
+        request_slot(requester);
+        if (requester.state == client::holding) last.granted.push_back(&requester);
     }
 
     /// Returns the room in the client's tightest limit. `counts_claims`: as if the first waiter of
@@ -190,19 +191,20 @@ private:
     void check()
     {
         for (std::size_t i = 0; i < clients.size(); ++i) {
-            const auto& who = clients[i];
-            if (std::ranges::count(last.granted, &who) > 0)
+            const auto& requester = clients[i];
+            if (std::ranges::count(last.granted, &requester) > 0)
                 require(room_of(i, false) >= 0, "a limit is exceeded");
-            if (who.state != client::waiting) continue;
+            if (requester.state != client::waiting) continue;
             require(room_of(i, true) <= 0, "a client waits for a free slot");
-            if (who.is_unauthenticated) continue;
-            require(who.slot.account->is_contended(), "workers would keep the slot idle");
+            if (requester.is_unauthenticated) continue;
+            require(requester.slot.account->is_contended(), "workers would keep the slot idle");
             for (const auto* const served : last.granted) {
-                if (served->slot.account != who.slot.account || served->is_unauthenticated)
+                if (served->slot.account != requester.slot.account || served->is_unauthenticated)
                     continue;
-                const auto grace =
-                    served->slot.worker == who.slot.worker ? 0ms : pool_budget::local_preference;
-                require(served->since <= who.since + grace, "a client was overtaken");
+                const auto grace = served->slot.worker == requester.slot.worker
+                                       ? 0ms
+                                       : pool_budget::local_preference;
+                require(served->since <= requester.since + grace, "a client was overtaken");
             }
         }
         last = {};
@@ -225,84 +227,85 @@ TEST_CASE("Budget: random schedules keep the limits and the order, and serve eve
 
 TEST_CASE("Budget: only the holders of an exhausted limit notice its queue")
 {
-    budget_world world{{.count_max = 3, .count_max_of_pool = 2}};
-    auto& calm = world.add_pool("a", "d");
-    auto& busy = world.add_pool("b", "d");
-    world.ask(calm, 0);
-    world.ask(busy, 1);
-    world.ask(busy, 2);
-    REQUIRE(world.ask(busy, 3).state == budget_client::waiting);
-    REQUIRE(world.last.recalls.size() == 1);
-    CHECK(world.last.recalls.front().workers == 0b110);
+    budget_fixture fixture{{.count_max = 3, .count_max_of_pool = 2}};
+    auto& calm = fixture.add_pool("a", "d");
+    auto& busy = fixture.add_pool("b", "d");
+    fixture.request_slot(calm, 0);
+    fixture.request_slot(busy, 1);
+    fixture.request_slot(busy, 2);
+    REQUIRE(fixture.request_slot(busy, 3).state == budget_client::waiting);
+    REQUIRE(fixture.last.recalls.size() == 1);
+    CHECK(fixture.last.recalls.front().workers == 0b110);
     CHECK_FALSE(calm.is_contended());
-    CHECK(pool_budget::count_ahead_of(world.ask(busy)) == 1);
-    CHECK(world.last.recalls.empty());
-    CHECK(world.ask(world.budget.account(*world.pools[1], 1)).state == budget_client::holding);
-    auto& third = world.ask(world.add_pool("c", "d"));
+    CHECK(pool_budget::count_ahead_of(fixture.request_slot(busy)) == 1);
+    CHECK(fixture.last.recalls.empty());
+    CHECK(fixture.request_slot(fixture.budget.account(*fixture.pools[1], 1)).state ==
+          budget_client::holding);
+    auto& third = fixture.request_slot(fixture.add_pool("c", "d"));
     CHECK(calm.is_contended());
-    world.finish(third);
+    fixture.finish(third);
     CHECK_FALSE(calm.is_contended());
 }
 
 TEST_CASE("Budget: a client does not starve between the limits of its user and its database")
 {
-    budget_world world{{.count_max = 9,
-                        .count_max_of_pool = 9,
-                        .of_users = {{"u", 1}},
-                        .of_databases = {{"d", 1}}}};
-    auto& of_user = world.ask(world.add_pool("u", "x"));
-    auto& of_database = world.ask(world.add_pool("x", "d"));
-    const auto& both = world.ask(world.add_pool("u", "d"));
+    budget_fixture fixture{{.count_max = 9,
+                            .count_max_of_pool = 9,
+                            .of_users = {{"u", 1}},
+                            .of_databases = {{"d", 1}}}};
+    auto& of_user = fixture.request_slot(fixture.add_pool("u", "x"));
+    auto& of_database = fixture.request_slot(fixture.add_pool("x", "d"));
+    const auto& both = fixture.request_slot(fixture.add_pool("u", "d"));
     for (auto* const each : {&of_user, &of_database, &of_user, &of_database}) {
         REQUIRE(each->state == budget_client::holding);
-        world.finish(*each);
-        world.ask(*each);
+        fixture.finish(*each);
+        fixture.request_slot(*each);
     }
     CHECK(both.state == budget_client::holding);
 }
 
 TEST_CASE("Budget: a full queue rejects the newest client of the longest queue")
 {
-    budget_world world{{.count_max = 1, .count_max_of_pool = 1, .queue_count_max = 3}};
-    auto& leaking = world.add_pool("a", "d");
-    auto& other = world.add_pool("b", "d");
-    for (int i = 0; i < 3; ++i) world.ask(leaking);
-    const auto& newest = world.ask(leaking);
-    CHECK(world.ask(leaking).state == budget_client::rejected);
+    budget_fixture fixture{{.count_max = 1, .count_max_of_pool = 1, .queue_count_max = 3}};
+    auto& leaking = fixture.add_pool("a", "d");
+    auto& other = fixture.add_pool("b", "d");
+    for (int i = 0; i < 3; ++i) fixture.request_slot(leaking);
+    const auto& newest = fixture.request_slot(leaking);
+    CHECK(fixture.request_slot(leaking).state == budget_client::rejected);
     CHECK(newest.state == budget_client::waiting);
-    CHECK(world.ask(other).state == budget_client::waiting);
+    CHECK(fixture.request_slot(other).state == budget_client::waiting);
     CHECK(newest.state == budget_client::rejected);
-    CHECK(world.ask(other).state == budget_client::rejected);
-    CHECK(world.budget.waiting_count(false) == 3);
+    CHECK(fixture.request_slot(other).state == budget_client::rejected);
+    CHECK(fixture.budget.waiting_count(false) == 3);
 }
 
 TEST_CASE("Budget: a small pool keeps its connection while a larger pool's queue advances")
 {
-    budget_world world{{.count_max = 3, .count_max_of_pool = 3}};
-    auto& large = world.add_pool("a", "d");
-    auto& small = world.add_pool("b", "d");
-    world.ask(small);
-    auto& first = world.ask(large);
-    world.ask(large);
-    auto& second_of_small = world.ask(small);
-    CHECK_FALSE(world.budget.is_within_share(large, world.now));
-    world.finish(second_of_small);
-    world.ask(large);
-    world.ask(large);
-    CHECK(world.budget.is_within_share(small, world.now));
-    world.now += pool_budget::stall_max;
-    CHECK_FALSE(world.budget.is_within_share(small, world.now));
-    world.finish(first);
-    CHECK(world.budget.is_within_share(small, world.now));
+    budget_fixture fixture{{.count_max = 3, .count_max_of_pool = 3}};
+    auto& large = fixture.add_pool("a", "d");
+    auto& small = fixture.add_pool("b", "d");
+    fixture.request_slot(small);
+    auto& first = fixture.request_slot(large);
+    fixture.request_slot(large);
+    auto& second_of_small = fixture.request_slot(small);
+    CHECK_FALSE(fixture.budget.is_within_share(large, fixture.now));
+    fixture.finish(second_of_small);
+    fixture.request_slot(large);
+    fixture.request_slot(large);
+    CHECK(fixture.budget.is_within_share(small, fixture.now));
+    fixture.now += pool_budget::stall_max;
+    CHECK_FALSE(fixture.budget.is_within_share(small, fixture.now));
+    fixture.finish(first);
+    CHECK(fixture.budget.is_within_share(small, fixture.now));
 }
 
 TEST_CASE("Budget: a slot from before a limit was lowered still gets a connection")
 {
-    budget_world world{{.count_max = 9, .count_max_of_pool = 9}};
-    world.budget.set_primary(0);
-    auto& account = world.add_pool("a", "d");
-    for (int i = 0; i < 9; ++i) world.ask(account);
-    world.budget.set_limits({.count_max = 1, .count_max_of_pool = 1});
+    budget_fixture fixture{{.count_max = 9, .count_max_of_pool = 9}};
+    fixture.budget.set_primary(0);
+    auto& account = fixture.add_pool("a", "d");
+    for (int i = 0; i < 9; ++i) fixture.request_slot(account);
+    fixture.budget.set_limits({.count_max = 1, .count_max_of_pool = 1});
     CHECK(account.is_contended());
-    for (int i = 0; i < 9; ++i) CHECK(world.budget.add_connection(*world.pools[0], 0));
+    for (int i = 0; i < 9; ++i) CHECK(fixture.budget.add_connection(*fixture.pools[0], 0));
 }

@@ -14,7 +14,7 @@ TEST_CASE("Unsuccessful cancel requests use up the budget of their address first
         while (budget.take(host, now)) ++count;
         return count;
     };
-    SECTION("it refills with time")
+    SECTION("the budget refills with time")
     {
         CHECK(take_all("192.0.2.1") == cancel_budget::address_burst);
         now += 30 * cancel_budget::address_interval;
@@ -22,7 +22,7 @@ TEST_CASE("Unsuccessful cancel requests use up the budget of their address first
         now += std::chrono::hours{1};
         CHECK(take_all("192.0.2.1") == cancel_budget::address_burst);
     }
-    SECTION("successful ones are free")
+    SECTION("successful requests are free")
     {
         for (int i = 0; i < 2 * cancel_budget::total_burst; ++i) {
             REQUIRE(budget.take("192.0.2.1", now));

@@ -48,14 +48,14 @@ TEST_CASE("A portal belongs to the server that its segment goes to")
         all.place(0);
         CHECK(all.find("d") == nullptr);
     }
-    SECTION("and is gone with the link to that server")
+    SECTION("a portal is dropped with its server connection")
     {
         all.forget(0);
         CHECK_FALSE(all.is_empty());
         all.forget(1);
         CHECK(all.is_empty());
     }
-    SECTION("the end of a transaction elsewhere closes it, but none that is newer")
+    SECTION("the end of a transaction on another node closes the portal, but not a newer one")
     {
         all.open("new", statement(4));
         all.forget_elsewhere(0);
@@ -64,7 +64,7 @@ TEST_CASE("A portal belongs to the server that its segment goes to")
     }
 }
 
-TEST_CASE("After an error names mean what they meant before the messages that were skipped")
+TEST_CASE("An error undoes the portal changes of the messages that the server skipped")
 {
     portals all;
     all.keep('B', "c");
@@ -98,7 +98,7 @@ TEST_CASE("After an error names mean what they meant before the messages that we
         CHECK(all.find("c") == nullptr);
         CHECK(all.find("") == nullptr);
     }
-    SECTION("all were served, and a later unit fails")
+    SECTION("all were served, and a later request fails")
     {
         all.note_answered('C', 1);
         all.note_answered('B', 2);
@@ -109,7 +109,7 @@ TEST_CASE("After an error names mean what they meant before the messages that we
     }
 }
 
-TEST_CASE("A segment that is read again leaves nothing behind")
+TEST_CASE("Rewinding a part of a request undoes its portal changes")
 {
     portals all;
     all.keep('B', "c");
@@ -128,17 +128,17 @@ TEST_CASE("A segment that is read again leaves nothing behind")
 }
 
 /// With a list that is searched for each answer this would take hours.
-TEST_CASE("A million messages under way cost each of them nothing")
+TEST_CASE("The cost of tracking a portal does not grow with the messages in flight")
 {
     portals all;
     const auto one = statement(1);
-    constexpr std::uint32_t behind = 50'000;
+    constexpr std::uint32_t in_flight = 50'000;
     for (std::uint32_t number = 1; number <= 1'000'000; ++number) {
         all.keep('B', "");
         all.open("", one);
         all.place(0);
         all.note_sent('B', 0, number);
-        if (number > behind) all.note_answered('B', number - behind);
+        if (number > in_flight) all.note_answered('B', number - in_flight);
     }
     all.bring_back();
     CHECK(all.find("") != nullptr);

@@ -39,7 +39,8 @@ std::map<std::string, std::uint64_t> meanings(const unit_names& names,
 
 }  // namespace
 
-TEST_CASE("What a unit makes and closes comes before what servers have accepted")
+TEST_CASE(
+    "A request's own Parse and Close messages override the statements that servers have accepted")
 {
     prepared_statements accepted;
     accepted.add(statement(1, "a"));
@@ -54,7 +55,7 @@ TEST_CASE("What a unit makes and closes comes before what servers have accepted"
     CHECK(id_of(names.find("a", accepted)) == 1);
 }
 
-TEST_CASE("A segment that is read again finds every name as before")
+TEST_CASE("Rewinding a part of a request restores every statement name")
 {
     for (unsigned seed = 1; seed <= 500; ++seed) {
         INFO("seed " << seed);

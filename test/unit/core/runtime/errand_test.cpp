@@ -27,31 +27,31 @@ void run(Function function)
 
 }  // namespace
 
-TEST_CASE("An errand gives its value to who waits for it")
+TEST_CASE("A background job returns its value to the waiter")
 {
-    run([](runtime::executor home) -> awaitable<> {
-        errand<std::string> made{home, [] { return std::string{"done"}; }};
-        while (!made.is_over()) co_await made.wait(clock::time_point::max());
-        CHECK(made.take() == "done");
+    run([](runtime::executor owner) -> awaitable<> {
+        errand<std::string> job{owner, [] { return std::string{"done"}; }};
+        while (!job.is_over()) co_await job.wait(clock::time_point::max());
+        CHECK(job.take() == "done");
     });
 }
 
-TEST_CASE("An errand that hangs holds up no other one, no waiter and no end")
+TEST_CASE("A background job that hangs blocks no other job, no waiter and no shutdown")
 {
     std::promise<void> release;
     const auto is_released = std::make_shared<std::shared_future<void>>(release.get_future());
-    // NOLINTNEXTLINE: run() keeps it to its end
-    run([is_released](runtime::executor home) -> awaitable<> {
-        errand<int> hanging{home, [is_released] {
+    // NOLINTNEXTLINE: run() keeps the closure alive
+    run([is_released](runtime::executor owner) -> awaitable<> {
+        errand<int> hanging{owner, [is_released] {
                                 is_released->wait();
                                 return 1;
                             }};
-        errand<int> other{home, [] { return 2; }};
+        errand<int> other{owner, [] { return 2; }};
         while (!other.is_over()) co_await other.wait(clock::time_point::max());
         CHECK(other.take() == 2);
         co_await hanging.wait(clock::now() + std::chrono::milliseconds(1));
         CHECK_FALSE(hanging.is_over());
     });
-    // Its io_context is gone; what it delivers now reaches nobody.
+    // The job's io_context is destroyed, so its result is discarded.
     release.set_value();
 }

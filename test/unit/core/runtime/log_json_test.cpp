@@ -47,7 +47,7 @@ TEST_CASE("A JSON entry has the keys of PostgreSQL's jsonlog")
           R"("error_severity":"LOG","state_code":"28P01","message":"m","detail":"d","hint":"h",)"
           R"("context":"c","application_name":"psql","backend_type":"CHILD"})"
           "\n");
-    SECTION("what is not known is left out")
+    SECTION("unknown fields are omitted")
     {
         CHECK(json({.user = "", .database = ""}, {.message = "m"}) ==
               R"({"timestamp":"2026-11-22 00:00:00.007 CET","pid":12,"line_num":1,)"
@@ -55,7 +55,7 @@ TEST_CASE("A JSON entry has the keys of PostgreSQL's jsonlog")
               R"("backend_type":"MAIN"})"
               "\n");
     }
-    SECTION("the verbosity decides as it does for lines")
+    SECTION("the verbosity applies as it does to text entries")
     {
         const log::entry what{.message = "m", .detail = "d"};
         CHECK(json({}, what, config::verbosity::terse).find("detail") == std::string::npos);

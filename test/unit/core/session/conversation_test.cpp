@@ -1,5 +1,6 @@
-// Whole conversations between a client, its session and a server, without a server: the test speaks
-// for both ends. Each is played to its end, and again with either end lost at each step in turn.
+// Whole conversations between a client, its session and a server. The test plays both the client
+// and the server. Each conversation is played to its end, and then again with either side lost at
+// each step.
 
 #include "test/unit/core/session/session_stage.hpp"
 
@@ -12,19 +13,19 @@
 #include <thread>
 #include <vector>
 
-using pgtorii::core::session_stage;
+using pgtorii::core::session_fixture;
 using pgtorii::protocol::message_buffer;
 
 namespace {
 
-/// One write of a client, and the messages that result from it.
+/// One request of a client, and its expected outcome.
 struct exchange {
     message_buffer sent;
-    std::string received;  ///< By the server: types of messages.
+    std::string received;  ///< The message types that the server receives.
     message_buffer answer;
-    std::string heard;  ///< By the client, likewise.
-    /// The SQLSTATE that the client receives if the server is lost before it answers.
-    std::string when_lost;
+    std::string client_types;  ///< The message types that the client receives.
+    /// The SQLSTATE that the client gets if the server is lost before it answers.
+    std::string loss_sqlstate;
 };
 using conversation = std::vector<exchange>;
 
@@ -83,37 +84,38 @@ conversation a_prepared_write()
 conversation reads()
 {
     conversation all;
-    // With a second server in the view, the request would be retried there.
+    // If the cluster had another server, the read would be retried there.
     all.push_back({query("SELECT 1"), "Q", one_row("1"), "TDCZ", "08006"});
     all.push_back({query("SELECT 1"), "Q", one_row("1"), "TDCZ", "08006"});
     return all;
 }
 
-std::string types_from_client(session_stage& stage, std::size_t count)
+std::string types_from_client(session_fixture& fixture, std::size_t count)
 {
     std::string types;
     while (types.size() < count) {
-        const auto message = stage.server.receive();
+        const auto message = fixture.server.receive();
         if (message.empty()) return types + '.';
         types += message.front();
     }
     return types;
 }
 
-void play(session_stage& stage, const exchange& each)
+void play(session_fixture& fixture, const exchange& each)
 {
-    stage.client.send(each.sent);
-    REQUIRE(types_from_client(stage, each.received.size()) == each.received);
-    stage.server.send(each.answer);
-    REQUIRE(stage.client.types_of_answer() == each.heard);
+    fixture.client.send(each.sent);
+    REQUIRE(types_from_client(fixture, each.received.size()) == each.received);
+    fixture.server.send(each.answer);
+    REQUIRE(fixture.client.types_of_answer() == each.client_types);
 }
 
-/// Answers the session's internal queries after the client has left, until the session ends.
-void reset_link(session_stage& stage)
+/// Answers the session's internal queries after the client has disconnected, until the session
+/// ends.
+void answer_reset_queries(session_fixture& fixture)
 {
-    while (!stage.is_over()) {
-        const auto message = stage.server.receive(std::chrono::milliseconds{10});
-        if (!message.empty() && message.front() == 'Q') stage.server.send(one_row({}));
+    while (!fixture.is_over()) {
+        const auto message = fixture.server.receive(std::chrono::milliseconds{10});
+        if (!message.empty() && message.front() == 'Q') fixture.server.send(one_row({}));
     }
 }
 
@@ -122,81 +124,83 @@ const std::vector<conversation (*)()> all_conversations{a_write, a_transaction, 
 
 }  // namespace
 
-TEST_CASE("A conversation leaves its link as good as new")
+TEST_CASE("A finished session returns its server connection and its pool slot")
 {
     for (const auto make : all_conversations) {
-        session_stage stage;
-        stage.offer_link();
-        stage.log_in();
-        for (const auto& each : make()) play(stage, each);
-        stage.client.hang_up();
-        reset_link(stage);
-        CHECK(stage.parked_count() == 1);
-        CHECK(stage.has_free_turn());
+        session_fixture fixture;
+        fixture.add_idle_connection();
+        fixture.log_in();
+        for (const auto& each : make()) play(fixture, each);
+        fixture.client.hang_up();
+        answer_reset_queries(fixture);
+        CHECK(fixture.parked_count() == 1);
+        CHECK(fixture.has_free_turn());
     }
 }
 
-TEST_CASE("Whenever a server is lost, its client hears what is certain")
+TEST_CASE("A client gets the right SQLSTATE at whichever step its server is lost")
 {
     for (const auto make : all_conversations) {
         const auto steps = make();
         for (std::size_t lost_at = 0; lost_at < steps.size(); ++lost_at) {
-            INFO(steps[lost_at].when_lost << " at step " << lost_at);
-            session_stage stage;
-            stage.offer_link();
-            stage.log_in();
-            for (std::size_t i = 0; i < lost_at; ++i) play(stage, steps[i]);
-            stage.client.send(steps[lost_at].sent);
-            REQUIRE(types_from_client(stage, steps[lost_at].received.size()) ==
+            INFO(steps[lost_at].loss_sqlstate << " at step " << lost_at);
+            session_fixture fixture;
+            fixture.add_idle_connection();
+            fixture.log_in();
+            for (std::size_t i = 0; i < lost_at; ++i) play(fixture, steps[i]);
+            fixture.client.send(steps[lost_at].sent);
+            REQUIRE(types_from_client(fixture, steps[lost_at].received.size()) ==
                     steps[lost_at].received);
-            stage.server.hang_up();
-            REQUIRE(stage.client.types_of_answer() == "EZ");
-            CHECK(stage.client.last_error == steps[lost_at].when_lost);
-            stage.client.hang_up();
-            REQUIRE(stage.has_ended());
-            CHECK(stage.parked_count() == 0);
-            CHECK(stage.has_free_turn());
+            fixture.server.hang_up();
+            REQUIRE(fixture.client.types_of_answer() == "EZ");
+            CHECK(fixture.client.last_error == steps[lost_at].loss_sqlstate);
+            fixture.client.hang_up();
+            REQUIRE(fixture.has_ended());
+            CHECK(fixture.parked_count() == 0);
+            CHECK(fixture.has_free_turn());
         }
     }
 }
 
-TEST_CASE("Whenever a client is lost, nothing of it stays on its link")
+TEST_CASE("A session frees its pool slot at whichever step its client is lost")
 {
     for (const auto make : all_conversations) {
         const auto steps = make();
         for (std::size_t lost_at = 0; lost_at < steps.size(); ++lost_at) {
             INFO("step " << lost_at);
-            session_stage stage;
-            stage.offer_link();
-            stage.log_in();
-            for (std::size_t i = 0; i < lost_at; ++i) play(stage, steps[i]);
-            stage.client.send(steps[lost_at].sent);
-            REQUIRE(types_from_client(stage, steps[lost_at].received.size()) ==
+            session_fixture fixture;
+            fixture.add_idle_connection();
+            fixture.log_in();
+            for (std::size_t i = 0; i < lost_at; ++i) play(fixture, steps[i]);
+            fixture.client.send(steps[lost_at].sent);
+            REQUIRE(types_from_client(fixture, steps[lost_at].received.size()) ==
                     steps[lost_at].received);
-            stage.client.hang_up();
-            stage.server.send(steps[lost_at].answer);
-            reset_link(stage);
-            CHECK(stage.has_free_turn());
+            fixture.client.hang_up();
+            fixture.server.send(steps[lost_at].answer);
+            answer_reset_queries(fixture);
+            CHECK(fixture.has_free_turn());
         }
     }
 }
 
-TEST_CASE("What we tell a client waits for the end of a server's message")
+TEST_CASE("A notice from pgtorii is not inserted into the middle of a server's message")
 {
-    constexpr std::string_view told = "client_min_messages = log\nlog_backend_messages = terse\n";
-    session_stage stage{pgtorii::config::load_text("pgpool.conf", std::string{told}).values};
-    stage.offer_link();
-    stage.log_in();
-    stage.client.send(query("SELECT 1"));
-    REQUIRE(types_from_client(stage, 1) == "Q");
+    constexpr std::string_view parameters =
+        "client_min_messages = log\nlog_backend_messages = terse\n";
+    session_fixture fixture{
+        pgtorii::config::load_text("pgpool.conf", std::string{parameters}).values};
+    fixture.add_idle_connection();
+    fixture.log_in();
+    fixture.client.send(query("SELECT 1"));
+    REQUIRE(types_from_client(fixture, 1) == "Q");
     const auto answer = one_row(std::string(10'000, 'x'));
     for (const auto part : {answer.bytes().first(5'000), answer.bytes().subspan(5'000)}) {
         message_buffer sent;
         sent.raw(part);
-        stage.server.send(sent);
+        fixture.server.send(sent);
         std::this_thread::sleep_for(std::chrono::milliseconds{20});  // forces a separate read
     }
-    auto heard = stage.client.types_of_answer();
-    CHECK(std::erase(heard, 'N') > 0);
-    CHECK(heard == "TDCZ");
+    auto client_types = fixture.client.types_of_answer();
+    CHECK(std::erase(client_types, 'N') > 0);
+    CHECK(client_types == "TDCZ");
 }

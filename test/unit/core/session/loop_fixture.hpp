@@ -28,7 +28,7 @@ public:
     }
     void play(peer& sender, const messages& sent)
     {
-        say(sender, sent);
+        send_from(sender, sent);
         advance();
     }
     void defer_begin()

@@ -29,26 +29,26 @@ namespace pgtorii::core {
 /// One end of a socket pair, through which a test acts as a client or as a server.
 class peer {
 public:
-    /// Makes a pair, and gives the other end away.
+    /// Creates the socket pair, and returns its other end.
     runtime::descriptor connect()
     {
         int ends[2];
         REQUIRE(::socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, ends) == 0);
-        mine_ = runtime::descriptor{ends[0]};
+        socket_ = runtime::descriptor{ends[0]};
         REQUIRE(::fcntl(ends[1], F_SETFL, O_NONBLOCK) == 0);
         return runtime::descriptor{ends[1]};
     }
     void send(const protocol::message_buffer& messages)
     {
-        (void)::send(mine_.get(), messages.bytes().data(), messages.size(), MSG_NOSIGNAL);
+        (void)::send(socket_.get(), messages.bytes().data(), messages.size(), MSG_NOSIGNAL);
     }
-    /// Returns the next message, or an empty string at end of file or after a timeout.
-    std::string receive(std::chrono::milliseconds patience = std::chrono::seconds{10})
+    /// Returns the next message, or an empty string after a disconnection or a timeout.
+    std::string receive(std::chrono::milliseconds timeout = std::chrono::seconds{10})
     {
-        std::string message = take(protocol::frame_header::size, patience);
+        std::string message = take(protocol::frame_header::size, timeout);
         if (message.empty()) return message;
         const auto header = protocol::peek_header(std::as_bytes(std::span{message}));
-        return message + take(header->total() - protocol::frame_header::size, patience);
+        return message + take(header->total() - protocol::frame_header::size, timeout);
     }
     /// The types of all messages up to ReadyForQuery, or to the end of the connection ('.').
     std::string types_of_answer()
@@ -72,7 +72,7 @@ public:
         }
         return all;
     }
-    void hang_up() { mine_ = {}; }
+    void hang_up() { socket_ = {}; }
 
     std::string last_error;  ///< SQLSTATE of the last ErrorResponse.
 
@@ -94,33 +94,33 @@ private:
         default: return {};
         }
     }
-    std::string take(std::size_t count, std::chrono::milliseconds patience)
+    std::string take(std::size_t count, std::chrono::milliseconds timeout)
     {
         std::string taken;
         while (taken.size() < count) {
             char buffer[4096];
-            pollfd wait{.fd = mine_.get(), .events = POLLIN, .revents = 0};
-            if (::poll(&wait, 1, static_cast<int>(patience.count())) <= 0) return {};
+            pollfd wait{.fd = socket_.get(), .events = POLLIN, .revents = 0};
+            if (::poll(&wait, 1, static_cast<int>(timeout.count())) <= 0) return {};
             const auto got =
-                ::recv(mine_.get(), buffer, std::min(sizeof buffer, count - taken.size()), 0);
+                ::recv(socket_.get(), buffer, std::min(sizeof buffer, count - taken.size()), 0);
             if (got <= 0) return {};
             taken.append(buffer, static_cast<std::size_t>(got));
         }
         return taken;
     }
 
-    runtime::descriptor mine_;
+    runtime::descriptor socket_;
 };
 
 /// A worker with all that its sessions need, and the pool of user "u" in database "d". The nodes
 /// have no addresses: the only server connections are those that the test offers.
-class session_surroundings {
+class worker_fixture {
 public:
-    session_surroundings(const session_surroundings&) = delete;
-    session_surroundings& operator=(const session_surroundings&) = delete;
+    worker_fixture(const worker_fixture&) = delete;
+    worker_fixture& operator=(const worker_fixture&) = delete;
 
 protected:
-    session_surroundings(config::settings values, int node_count)
+    worker_fixture(config::settings values, int node_count)
         : settings_(std::make_shared<const config::settings>(std::move(values))),
           view_(view_of(node_count)),
           home_(loop_, services_, settings_, std::make_shared<const login_rules>(), {})
@@ -130,10 +130,10 @@ protected:
         pool_ = links_.find(packet, "u", "d");
         links_.set_welcome(*pool_, std::make_shared<const welcome>(welcome{{}, clock::now()}));
     }
-    ~session_surroundings() = default;
+    ~worker_fixture() = default;
 
     /// Puts an idle connection to `server` into the pool, so that no login is played.
-    void offer_link(peer& server, int node)
+    void add_idle_connection(peer& server, int node)
     {
         auto made = links_.make(pool_, node);
         REQUIRE_FALSE(made->transport.open(source_, server.connect(), events_, 1, 2));
@@ -190,7 +190,7 @@ protected:
     pin_board pins_;
     primary_runs runs_;
     user_directory users_{control_, settings_, [](const credential&, std::string_view) {}};
-    runtime::side_threads aside_{1, 1};
+    runtime::side_threads side_threads_{1, 1};
     gate_services services_{
         .make_session = make_client_session,
         .cancels = cancels_,
@@ -200,10 +200,10 @@ protected:
             [this](int, std::function<void(session_home&)> work) {
                 loop_.post([this, work = std::move(work)] { work(home_); });
             },
-        .calculations = aside_,
-        .look_ups = aside_,
-        .names = aside_,
-        .analyses = aside_,
+        .calculations = side_threads_,
+        .look_ups = side_threads_,
+        .names = side_threads_,
+        .analyses = side_threads_,
         .worker_count = 1,
         .descriptor_count_max = 1'000,
         .ask_console = [](const console_question&, const std::function<void(std::string)>&) {}};
@@ -229,15 +229,15 @@ protected:
     runtime::event_set events_{ready_};
 };
 
-/// Whole sessions on a worker thread, with one server that the test simulates.
-class session_stage : session_surroundings {
+/// Runs whole sessions on a worker thread, with one server that the test plays.
+class session_fixture : worker_fixture {
 public:
-    explicit session_stage(config::settings values = quick_settings())
-        : session_surroundings(std::move(values), 1),
+    explicit session_fixture(config::settings values = quick_settings())
+        : worker_fixture(std::move(values), 1),
           thread_([this] { loop_.run(); })
     {
     }
-    ~session_stage()
+    ~session_fixture()
     {
         client.hang_up();
         server.hang_up();
@@ -246,8 +246,8 @@ public:
         thread_.join();
     }
 
-    void offer_link() { session_surroundings::offer_link(server, 0); }
-    /// Connects the client and logs it in.
+    void add_idle_connection() { worker_fixture::add_idle_connection(server, 0); }
+    /// Connects the client and completes its login.
     void log_in()
     {
         auto socket = std::make_shared<runtime::descriptor>(client.connect());
@@ -260,9 +260,9 @@ public:
         REQUIRE(client.types_of_answer() == "RKZ");
     }
     session_home& home() { return home_; }
-    /// Returns true if the session has released all its resources.
+    /// Returns whether all sessions have ended and released their resources.
     bool is_over() const { return home_.session_count == 0; }
-    /// Waits until the session has released them.
+    /// Waits up to ten seconds for all sessions to end.
     bool has_ended() const
     {
         for (int i = 0; i < 1'000 && !is_over(); ++i)

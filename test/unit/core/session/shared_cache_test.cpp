@@ -10,26 +10,27 @@ namespace pgtorii::core::stage_test {
 
 TEST_CASE("A write is not sent before its announcement to memcached has ended")
 {
-    loop_fixture it{"memory_cache_enabled = on"};
-    const auto& settings = *it.session.client.settings;
+    loop_fixture fixture{"memory_cache_enabled = on"};
+    const auto& settings = *fixture.session.client.settings;
     const auto cache = query_cache::make(settings, 1, [] { return 0U; });
-    // It is not started, so memcached counts as unreachable as soon as the control thread runs.
-    cache->shared = std::make_unique<shared_results>(it.control(), settings);
-    it.session.client.cluster().cache = cache.get();
+    // The memcached client is not started, so memcached counts as unreachable as soon as the
+    // control thread runs.
+    cache->shared = std::make_unique<shared_results>(fixture.control(), settings);
+    fixture.session.client.cluster().cache = cache.get();
 
-    it.play(it.client, query("DO ''"));
-    CHECK(it.primary.received().empty());
-    while (it.control().poll() > 0) {
-        it.control().restart();
-        it.react();
+    fixture.play(fixture.client, query("DO ''"));
+    CHECK(fixture.primary.received().empty());
+    while (fixture.control().poll() > 0) {
+        fixture.control().restart();
+        fixture.react();
     }
-    CHECK(it.primary.received() == "Q(DO '')");
-    REQUIRE(it.session.caching.writes);
-    CHECK(it.session.caching.writes->may_be_committed());
-    CHECK(it.session.caching.writes->is_announced(table_versions::name_of("d", {})));
+    CHECK(fixture.primary.received() == "Q(DO '')");
+    REQUIRE(fixture.session.caching.writes);
+    CHECK(fixture.session.caching.writes->may_be_committed());
+    CHECK(fixture.session.caching.writes->is_announced(table_versions::name_of("d", {})));
 
-    it.session.caching.writes.reset();
-    it.session.client.cluster().cache = nullptr;
+    fixture.session.caching.writes.reset();
+    fixture.session.client.cluster().cache = nullptr;
 }
 
 }  // namespace pgtorii::core::stage_test

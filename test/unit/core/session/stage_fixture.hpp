@@ -51,17 +51,17 @@ inline messages one_row(const std::string& value, char status = 'I')
     return row(value).command_complete("SELECT 1").ready_for_query(status);
 }
 
-/// A session that has logged in, with a primary and a standby. The test simulates all three peers,
-/// and runs the worker on its own thread. The worker's clock stands still.
-class stage_fixture : session_surroundings {
+/// A session that has logged in, with a primary and a standby. The test plays all three peers, and
+/// runs the worker on its own thread. The worker's clock is stopped.
+class stage_fixture : worker_fixture {
 public:
     /// With `trust` no request waits for the catalog, which would need a connection of its own.
     explicit stage_fixture(const std::string& parameters = {})
-        : session_surroundings(quick_settings("pin_unknown_functions = trust\n" + parameters), 2)
+        : worker_fixture(quick_settings("pin_unknown_functions = trust\n" + parameters), 2)
     {
         loop_.stop();  // from now on run() only resumes what is ready
-        offer_link(primary, primary_node);
-        offer_link(standby, standby_node);
+        add_idle_connection(primary, primary_node);
+        add_idle_connection(standby, standby_node);
         session.work = home_.take_work();
         session.lease.select_cluster(*cluster_);
         session.client.join(pool_, {});
@@ -78,9 +78,9 @@ public:
             loop_.run();
         }
     }
-    void say(peer& sender, const messages& said)
+    void send_from(peer& sender, const messages& outgoing)
     {
-        sender.send(said);
+        sender.send(outgoing);
         react();
     }
     void disconnect(peer& lost)
@@ -89,7 +89,7 @@ public:
         react();
     }
     /// Expires the deadlines that are at most `length` long.
-    void let_pass(clock::duration length)
+    void advance_time(clock::duration length)
     {
         loop_.deadlines().expire(loop_.now() + length);
         react();
@@ -129,7 +129,7 @@ public:
     // Each of these takes a new request through the stages up to the one in its name.
     const unit& read(const messages& sent)
     {
-        say(client, sent);
+        send_from(client, sent);
         session.client.begin_request();
         return request = read_request(session);
     }
@@ -176,7 +176,7 @@ public:
     {
         relay(query(sql));
         REQUIRE(primary.received() == "Q(" + std::string{sql} + ")");
-        say(primary, answer);
+        send_from(primary, answer);
         REQUIRE(run(end_request()) == request_outcome::answered);
         (void)client.received();
     }

@@ -1,4 +1,5 @@
-// Plays deferred, displaced and marked transactions through the request loop, with a stopped clock.
+// Tests deferred BEGINs, transactions that lose their primary, and resolve_commits in the request
+// loop, with a stopped clock.
 
 #include "core/session/parts/transaction_placement.hpp"
 
@@ -57,7 +58,7 @@ TEST_CASE_METHOD(loop_fixture, "A deferred BEGIN reaches the primary only when i
     SECTION("a pause of the client sends it")
     {
         session.work->transaction_began -= fixed_limits.deferred_begin;
-        let_pass(fixed_limits.deferred_begin);
+        advance_time(fixed_limits.deferred_begin);
         advance();
         CHECK(primary.received() == "Q(BEGIN)");
         play(primary, completed("BEGIN", 'T'));
@@ -86,28 +87,28 @@ TEST_CASE_METHOD(loop_fixture,
     CHECK(placed() == placement::none);
 }
 
-TEST_CASE("With resolve_commits, COMMIT is withheld until its mark has arrived")
+TEST_CASE("With resolve_commits, COMMIT is withheld until the transaction ID and LSN have arrived")
 {
-    loop_fixture it{"resolve_commits = on"};
-    (void)it.run(it.session.lease.take_turn(false));
-    (void)it.run(it.session.lease.obtain(primary_node, false, false));
-    it.session.lease.main_link()->run = std::make_unique<primary_run>();
-    it.play(it.client, query("BEGIN"));
-    it.play(it.primary, completed("BEGIN", 'T'));
-    it.session.work->commit.note_verdict({});  // as for a statement that may write
-    (void)it.primary.received();
-    it.play(it.client, query("COMMIT"));
-    REQUIRE(it.primary.received() == "C P B E C H");
+    loop_fixture fixture{"resolve_commits = on"};
+    (void)fixture.run(fixture.session.lease.take_turn(false));
+    (void)fixture.run(fixture.session.lease.obtain(primary_node, false, false));
+    fixture.session.lease.main_link()->run = std::make_unique<primary_run>();
+    fixture.play(fixture.client, query("BEGIN"));
+    fixture.play(fixture.primary, completed("BEGIN", 'T'));
+    fixture.session.work->commit.note_verdict({});  // a statement that may write
+    (void)fixture.primary.received();
+    fixture.play(fixture.client, query("COMMIT"));
+    REQUIRE(fixture.primary.received() == "C P B E C H");
 
     const std::array<std::string, 2> mark{"700", "0/10"};
-    it.play(it.primary, messages{}
-                            .close_complete()
-                            .parse_complete()
-                            .bind_complete()
-                            .data_row(mark)
-                            .command_complete("SELECT 1")
-                            .close_complete());
-    CHECK(it.primary.received() == "P B D E C S");
+    fixture.play(fixture.primary, messages{}
+                                      .close_complete()
+                                      .parse_complete()
+                                      .bind_complete()
+                                      .data_row(mark)
+                                      .command_complete("SELECT 1")
+                                      .close_complete());
+    CHECK(fixture.primary.received() == "P B D E C S");
 }
 
 }  // namespace pgtorii::core::stage_test

@@ -9,22 +9,22 @@ using pgtorii::core::custom_names;
 using pgtorii::core::is_blind_to_custom_names;
 using pgtorii::core::session_key;
 
-constexpr session_key teller{.worker = 1, .session = 7};
-constexpr session_key other_teller{.worker = 1, .session = 8};
+constexpr session_key setting_session{.worker = 1, .session = 7};
+constexpr session_key other_session{.worker = 1, .session = 8};
 
-custom_names told_by(std::string_view sql, session_key who = teller)
+custom_names names_set_by(std::string_view sql, session_key setter = setting_session)
 {
     custom_names names;
     const auto facts = pgtorii::routing::analyze(sql, {});
-    for (const auto& each : facts->statements) names.add(each, who);
+    for (const auto& each : facts->statements) names.add(each, setter);
     return names;
 }
 
 }  // namespace
 
-TEST_CASE("A server hears the names of custom settings, however they are told")
+TEST_CASE("The name of a custom setting is recorded, whichever statement sets it")
 {
-    const auto wanted = told_by("SET app.tenant = '1'");
+    const auto wanted = names_set_by("SET app.tenant = '1'");
     CHECK_FALSE(wanted == custom_names{});
     for (const char* sql :
          {"SET LOCAL \"App\".\"Tenant\" TO DEFAULT", "RESET app.tenant",
@@ -33,56 +33,57 @@ TEST_CASE("A server hears the names of custom settings, however they are told")
           "t",
           "WITH w AS (SELECT set_config('app.tenant', x, true) FROM t) INSERT INTO u TABLE w"}) {
         INFO(sql);
-        CHECK(told_by(sql) == wanted);
+        CHECK(names_set_by(sql) == wanted);
     }
     for (const char* sql :
          {"SET search_path = 'a.b'", "RESET ALL", "DISCARD ALL", "SHOW app.tenant",
           "SELECT current_setting('app.tenant')", "SELECT set_config('work_mem', '1MB', true)"}) {
         INFO(sql);
-        CHECK(told_by(sql) == custom_names{});
+        CHECK(names_set_by(sql) == custom_names{});
     }
 }
 
 TEST_CASE("Unknown local names are shared only among sessions that set such names")
 {
     constexpr auto sql = "SELECT set_config('a.' || b, '1', true) FROM t";
-    CHECK(told_by(sql) == told_by(sql, other_teller));
-    CHECK_FALSE(told_by(sql).are_within(told_by("SET a.b = 1")));
+    CHECK(names_set_by(sql) == names_set_by(sql, other_session));
+    CHECK_FALSE(names_set_by(sql).are_within(names_set_by("SET a.b = 1")));
 }
 
-TEST_CASE("A lasting name that a text doesn't show is its session's alone")
+TEST_CASE("A computed name of a session-level setting is private to its session")
 {
     for (const char* sql :
          {"SELECT set_config($1, '1', false)", "SELECT set_config('a.' || b, '1', false) FROM t",
           "DO $$ BEGIN PERFORM set_config(x, '1', false); END $$"}) {
         INFO(sql);
-        CHECK_FALSE(told_by(sql) == custom_names{});
-        CHECK(told_by(sql) == told_by(sql));
-        CHECK_FALSE(told_by(sql).are_within(told_by(sql, other_teller)));
-        CHECK(custom_names{}.statement_for(told_by(sql)).empty());
+        CHECK_FALSE(names_set_by(sql) == custom_names{});
+        CHECK(names_set_by(sql) == names_set_by(sql));
+        CHECK_FALSE(names_set_by(sql).are_within(names_set_by(sql, other_session)));
+        CHECK(custom_names{}.statement_for(names_set_by(sql)).empty());
     }
     custom_names many;
-    for (int i = 0; i < 1000; ++i) many.add_all(told_by("SET a.b" + std::to_string(i) + " = 1"));
+    for (int i = 0; i < 1000; ++i)
+        many.add_all(names_set_by("SET a.b" + std::to_string(i) + " = 1"));
     const auto facts = pgtorii::routing::analyze("SET a.c = 1", {});
-    many.add(facts->first(), teller);
-    CHECK(many == told_by("SELECT set_config($1, '1', false)"));
+    many.add(facts->first(), setting_session);
+    CHECK(many == names_set_by("SELECT set_config($1, '1', false)"));
 }
 
-TEST_CASE("What a server lacks of a session's names is brought there")
+TEST_CASE("The custom setting names that a server connection lacks are defined there")
 {
-    auto session = told_by("SET a.b = 1; SET c.d = 1");
-    auto link = told_by("SET c.d = 1; SET e.f = 1");
+    auto session = names_set_by("SET a.b = 1; SET c.d = 1");
+    auto link = names_set_by("SET c.d = 1; SET e.f = 1");
     CHECK_FALSE(link.are_within(session));
     CHECK(link.statement_for(session) == "SELECT pg_catalog.set_config('a.b', '', true)");
     CHECK(custom_names{}.statement_for(session) ==
           "SELECT pg_catalog.set_config('a.b', '', true), pg_catalog.set_config('c.d', '', true)");
-    session.add_all(told_by("SELECT set_config($1, '1', true)"));
+    session.add_all(names_set_by("SELECT set_config($1, '1', true)"));
     link.add_known(session);
     CHECK(link.statement_for(session).empty());
-    CHECK(link == told_by("SET a.b = 1; SET c.d = 1; SET e.f = 1"));
+    CHECK(link == names_set_by("SET a.b = 1; SET c.d = 1; SET e.f = 1"));
 }
 
-TEST_CASE("A statement that runs nobody's code can't show which names its server knows")
+TEST_CASE("A statement that runs no user code cannot reveal which custom settings are defined")
 {
     const auto is_blind = [](std::string_view sql, bool has_begun) {
         return is_blind_to_custom_names(*pgtorii::routing::analyze(sql, {}), has_begun);
@@ -93,7 +94,8 @@ TEST_CASE("A statement that runs nobody's code can't show which names its server
         CHECK(is_blind(sql, false));
         CHECK(is_blind(sql, true));
     }
-    // In a transaction it has a time and perhaps a snapshot, which another BEGIN would not have.
+    // In a transaction, these depend on its start time or snapshot, which another BEGIN would
+    // change.
     for (const char* sql : {"SELECT version()", "SELECT oid, typname FROM pg_type", "DISCARD ALL",
                             "COMMIT AND CHAIN", "SAVEPOINT a"}) {
         INFO(sql);
@@ -110,18 +112,18 @@ TEST_CASE("A statement that runs nobody's code can't show which names its server
     }
 }
 
-TEST_CASE("What a failed unit would have told is known to nobody")
+TEST_CASE("The custom setting names of a failed request count as neither defined nor undefined")
 {
-    const auto before = told_by("SET a.before = '1'");
-    const auto confirmed = told_by("SET a.confirmed = '1'", other_teller);
+    const auto before = names_set_by("SET a.before = '1'");
+    const auto confirmed = names_set_by("SET a.confirmed = '1'", other_session);
     auto names = before;
     names.add_all(confirmed);
-    names.add_all(told_by("SET a.skipped = '1'"));
+    names.add_all(names_set_by("SET a.skipped = '1'"));
     names.doubt(before, confirmed);
-    const auto wanted = told_by("SET a.skipped = '1'");
+    const auto wanted = names_set_by("SET a.skipped = '1'");
     CHECK_FALSE(names.statement_for(wanted).empty());
-    CHECK_FALSE(names.are_within(told_by("SET a.before = '1'; SET a.confirmed = '1'; "
-                                         "SET a.skipped = '1'")));
+    CHECK_FALSE(names.are_within(names_set_by("SET a.before = '1'; SET a.confirmed = '1'; "
+                                              "SET a.skipped = '1'")));
     CHECK(names.statement_for(before).empty());
     CHECK(names.statement_for(confirmed).empty());
 

@@ -57,7 +57,7 @@ TEST_CASE("A million distinct statements displace neither a slow, a frequent nor
     CHECK((has_row(table, 1) && has_row(table, 2) && has_row(table, 3)));
 }
 
-TEST_CASE("A statement that was costly long ago makes room at last")
+TEST_CASE("A statement that was costly long ago is eventually evicted")
 {
     query_table table{64 * 1024};
     count_call(entry_for(table, 1), 2s);

@@ -8,7 +8,7 @@ using namespace pgtorii;
 using namespace pgtorii::core;
 using namespace std::chrono_literals;
 
-TEST_CASE("The figures of all workers are summed up")
+TEST_CASE("The statistics of all workers are summed")
 {
     figures_board board{2};
     board.of_worker(0).of(session_activity::idle).add();
@@ -23,7 +23,7 @@ TEST_CASE("The figures of all workers are summed up")
 }
 
 TEST_CASE(
-    "A unit counts as work of its server while it is under way, and its length once it is answered")
+    "A request counts as busy while it runs, and its duration is recorded only if it is answered")
 {
     figures_board board{1};
     const routing::decision why{routing::target::balanced, routing::reason::read_balanced};
@@ -40,7 +40,7 @@ TEST_CASE(
     CHECK(board.reason_count(routing::reason::read_balanced) == 2);
 }
 
-TEST_CASE("However many databases there are, the figures are bounded")
+TEST_CASE("Statistics are bounded however many databases there are")
 {
     figures_board board{1};
     for (std::size_t i = 0; i < figures_board::database_count_max + 10; ++i)

@@ -38,16 +38,16 @@ struct sampled_pair {
         board.hurry(ticket);
         return ticket;
     }
-    std::optional<position_question> ask(int node)
+    std::optional<position_question> begin_sample(int node)
     {
         sampler.step(now);
         return sampler.begin(node, now);
     }
     void answer(int node, const wal_position& position)
     {
-        const auto asked = ask(node);
-        REQUIRE(asked);
-        sampler.on_answer(*asked, position);
+        const auto query = begin_sample(node);
+        REQUIRE(query);
+        sampler.on_answer(*query, position);
     }
 
     config::settings settings;
@@ -94,97 +94,97 @@ struct transaction_model {
 
 TEST_CASE("Reads that arrive during a sample share the next one, which follows at once")
 {
-    sampled_pair at;
-    CHECK(at.board.next_ticket() == 1);
-    CHECK_FALSE(at.ask(0));
-    const auto first = at.read();
-    at.answer(1, {100, 1});
-    const auto asked = at.ask(0);
-    const std::array later{at.read(), at.read()};
-    at.sampler.on_answer(*asked, {100, 1, 5, 5});
-    CHECK(at.board.has_replayed(1, first));
-    CHECK_FALSE(at.board.has_replayed(1, later[0]));
-    at.answer(0, {100, 1, 5, 5});
-    CHECK(at.board.has_replayed(1, later[1]));
-    at.now += 20ms;
-    CHECK_FALSE(at.ask(0));
-    CHECK_FALSE(at.ask(1));
+    sampled_pair fixture;
+    CHECK(fixture.board.next_ticket() == 1);
+    CHECK_FALSE(fixture.begin_sample(0));
+    const auto first = fixture.read();
+    fixture.answer(1, {100, 1});
+    const auto query = fixture.begin_sample(0);
+    const std::array later{fixture.read(), fixture.read()};
+    fixture.sampler.on_answer(*query, {100, 1, 5, 5});
+    CHECK(fixture.board.has_replayed(1, first));
+    CHECK_FALSE(fixture.board.has_replayed(1, later[0]));
+    fixture.answer(0, {100, 1, 5, 5});
+    CHECK(fixture.board.has_replayed(1, later[1]));
+    fixture.now += 20ms;
+    CHECK_FALSE(fixture.begin_sample(0));
+    CHECK_FALSE(fixture.begin_sample(1));
 }
 
 TEST_CASE("A standby need not replay WAL without commits")
 {
-    sampled_pair at;
-    auto ticket = at.read();
-    at.answer(0, {150, 1, 5, 5});
-    at.answer(1, {100, 1, 5});
-    CHECK(at.board.has_replayed(1, ticket));
+    sampled_pair fixture;
+    auto ticket = fixture.read();
+    fixture.answer(0, {150, 1, 5, 5});
+    fixture.answer(1, {100, 1, 5});
+    CHECK(fixture.board.has_replayed(1, ticket));
 
     // Transaction 5 stays open, and 6 commits.
-    ticket = at.read();
-    at.answer(0, {200, 1, 7, 6});
-    CHECK_FALSE(at.board.has_replayed(1, ticket));
-    at.answer(1, {200, 1, 5});
-    const auto later = at.read();
-    at.answer(0, {250, 1, 7, 6});
-    CHECK(at.board.has_replayed(1, later));
-    CHECK(at.board.primary().first_ticket == ticket);
+    ticket = fixture.read();
+    fixture.answer(0, {200, 1, 7, 6});
+    CHECK_FALSE(fixture.board.has_replayed(1, ticket));
+    fixture.answer(1, {200, 1, 5});
+    const auto later = fixture.read();
+    fixture.answer(0, {250, 1, 7, 6});
+    CHECK(fixture.board.has_replayed(1, later));
+    CHECK(fixture.board.primary().first_ticket == ticket);
 }
 
 TEST_CASE("Transaction IDs of another timeline prove nothing")
 {
-    sampled_pair at;
-    const auto ticket = at.read();
-    at.answer(0, {100, 2, 5, 5});
-    at.answer(1, {900, 1, 90});
-    CHECK_FALSE(at.board.has_replayed(1, ticket));
+    sampled_pair fixture;
+    const auto ticket = fixture.read();
+    fixture.answer(0, {100, 2, 5, 5});
+    fixture.answer(1, {900, 1, 90});
+    CHECK_FALSE(fixture.board.has_replayed(1, ticket));
 }
 
 TEST_CASE("The lag at one commit is remembered until the next")
 {
-    sampled_pair at;
-    at.read();
-    at.answer(0, {200, 1, 6, 6});
-    at.now += 300ms;
-    at.answer(1, {100, 1, 5});
-    at.now += 10ms;
-    at.answer(1, {200, 1, 6});
-    CHECK(at.board.progress_of(1).lag == 0ms);
-    CHECK(at.board.progress_of(1).previous_lag == 300ms);
-    at.now += 10ms;
-    at.read();
-    at.answer(0, {300, 1, 7, 7});
-    at.answer(1, {300, 1, 7});
-    CHECK(at.board.progress_of(1).previous_lag == 0ms);
+    sampled_pair fixture;
+    fixture.read();
+    fixture.answer(0, {200, 1, 6, 6});
+    fixture.now += 300ms;
+    fixture.answer(1, {100, 1, 5});
+    fixture.now += 10ms;
+    fixture.answer(1, {200, 1, 6});
+    CHECK(fixture.board.progress_of(1).lag == 0ms);
+    CHECK(fixture.board.progress_of(1).previous_lag == 300ms);
+    fixture.now += 10ms;
+    fixture.read();
+    fixture.answer(0, {300, 1, 7, 7});
+    fixture.answer(1, {300, 1, 7});
+    CHECK(fixture.board.progress_of(1).previous_lag == 0ms);
 }
 
-TEST_CASE("A primary without a position is neither awaited nor hurried")
+TEST_CASE("Reads neither wait for nor resample a primary that reports no LSN")
 {
-    sampled_pair at;
-    CHECK(at.board.primary().is_available);
-    at.read();
+    sampled_pair fixture;
+    CHECK(fixture.board.primary().is_available);
+    fixture.read();
     if (GENERATE(false, true))
-        at.answer(0, {});
+        fixture.answer(0, {});
     else
-        at.sampler.on_failure(*at.ask(0), at.now);
-    CHECK_FALSE(at.board.primary().is_available);
-    at.read();
-    CHECK_FALSE(at.ask(0));
-    at.now += 1s;
-    at.answer(0, {100, 1, 5, 5});
-    CHECK(at.board.primary().is_available);
+        fixture.sampler.on_failure(*fixture.begin_sample(0), fixture.now);
+    CHECK_FALSE(fixture.board.primary().is_available);
+    fixture.read();
+    CHECK_FALSE(fixture.begin_sample(0));
+    fixture.now += 1s;
+    fixture.answer(0, {100, 1, 5, 5});
+    CHECK(fixture.board.primary().is_available);
 }
 
 TEST_CASE("Another server under a node's ID inherits no sample")
 {
-    sampled_pair at;
-    const auto ticket = at.read();
-    at.answer(0, {100, 1, 5, 5});
-    at.answer(1, {100, 1, 5});
+    sampled_pair fixture;
+    const auto ticket = fixture.read();
+    fixture.answer(0, {100, 1, 5, 5});
+    fixture.answer(1, {100, 1, 5});
     const auto node = GENERATE(0U, 1U);
-    ++at.view.nodes[node].generation_min;
-    at.sampler.on_view(at.view);
-    CHECK_FALSE(at.board.has_replayed(1, ticket));
-    CHECK((at.board.primary().snapshot == 0) == (node == 0));
+    ++fixture.view.nodes[node].generation_min;
+    fixture.sampler.on_view(fixture.view);
+    CHECK_FALSE(fixture.board.has_replayed(1, ticket));
+    CHECK((fixture.board.primary().snapshot == 0) == (node == 0));
 }
 
 TEST_CASE("No schedule lets a standby or a cached result miss an acknowledged commit")
@@ -196,14 +196,14 @@ TEST_CASE("No schedule lets a standby or a cached result miss an acknowledged co
     for (unsigned seed = 0; seed < 100; ++seed) {
         INFO(seed);
         std::mt19937 random{seed};
-        sampled_pair at;
+        sampled_pair fixture;
         transaction_model servers;
         std::array<std::optional<std::pair<position_question, wal_position>>, 2> replies;
         std::vector<pending_read> reads;
         // The commits in the first result that the primary could have given under a snapshot.
         std::map<std::uint64_t, std::uint64_t> cached;
         for (int step = 0; step < 400; ++step) {
-            at.now += 1ms;
+            fixture.now += 1ms;
             if (servers.open.empty()) servers.begin();
             const auto xid = random() % 2 ? *servers.open.begin() : *servers.open.rbegin();
             const auto node = static_cast<int>(random() % 2);
@@ -216,20 +216,21 @@ TEST_CASE("No schedule lets a standby or a cached result miss an acknowledged co
             case 2: servers.acknowledge(xid); break;
             case 3: servers.replayed += random() % (servers.inserted - servers.replayed + 1); break;
             case 4:
-                reads.push_back({at.read(), servers.acknowledged_lsn, servers.acknowledged_count});
+                reads.push_back(
+                    {fixture.read(), servers.acknowledged_lsn, servers.acknowledged_count});
                 break;
             default:
                 if (const auto arrived = std::exchange(reply, std::nullopt))
-                    at.sampler.on_answer(arrived->first, arrived->second);
-                else if (const auto asked = at.ask(node))
-                    reply.emplace(*asked, servers.position_of(node));
+                    fixture.sampler.on_answer(arrived->first, arrived->second);
+                else if (const auto query = fixture.begin_sample(node))
+                    reply.emplace(*query, servers.position_of(node));
             }
-            const auto sample = at.board.primary();
+            const auto sample = fixture.board.primary();
             cached.emplace(sample.snapshot, servers.acknowledged_count);
             std::erase_if(reads, [&](const pending_read& read) {
                 if (sample.ticket >= read.ticket)
                     REQUIRE(cached[sample.snapshot] >= read.commit_count);
-                if (!at.board.has_replayed(1, read.ticket)) return false;
+                if (!fixture.board.has_replayed(1, read.ticket)) return false;
                 REQUIRE(servers.replayed >= read.lsn);
                 ++served_count;
                 return true;

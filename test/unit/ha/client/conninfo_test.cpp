@@ -40,7 +40,7 @@ TEST_CASE("A connection string that names the server already keeps its spelling"
         CHECK(conninfo_to(other, "db", 7) == "host='db' port=7");
 }
 
-TEST_CASE("Any host survives the way into a connection string and back")
+TEST_CASE("Any host name survives a round trip through a connection string")
 {
     std::mt19937 random(30);
     constexpr std::string_view signs = "a=' \\@:/?&%[],";

@@ -1,5 +1,5 @@
-// Thousands of histories of a watchdog, full of faults. PGTORII_SIMULATIONS tells how many,
-// PGTORII_SEED which is the first one, and with PGTORII_TRACE each one tells what happens.
+// Thousands of simulated watchdog runs with random faults. PGTORII_SIMULATIONS sets their number,
+// PGTORII_SEED sets the first seed, and PGTORII_TRACE prints the events.
 
 #include "test/unit/ha/consensus/consensus_storm.hpp"
 
@@ -30,15 +30,15 @@ std::uint64_t number_from(const char* variable, std::uint64_t otherwise)
     return text ? std::strtoull(text, nullptr, 10) : otherwise;
 }
 
-/// Why this history breaks a promise; nullopt: it doesn't.
-std::optional<std::string> flaw_of(std::uint64_t seed, consensus_rules rules = {})
+/// Returns the invariant violation that this seed causes, or nullopt if there is none.
+std::optional<std::string> violation_of(std::uint64_t seed, consensus_rules rules = {})
 {
-    storm history{seed, rules};
+    fault_simulation history{seed, rules};
     try {
         history.run();
-    } catch (const broken& promise) {
+    } catch (const invariant_violation& invariant) {
         return "seed " + std::to_string(seed) + ", after " +
-               std::to_string(history.now() / millisecond) + " ms: " + promise.what() +
+               std::to_string(history.now() / millisecond) + " ms: " + invariant.what() +
                history.describe();
     }
     return std::nullopt;
@@ -46,24 +46,24 @@ std::optional<std::string> flaw_of(std::uint64_t seed, consensus_rules rules = {
 
 }  // namespace
 
-TEST_CASE("However members and disks and networks fail: the watchdog keeps its promises")
+TEST_CASE("The watchdog keeps its invariants under random failures of nodes, disks and networks")
 {
     const auto begin = number_from("PGTORII_SEED", 1);
     const auto end = begin + number_from("PGTORII_SIMULATIONS", default_seed_count);
-    std::string flaws;
-    int flaw_count = 0;
+    std::string violations;
+    int violation_count = 0;
     for (auto seed = begin; seed < end; ++seed) {
-        const auto flaw = flaw_of(seed);
-        if (flaw && ++flaw_count <= 5) flaws += *flaw + "\n";
+        const auto violation = violation_of(seed);
+        if (violation && ++violation_count <= 5) violations += *violation + "\n";
     }
-    INFO(flaws);
-    CHECK(flaw_count == 0);
+    INFO(violations);
+    CHECK(violation_count == 0);
 }
 
-TEST_CASE("The same seed is the same history")
+TEST_CASE("The same seed gives the same simulation")
 {
     for (std::uint64_t seed = 1; seed <= 20; ++seed) {
-        storm one{seed}, other{seed};
+        fault_simulation one{seed}, other{seed};
         one.run();
         other.run();
         CHECK(one.describe() == other.describe());
@@ -71,14 +71,14 @@ TEST_CASE("The same seed is the same history")
     }
 }
 
-// A simulation that misses a mistake is worth nothing: this one must find each of them.
-TEST_CASE("A consensus without one of its rules breaks a promise")
+// Shows that the simulation can detect mistakes.
+TEST_CASE("Disabling any rule of the consensus violates an invariant")
 {
-    if (is_slow) return;  // it may take thousands of histories
+    if (is_slow) return;  // finding a violation may take thousands of seeds
     consensus_rules rules;
     const auto is_caught = [&rules] {
         for (std::uint64_t seed = 1; seed <= default_seed_count; ++seed) {
-            if (flaw_of(seed, rules)) return true;
+            if (violation_of(seed, rules)) return true;
         }
         return false;
     };
@@ -97,7 +97,7 @@ TEST_CASE("A consensus without one of its rules breaks a promise")
         rules.leases_from_sending = false;
         CHECK(is_caught());
     }
-    SECTION("a member asks before it stands")
+    SECTION("a node holds a pre-vote before it becomes a candidate")
     {
         rules.asks_before_standing = false;
         CHECK(is_caught());

@@ -1,5 +1,5 @@
-// What members of a watchdog do in one known situation after the other. The world in which they
-// live checks all promises after each event.
+// Tests the watchdog's consensus in specific scenarios. The simulator checks all invariants after
+// each event.
 
 #include "test/unit/ha/consensus/consensus_world.hpp"
 
@@ -18,11 +18,11 @@ namespace {
 
 constexpr instant election = 5 * second;
 
-/// Members that have started at once, and agreed on a leader.
-class cluster : public member_world {
+/// Watchdog nodes that have started together and elected a leader.
+class cluster : public watchdog_simulator {
 public:
     explicit cluster(std::vector<consensus_config> configs, std::uint64_t seed = 1)
-        : member_world(std::move(configs), seed)
+        : watchdog_simulator(std::move(configs), seed)
     {
         for (int id = 0; id < count(); ++id) start(id);
         run_for(3 * election);
@@ -43,14 +43,14 @@ public:
         auto next = machine(id).newest();
         next.is_closed = true;
         decide(id, next);
-        run_for(election);  // until no gate has a grant
+        run_for(election);  // until all write grants have expired
         next = machine(id).newest();
         next.is_closed = false;
         ++next.memory.epoch;
         decide(id, next);
         run_for(second);
     }
-    /// The texts of all events of one kind since the member's start.
+    /// Returns the texts of all events of one kind since the node's start.
     std::vector<std::string> texts(int id, consensus_event::kind what)
     {
         std::vector<std::string> found;
@@ -63,70 +63,70 @@ public:
 
 }  // namespace
 
-TEST_CASE("One pgtorii alone leads at once")
+TEST_CASE("A single watchdog node becomes the leader at once")
 {
-    member_world alone{configs_of(1), 1};
-    alone.at(0).is.file = text_of(failover_memory{.epoch = 7, .primary = 1, .candidate = -1});
+    watchdog_simulator alone{configs_of(1), 1};
+    alone.at(0).storage.file = text_of(failover_memory{.epoch = 7, .primary = 1, .candidate = -1});
     alone.start(0);
     alone.run_for(100 * millisecond);
-    REQUIRE(alone.is_well());
+    REQUIRE(alone.is_healthy());
     CHECK(alone.machine(0).agreed().memory == failover_memory{7, 1, -1});
     CHECK(alone.machine(0).lease_until() == pgtorii::clock::time_point::max());
 }
 
-TEST_CASE("Members that start together soon have a leader")
+TEST_CASE("Watchdog nodes that start together soon elect a leader")
 {
     auto configs = configs_of(3);
     configs[1].priority = 5;
     for (std::uint64_t seed = 1; seed < 20; ++seed) {
         cluster three{configs, seed};
         INFO("seed " << seed << three.describe());
-        CHECK(three.is_well());
+        CHECK(three.is_healthy());
         CHECK(three.leader() == 1);  // the highest wd_priority
     }
 }
 
-TEST_CASE("What one pgtorii alone has decided holds for the cluster that it becomes")
+TEST_CASE("The decisions of a standalone pgtorii persist when it joins a new watchdog cluster")
 {
-    member_world three{configs_of(3), 1};
-    three.at(2).is.file = text_of(failover_memory{.epoch = 7, .primary = 1, .candidate = -1});
+    watchdog_simulator three{configs_of(3), 1};
+    three.at(2).storage.file = text_of(failover_memory{.epoch = 7, .primary = 1, .candidate = -1});
     for (int id = 0; id < 3; ++id) three.start(id);
     three.run_for(3 * election);
-    REQUIRE(three.is_well());
+    REQUIRE(three.is_healthy());
     CHECK(three.machine(0).agreed().memory.epoch == 7);
 }
 
-TEST_CASE("A first start doesn't wait for all members")
+TEST_CASE("The first election does not wait for all watchdog nodes")
 {
-    member_world three{configs_of(3), 1};
+    watchdog_simulator three{configs_of(3), 1};
     three.start(0);
     three.start(1);
     three.run_for(5 * election);
     REQUIRE(three.leader() >= 0);
     three.start(2);
     three.run_for(2 * election);
-    CHECK(three.is_well());
+    CHECK(three.is_healthy());
 }
 
-TEST_CASE("A member that is cut off disturbs nobody")
+TEST_CASE("An isolated watchdog node changes neither the leader nor the term")
 {
     cluster three{3};
     const int leader = three.leader();
-    const int lonely = (leader + 1) % 3;
+    const int isolated = (leader + 1) % 3;
     const auto term = three.machine(leader).term();
-    three.at(lonely).is_cut = true;
+    three.at(isolated).is_isolated = true;
     three.run_for(election);
-    CHECK_FALSE(three.may_write(lonely));
+    CHECK_FALSE(three.may_write(isolated));
     three.run_for(60 * second);
     CHECK(three.leader() == leader);
-    CHECK(three.machine(lonely).term() == term);
-    three.at(lonely).is_cut = false;
+    CHECK(three.machine(isolated).term() == term);
+    three.at(isolated).is_isolated = false;
     three.run_for(election);
-    CHECK(three.is_well());
+    CHECK(three.is_healthy());
     CHECK(three.machine(leader).term() == term);
 }
 
-TEST_CASE("A leader that is lost is replaced within two elections, and what was agreed stays")
+TEST_CASE("A lost leader is replaced within two election timeouts, and the agreed state survives")
 {
     cluster three{3};
     three.change_epoch();
@@ -137,7 +137,7 @@ TEST_CASE("A leader that is lost is replaced within two elections, and what was 
     }
     SECTION("cut off")
     {
-        three.at(leader).is_cut = true;
+        three.at(leader).is_isolated = true;
     }
     SECTION("stopped")
     {
@@ -147,13 +147,13 @@ TEST_CASE("A leader that is lost is replaced within two elections, and what was 
     REQUIRE(three.leader() >= 0);
     CHECK(three.leader() != leader);
     CHECK(three.machine(three.leader()).agreed().memory.epoch == 1);
-    three.at(leader).is_cut = false;
+    three.at(leader).is_isolated = false;
     three.start(leader);
     three.run_for(60 * second);
-    CHECK(three.is_well());
+    CHECK(three.is_healthy());
 }
 
-TEST_CASE("Nobody leaves the first word to a leader that is lost")
+TEST_CASE("An election is not delayed for a lost leader with a higher priority")
 {
     auto configs = configs_of(3);
     configs[1].priority = 5;
@@ -168,15 +168,15 @@ TEST_CASE("Nobody leaves the first word to a leader that is lost")
         three.run_for(election);
         REQUIRE(three.leader() >= 0);
     }
-    CHECK(late_count < 10);  // two that stand at the same time have to stand again
+    CHECK(late_count < 10);  // simultaneous candidates need another election
 }
 
-TEST_CASE("Two members whose pre-votes cross on slow lines do not split the vote")
+TEST_CASE("Two nodes whose pre-votes cross on slow connections do not split the vote")
 {
     int split_count = 0;
     for (std::uint64_t seed = 1; seed <= pgtorii::test::rounds(300U); ++seed) {
         cluster three{configs_of(3), seed};
-        three.slow_lines(300 * millisecond);
+        three.slow_connections(300 * millisecond);
         three.run_for(election);
         const int lost = three.leader();
         const auto term = three.machine(lost).term();
@@ -188,12 +188,12 @@ TEST_CASE("Two members whose pre-votes cross on slow lines do not split the vote
     CHECK(split_count == 0);
 }
 
-TEST_CASE("A leader that sends, and hears nothing, is replaced once")
+TEST_CASE("A leader that can send but not receive is replaced once")
 {
     cluster three{3};
     const int leader = three.leader();
     const auto term = three.machine(leader).term();
-    three.at(leader).is_deaf = true;
+    three.at(leader).drops_incoming = true;
     three.run_for(4 * election);
     CHECK(three.leader() >= 0);
     CHECK(three.leader() != leader);
@@ -201,19 +201,19 @@ TEST_CASE("A leader that sends, and hears nothing, is replaced once")
     CHECK(three.machine(three.leader()).term() == term + 1);
 }
 
-TEST_CASE("Short troubles change no leader")
+TEST_CASE("Brief faults do not change the leader")
 {
     cluster three{3};
     const int leader = three.leader();
-    SECTION("it stands still for half an election")
+    SECTION("the leader is suspended for half an election timeout")
     {
         three.at(leader).stopped_until = three.now() + election / 2;
     }
-    SECTION("another one has a slow disk")
+    SECTION("a follower has a slow disk")
     {
         three.at((leader + 1) % 3).is_slow = true;
     }
-    SECTION("another one is restarted again and again")
+    SECTION("a follower is restarted repeatedly")
     {
         for (int i = 0; i < 20; ++i) {
             three.restart((leader + 1) % 3);
@@ -232,7 +232,7 @@ TEST_CASE("A leader that stops hands over")
     three.change_epoch();
     const int leader = three.leader();
     three.machine(leader).leave(three.local(three.at(leader)));
-    three.obey(leader);
+    three.process_output(leader);
     CHECK(three.machine(leader).leaves());
     three.run_for(second);
     CHECK_FALSE(three.machine(leader).leaves());
@@ -251,7 +251,7 @@ TEST_CASE("A node that does not serve leads only if no other can")
     const auto state =
         GENERATE(availability::draining, availability::starting, availability::stopping);
     three.machine(1).on_availability(state, three.local(three.at(1)));
-    three.obey(1);
+    three.process_output(1);
     three.run_for(second);
     const auto now = three.local(three.at(0));
     CHECK(three.machine(0).has_successor(now) == !has_witness);
@@ -261,7 +261,7 @@ TEST_CASE("A node that does not serve leads only if no other can")
         CHECK(three.machine(0).has_successor(now) ==
               (!has_witness || state == availability::draining));
         three.machine(0).leave(now);
-        three.obey(0);
+        three.process_output(0);
         three.run_for(second);
     }
     SECTION("the leader fails")
@@ -291,7 +291,7 @@ TEST_CASE("The other nodes write without a pause while the leader hands over")
     }
     three.run_for(3 * second / 2);
     three.machine(leader).leave(three.local(three.at(leader)), "", keeps_serving);
-    three.obey(leader);
+    three.process_output(leader);
     bool has_paused = false;
     for (int i = 0; i < 6000; ++i) {
         three.run_for(millisecond);
@@ -309,10 +309,10 @@ TEST_CASE("A successor that closes writes waits only for inherited grants that m
 {
     cluster five{5};
     const int leader = five.leader();
-    const bool is_cut = GENERATE(false, true);
-    five.at((leader + 1) % 5).is_cut = is_cut;
+    const bool is_isolated = GENERATE(false, true);
+    five.at((leader + 1) % 5).is_isolated = is_isolated;
     five.machine(leader).leave(five.local(five.at(leader)));
-    five.obey(leader);
+    five.process_output(leader);
     while (five.machine(leader).leaves()) five.run_for(millisecond);
     five.crash(leader);
     five.run_for(second / 2);
@@ -322,14 +322,14 @@ TEST_CASE("A successor that closes writes waits only for inherited grants that m
     closed.is_closed = true;
     five.decide(next, closed);
     five.run_for(second / 2);
-    CHECK((five.machine(next).grants_end() > five.local(five.at(next))) == is_cut);
+    CHECK((five.machine(next).grants_end() > five.local(five.at(next))) == is_isolated);
 }
 
 TEST_CASE("A failover does not wait for grants to a node that has long been silent")
 {
     cluster three{3};
     const int leader = three.leader();
-    three.at((leader + 1) % 3).is_cut = true;
+    three.at((leader + 1) % 3).is_isolated = true;
     three.run_for(election + second);
     auto closed = three.machine(leader).newest();
     closed.is_closed = true;
@@ -361,7 +361,7 @@ TEST_CASE("If no node can set the virtual IP, each tries once and the last one g
             const auto now = three.local(three.at(id));
             three.machine(id).on_vip(true, now);
             if (three.machine(id).should_leave_for_vip(now)) three.machine(id).leave(now, "", true);
-            three.obey(id);
+            three.process_output(id);
             three.run_for(second);
         }
     };
@@ -376,14 +376,14 @@ TEST_CASE("If no node can set the virtual IP, each tries once and the last one g
     CHECK(three.machine(2).term() == term);
 }
 
-TEST_CASE("A member that has said goodbye says nothing more")
+TEST_CASE("A watchdog node sends nothing after announcing its shutdown")
 {
     cluster three{3};
     const int leader = three.leader();
     const int leaving = (leader + 1) % 3;
     three.machine(leaving).say_goodbye(three.local(three.at(leaving)));
-    three.obey(leaving);
-    three.run_for(2 * second);  // it hears the leader, and doesn't answer
+    three.process_output(leaving);
+    three.run_for(2 * second);  // the node receives heartbeats, but does not answer
     const auto peers = three.machine(leader).peers();
     const auto found = std::ranges::find(peers, leaving, &peer_sight::id);
     REQUIRE(found != peers.end());
@@ -391,7 +391,7 @@ TEST_CASE("A member that has said goodbye says nothing more")
     CHECK(three.texts(leader, consensus_event::kind::left).size() == 1);
 }
 
-TEST_CASE("A member that waits for the others to stop still votes")
+TEST_CASE("A drained watchdog node that waits for the others to stop still votes")
 {
     cluster three{3};
     const int leader = three.leader();
@@ -404,49 +404,50 @@ TEST_CASE("A member that waits for the others to stop still votes")
     };
     CHECK_FALSE(is_at_rest(other));
     three.machine(other).say_rest(three.local(three.at(other)));
-    three.obey(other);
+    three.process_output(other);
     three.crash((leader + 2) % 3);
     three.run_for(election);
     CHECK(is_at_rest(other));
     CHECK(three.leader() == leader);
     three.run_for(2 * election);
-    CHECK(is_at_rest((leader + 2) % 3));  // nobody has to wait for one that is gone
-    CHECK_FALSE(is_at_rest(other));       // it has said so once, and may have been restarted since
+    CHECK(is_at_rest((leader + 2) % 3));  // a lost node is not awaited
+    CHECK_FALSE(is_at_rest(other));       // its announcement has expired: it may have restarted
 }
 
-TEST_CASE("A member whose disk is full says so, and doesn't vote")
+TEST_CASE("A watchdog node whose disk is full reports that, and does not vote")
 {
     cluster three{3};
     const int leader = three.leader();
-    three.at(leader).is_full = true;
+    three.at(leader).is_disk_full = true;
     three.decide(leader, three.machine(leader).newest());
     three.run_for(3 * election);
     CHECK(three.leader() != leader);
     CHECK(three.mute_reason(leader) == "it could not write its state file");
-    CHECK(three.may_write(leader));  // the others lead, and it has their state
-    three.at(leader).is_full = false;
+    CHECK(three.may_write(leader));  // it follows the new leader, and has the agreed state
+    three.at(leader).is_disk_full = false;
     three.run_for(2 * election);
-    CHECK(three.is_well());
+    CHECK(three.is_healthy());
 }
 
-TEST_CASE("A member that has lost its file first hears what the others know")
+TEST_CASE(
+    "A watchdog node that has lost its state file votes only after it has the state of all others")
 {
     cluster three{3};
     three.change_epoch();
     for (int id = 0; id < 3; ++id) three.crash(id);
-    auto& file = three.at(0).is.file;
+    auto& file = three.at(0).storage.file;
     std::string reason;
-    SECTION("it is damaged")
+    SECTION("the file is corrupt")
     {
         file[file.size() / 2] ^= 1;
         reason = "its state file was corrupt";
     }
-    SECTION("it is another member's")
+    SECTION("the file belongs to another node")
     {
-        file = three.at(1).is.file;
+        file = three.at(1).storage.file;
         reason = "its state file was corrupt or belonged to another node";
     }
-    SECTION("it is gone")
+    SECTION("the file is missing")
     {
         file.clear();
         reason = "it has no state file";
@@ -460,7 +461,7 @@ TEST_CASE("A member that has lost its file first hears what the others know")
     CHECK(three.leader() < 0);
     three.start(2);
     three.run_for(3 * election);
-    CHECK(three.is_well());
+    CHECK(three.is_healthy());
     CHECK(three.machine(0).agreed().memory.epoch == 1);
 }
 
@@ -473,24 +474,24 @@ TEST_CASE("Two hosts and a witness survive the loss of one host")
     const int leader = three.leader();
     REQUIRE(leader < 2);
     // Only the leader and the witness have the last decision.
-    three.at(1 - leader).is_cut = true;
+    three.at(1 - leader).is_isolated = true;
     three.change_epoch();
     three.crash(leader);
-    three.at(1 - leader).is_cut = false;
+    three.at(1 - leader).is_isolated = false;
     three.run_for(3 * election);
     CHECK(three.leader() == 1 - leader);
     CHECK(three.machine(1 - leader).agreed().memory.epoch == 1);
     CHECK(three.may_write(1 - leader));
 }
 
-TEST_CASE("Of two members, one leads alone only if half of the votes are enough")
+TEST_CASE("One of two watchdog nodes leads alone only if half of the votes are a quorum")
 {
     auto configs = configs_of(2);
     const bool is_half_enough = GENERATE(true, false);
     const bool do_trusted_answer = GENERATE(true, false);
     for (auto& each : configs) each.takes_half_votes = is_half_enough;
     cluster two{configs};
-    REQUIRE(two.is_well());
+    REQUIRE(two.is_healthy());
     const int leader = two.leader();
     two.machine(1 - leader).on_trusted(do_trusted_answer);
     two.crash(leader);
@@ -498,10 +499,10 @@ TEST_CASE("Of two members, one leads alone only if half of the votes are enough"
     CHECK((two.leader() == 1 - leader) == (is_half_enough && do_trusted_answer));
     two.start(leader);
     two.run_for(4 * election);
-    CHECK(two.is_well());
+    CHECK(two.is_healthy());
 }
 
-TEST_CASE("What a member proposes is decided by the leader")
+TEST_CASE("The leader decides on the proposal of any watchdog node")
 {
     using kind = consensus_event::kind;
     cluster three{3};
@@ -510,16 +511,16 @@ TEST_CASE("What a member proposes is decided by the leader")
     const auto ask = [&](int id) {
         const auto present = three.local(three.at(id));
         const auto number = three.machine(id).propose({.node = 1}, present + 10s, present);
-        three.obey(id);
+        three.process_output(id);
         three.run_for(2 * second);
         return number;
     };
     const auto answer = [&](int id, std::uint64_t number, const std::string& refusal) {
         three.machine(leader).answer(id, number, refusal, three.local(three.at(leader)));
-        three.obey(leader);
+        three.process_output(leader);
         three.run_for(second);
     };
-    SECTION("done, and asked for once")
+    SECTION("accepted, and delivered to the leader once")
     {
         const int from = GENERATE_COPY(as<int>{}, leader, other);
         const auto number = ask(from);
@@ -537,7 +538,7 @@ TEST_CASE("What a member proposes is decided by the leader")
     SECTION("without a leader")
     {
         three.crash(leader);
-        three.at(other).is_cut = true;
+        three.at(other).is_isolated = true;
         ask(other);
         three.run_for(10 * second);
         REQUIRE(three.texts(other, kind::answered).size() == 1);
@@ -545,7 +546,7 @@ TEST_CASE("What a member proposes is decided by the leader")
     }
 }
 
-TEST_CASE("Another list of members needs the word of all that are on it")
+TEST_CASE("A new list of watchdog nodes needs the consent of every node on it")
 {
     cluster four{4};
     four.change_epoch();
@@ -562,7 +563,7 @@ TEST_CASE("Another list of members needs the word of all that are on it")
         give(0, after);
         CHECK_THAT(four.mute_reason(0),
                    Catch::StartsWith("the list of watchdog nodes has changed"));
-        CHECK(four.leader() < 0);  // of four, two are not enough
+        CHECK(four.leader() < 0);  // two of four are not a quorum
         give(1, after);
         CHECK(four.leader() < 0);
         give(2, after);
@@ -579,7 +580,7 @@ TEST_CASE("Another list of members needs the word of all that are on it")
     }
 }
 
-TEST_CASE("A member with the file of another cluster forgets it")
+TEST_CASE("A watchdog node discards the state file of another cluster")
 {
     cluster three{3};
     three.change_epoch();
@@ -590,14 +591,14 @@ TEST_CASE("A member with the file of another cluster forgets it")
     cluster others{configs};
     for (int i = 0; i < 3; ++i) others.change_epoch();
     three.crash(0);
-    auto foreign = read_consensus_memory(others.at(0).is.file);
+    auto foreign = read_consensus_memory(others.at(0).storage.file);
     foreign.members = three.at(0).config.members;
     foreign.term = 50;
-    three.at(0).is.file = text_of(foreign);
+    three.at(0).storage.file = text_of(foreign);
     three.start(0);
     three.run_for(60 * second);
     INFO(three.describe());
-    CHECK(three.is_well());
+    CHECK(three.is_healthy());
     CHECK(three.machine(0).agreed().memory.epoch == 1);
     CHECK(three.machine(0).term() < 50);
 }

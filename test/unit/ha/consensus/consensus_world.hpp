@@ -17,44 +17,44 @@
 
 namespace pgtorii::ha::simulation {
 
-/// Members of a watchdog that live together: the real consensus, encoding of messages and format
-/// of the file; clocks, disks and a network that are a few numbers each. The same seed and the same
-/// calls give the same events. After each event all promises are checked: `broken` is thrown.
-class member_world {
+/// Simulates watchdog nodes with the real consensus, message encoding and file format, and with
+/// simple models of clocks, disks and the network. The same seed and calls give the same events.
+/// All invariants are checked after each event, and a violation throws `invariant_violation`.
+class watchdog_simulator {
 public:
     struct disk {
         std::string file{};
         std::uint64_t term = 0;
         int vote = -1;
         state_id state{};
-        bool is_damaged = false;  // or made from a damaged one, and not yet trusted again
+        bool is_damaged = false;  // stays set until the node trusts its file again
     };
     struct node {
         consensus_config config{};
-        std::unique_ptr<consensus> machine{};  // null: it doesn't run
-        std::uint64_t life = 0;
+        std::unique_ptr<consensus> machine{};  // null if the node is not running
+        std::uint64_t incarnation = 0;
         std::int64_t offset = 0;  // of its clock
         double rate = 1;
-        disk is{}, will_be{};
-        bool is_writing = false, is_slow = false, is_full = false, is_cut = false;
-        bool is_deaf = false;  // its messages get out, and none comes in
-        bool is_old = false;   // of the first release: no extension comes in or gets out
+        disk storage{}, pending_disk{};
+        bool is_writing = false, is_slow = false, is_disk_full = false, is_isolated = false;
+        bool drops_incoming = false;  // the node sends messages, but receives none
+        bool is_old_release = false;  // the first release, which has no extension messages
         instant stopped_until = 0;
-        instant wakes_at = 0;                   // 0: it isn't planned
+        instant wakes_at = 0;                   // 0 if no wakeup is scheduled
         std::uint64_t term = 0;                 // after its last event
-        instant chosen_at = -second;            // by a leader that stops
-        std::vector<instant> heard{};           // by member
-        std::vector<instant> delivered{};       // by member: when its last message arrives there
+        instant chosen_at = -second;            // when a leader last handed over to this node
+        std::vector<instant> received{};        // by peer: when its last message arrived
+        std::vector<instant> delivered{};       // by peer: when the last message to it will arrive
         std::vector<consensus_event> events{};  // all since its start
     };
     /// Probabilities for each message.
-    struct weather {
-        double losses = 0, doubles = 0, delays = 0;
+    struct network_faults {
+        double losses = 0, duplicates = 0, delays = 0;
     };
 
-    member_world(std::vector<consensus_config> configs, std::uint64_t seed,
-                 consensus_rules rules = {})
-        : chance_(seed),
+    watchdog_simulator(std::vector<consensus_config> configs, std::uint64_t seed,
+                       consensus_rules rules = {})
+        : random_(seed),
           rules_(rules),
           history_(configs.size(), configs.front().takes_half_votes),
           nodes_(configs.size())
@@ -64,28 +64,29 @@ public:
             each.config = std::move(configs[id]);
             each.offset = between(1000 * second, 1'000'000 * second);
             each.rate = 1 + each.config.times.drift * (2 * draw() - 1);
-            each.heard.resize(nodes_.size());
+            each.received.resize(nodes_.size());
             each.delivered.resize(nodes_.size());
         }
     }
-    virtual ~member_world() = default;
-    member_world(const member_world&) = delete;
-    member_world& operator=(const member_world&) = delete;
+    virtual ~watchdog_simulator() = default;
+    watchdog_simulator(const watchdog_simulator&) = delete;
+    watchdog_simulator& operator=(const watchdog_simulator&) = delete;
 
     void start(int id);
-    /// Of what was being written, the disk has all or nothing.
+    /// Kills a node. A write in progress reaches the disk completely or not at all.
     void crash(int id);
     /// Each message takes up to `most` longer, and none overtakes another one, as with TCP.
-    void slow_lines(instant most) { line_delay_ = most; }
+    void slow_connections(instant most) { connection_delay_ = most; }
     void run_until(instant end)
     {
         while (!events_.empty() && events_.top().at <= end) handle();
         now_ = end;
     }
     void run_for(instant length) { run_until(now_ + length); }
-    /// To be called after each call to a machine.
-    void obey(int id);
-    /// The leader makes a small decision, or this one. Returns its mark.
+    /// Processes the events, messages and writes of a node. Call it after each call to its state
+    /// machine.
+    void process_output(int id);
+    /// Lets the leader decide on the state `next`. Returns the mark of that state.
     std::uint64_t decide(int id, agreed_state next);
 
     node& at(int id) { return nodes_[static_cast<std::size_t>(id)]; }
@@ -97,9 +98,9 @@ public:
         const auto run = static_cast<std::int64_t>(static_cast<double>(now_) * of.rate);
         return clock::time_point{clock::duration{of.offset + run}};
     }
-    /// Equal for equal histories.
+    /// Returns a hash of all events so far.
     std::uint64_t trace() const { return trace_; }
-    /// The one that can decide, or -1.
+    /// Returns the node that can make decisions, or -1.
     int leader()
     {
         for (const auto& each : nodes_) {
@@ -107,34 +108,34 @@ public:
         }
         return -1;
     }
-    /// One leads, all that run follow it, have its state, vote, and may write.
-    bool is_well();
-    /// What each member believes, a line each.
+    /// Returns whether all nodes run, follow one leader, have its state, vote, and may write.
+    bool is_healthy();
+    /// Returns one line about the state of each node.
     std::string describe();
 
 protected:
     virtual void on_event(int, const consensus_event&) {}
-    /// A vote is being given, or the disk written.
-    virtual void on_turn(int) {}
+    /// Called when a node grants a vote or begins a disk write.
+    virtual void on_vote_or_write(int) {}
     virtual void on_alarm(int, int) {}
-    void plan_alarm(instant when, int alarm, int id) { plan(when, what::alarm, id, {}, alarm); }
+    void schedule_alarm(instant when, int alarm, int id) { plan(when, what::alarm, id, {}, alarm); }
 
-    double draw() { return static_cast<double>(chance_() >> 11) * 0x1p-53; }
-    bool is_true(double probability) { return probability > 0 && draw() < probability; }
+    double draw() { return static_cast<double>(random_() >> 11) * 0x1p-53; }
+    bool with_probability(double probability) { return probability > 0 && draw() < probability; }
     instant between(instant least, instant most)
     {
         return least + static_cast<instant>(draw() * static_cast<double>(most - least));
     }
-    void tell(int id, const std::string& text) const
+    void print_trace(int id, const std::string& text) const
     {
         if (traces_) std::cout << now_ / millisecond << " ms: " << id << " " << text << "\n";
     }
 
-    std::mt19937_64 chance_;
+    std::mt19937_64 random_;
     consensus_rules rules_;
     history history_;
     std::vector<node> nodes_;
-    weather weather_;
+    network_faults network_faults_;
 
 private:
     enum class what : std::uint8_t { wake, message, written, alarm };
@@ -143,7 +144,7 @@ private:
         std::uint64_t number;
         what kind;
         int node;
-        std::uint64_t life;
+        std::uint64_t incarnation;
         int alarm;
         std::vector<std::byte> bytes;
         bool operator<(const event& other) const
@@ -162,14 +163,14 @@ private:
     }
     void plan(instant when, what kind, int id, std::vector<std::byte> bytes = {}, int alarm = 0)
     {
-        events_.push(
-            {std::max(when, now_), ++event_count_, kind, id, at(id).life, alarm, std::move(bytes)});
+        events_.push({std::max(when, now_), ++event_count_, kind, id, at(id).incarnation, alarm,
+                      std::move(bytes)});
     }
     void handle();
     void take_message(node& self, std::span<const std::byte> bytes);
-    void obey_events(int id);
+    void process_events(int id);
     void send(int id, const member_message& message);
-    void check_sent(const disk& is, const member_message& message) const;
+    void check_sent(const disk& storage, const member_message& message) const;
     void write(int id, std::string text);
     void check(int id);
 
@@ -177,11 +178,11 @@ private:
     std::uint64_t event_count_ = 0;
     std::uint64_t trace_ = 0;
     instant now_ = 0;
-    instant line_delay_ = 0;
+    instant connection_delay_ = 0;
     const bool traces_ = std::getenv("PGTORII_TRACE") != nullptr;
 };
 
-/// So many members with the same settings.
+/// Returns the configurations of `count` nodes with the same settings.
 inline std::vector<consensus_config> configs_of(int count)
 {
     member_list members;
@@ -192,7 +193,7 @@ inline std::vector<consensus_config> configs_of(int count)
     return configs;
 }
 
-inline void member_world::handle()
+inline void watchdog_simulator::handle()
 {
     auto next = std::move(const_cast<event&>(events_.top()));  // pop() doesn't look at the bytes
     events_.pop();
@@ -200,8 +201,8 @@ inline void member_world::handle()
     trace_ = (trace_ ^ static_cast<std::uint64_t>(now_)) * 0x100000001b3 + next.number;
     if (next.kind == what::alarm) return on_alarm(next.alarm, next.node);
     auto& self = at(next.node);
-    const bool is_of_past = next.kind == what::written && next.life != self.life;
-    if (!self.machine || is_of_past) return;
+    const bool is_before_crash = next.kind == what::written && next.incarnation != self.incarnation;
+    if (!self.machine || is_before_crash) return;
     if (now_ < self.stopped_until) {
         if (next.at == self.wakes_at) self.wakes_at = self.stopped_until;
         return plan(self.stopped_until, next.kind, next.node, std::move(next.bytes));
@@ -212,146 +213,151 @@ inline void member_world::handle()
         self.machine->tick(local(self));
     } else if (next.kind == what::written) {
         self.is_writing = false;
-        const bool is_done = !self.is_full;
-        if (is_done) self.is = self.will_be;
+        const bool is_done = !self.is_disk_full;
+        if (is_done) self.storage = self.pending_disk;
         self.machine->on_written(is_done, local(self));
     } else {
         take_message(self, next.bytes);
     }
-    obey(next.node);
+    process_output(next.node);
 }
 
-inline void member_world::take_message(node& self, std::span<const std::byte> bytes)
+inline void watchdog_simulator::take_message(node& self, std::span<const std::byte> bytes)
 {
     const auto message = decode_member_message(bytes);
-    demand(message.has_value(), "a message can't be read");
-    self.heard[static_cast<std::size_t>(message->from)] = now_;
+    require_invariant(message.has_value(), "a message can't be read");
+    self.received[static_cast<std::size_t>(message->from)] = now_;
     if (std::holds_alternative<member_message::handover>(message->content) ||
         std::holds_alternative<member_message::succession>(message->content))
         self.chosen_at = now_;
     self.machine->on_message(*message, local(self));
 }
 
-inline void member_world::start(int id)
+inline void watchdog_simulator::start(int id)
 {
     auto& self = at(id);
     if (self.machine) return;
-    tell(id, "starts");
-    self.config.seed = chance_();
+    print_trace(id, "starts");
+    self.config.seed = random_();
     self.events.clear();
-    self.machine = std::make_unique<consensus>(self.config, read_consensus_memory(self.is.file),
-                                               local(self), rules_);
+    self.machine = std::make_unique<consensus>(
+        self.config, read_consensus_memory(self.storage.file), local(self), rules_);
     self.term = self.machine->term();
-    obey(id);
+    process_output(id);
 }
 
-inline void member_world::crash(int id)
+inline void watchdog_simulator::crash(int id)
 {
     auto& self = at(id);
     if (!self.machine) return;
-    tell(id, "crashes");
+    print_trace(id, "crashes");
     self.machine.reset();
-    ++self.life;
-    if (std::exchange(self.is_writing, false) && is_true(0.5)) self.is = self.will_be;
+    ++self.incarnation;
+    if (std::exchange(self.is_writing, false) && with_probability(0.5))
+        self.storage = self.pending_disk;
     self.wakes_at = self.stopped_until = 0;
-    history_.holds_grant(id, 0, 0, 0, now_);  // its sessions end; the address stays a moment
+    history_.holds_grant(id, 0, 0, 0, now_);  // its sessions end, but the virtual IP lingers
 }
 
-inline void member_world::obey(int id)
+inline void watchdog_simulator::process_output(int id)
 {
     auto& self = at(id);
-    const auto life = self.life;
+    const auto incarnation = self.incarnation;
     if (self.machine->leaves()) check(id);  // a reaction to an event may end the lease
-    obey_events(id);
-    bool is_turn = false;
+    process_events(id);
+    bool votes_or_writes = false;
     for (const auto& each : self.machine->take_messages()) {
         const auto* const answer = std::get_if<member_message::answer>(&each.content);
-        is_turn |= answer && answer->is_granted;
+        votes_or_writes |= answer && answer->is_granted;
         send(id, each);
     }
     if (auto text = self.machine->take_write()) {
         write(id, std::move(*text));
-        is_turn = true;
+        votes_or_writes = true;
     }
     check(id);
-    if (is_turn) on_turn(id);
-    if (life != self.life) return;
+    if (votes_or_writes) on_vote_or_write(id);
+    if (incarnation != self.incarnation) return;
     const auto wake = std::max(real(self, self.machine->wake_at()), now_) + 1;
     if (self.wakes_at != 0 && self.wakes_at <= wake) return;
     self.wakes_at = wake;
     plan(wake, what::wake, id);
 }
 
-inline void member_world::obey_events(int id)
+inline void watchdog_simulator::process_events(int id)
 {
     using kind = consensus_event::kind;
     auto& self = at(id);
     for (const auto& each : self.machine->take_events()) {
-        tell(id, "event " + std::to_string(static_cast<int>(each.what)) + " of " +
-                     std::to_string(each.member) + " in term " +
-                     std::to_string(self.machine->term()) + " " + each.text);
+        print_trace(id, "event " + std::to_string(static_cast<int>(each.what)) + " of " +
+                            std::to_string(each.member) + " in term " +
+                            std::to_string(self.machine->term()) + " " + each.text);
         const auto& agreed = self.machine->agreed();
         if (each.what == kind::leads) history_.leads(id, self.machine->term());
-        if (each.what == kind::agreed) history_.agrees(agreed.id, agreed.switch_lsn);
+        if (each.what == kind::agreed) history_.record_agreement(agreed.id, agreed.switch_lsn);
         on_event(id, each);
         self.events.push_back(each);
     }
 }
 
-inline void member_world::send(int id, const member_message& message)
+inline void watchdog_simulator::send(int id, const member_message& message)
 {
     auto& self = at(id);
     const auto& other = at(message.to);
-    check_sent(self.is, message);
-    if (is_extension(message) && (self.is_old || other.is_old)) return;
-    if (self.is_cut || other.is_cut || other.is_deaf || is_true(weather_.losses)) return;
-    const int copies = is_true(weather_.doubles) ? 2 : 1;
+    check_sent(self.storage, message);
+    if (is_extension(message) && (self.is_old_release || other.is_old_release)) return;
+    if (self.is_isolated || other.is_isolated || other.drops_incoming ||
+        with_probability(network_faults_.losses))
+        return;
+    const int copies = with_probability(network_faults_.duplicates) ? 2 : 1;
     for (int i = 0; i < copies; ++i) {
-        const auto latency = is_true(weather_.delays) ? between(0, 8 * second)
-                                                      : between(millisecond / 10, 5 * millisecond);
+        const auto latency = with_probability(network_faults_.delays)
+                                 ? between(0, 8 * second)
+                                 : between(millisecond / 10, 5 * millisecond);
         auto arrival = now_ + latency;
-        if (line_delay_ > 0) {
+        if (connection_delay_ > 0) {
             auto& last = self.delivered[static_cast<std::size_t>(message.to)];
-            arrival = last = std::max(last, arrival + between(0, line_delay_));
+            arrival = last = std::max(last, arrival + between(0, connection_delay_));
         }
         plan(arrival, what::message, message.to, encode(message));
     }
 }
 
-inline void member_world::check_sent(const disk& is, const member_message& message) const
+inline void watchdog_simulator::check_sent(const disk& storage, const member_message& message) const
 {
     if (const auto* vote = std::get_if<member_message::answer>(&message.content)) {
         const bool is_vote = vote->is_granted && vote->to == member_talk::question::kind::vote;
-        demand(!is_vote || (is.term == message.term && is.vote == message.to),
-               "I10: a vote is sent before it is on disk");
+        require_invariant(!is_vote || (storage.term == message.term && storage.vote == message.to),
+                          "I10: a vote is sent before it is on disk");
     }
     if (const auto* state = std::get_if<member_message::heartbeat_answer>(&message.content))
-        demand(!state->counts || state->on_disk <= is.state, "I10: a state is not on disk");
+        require_invariant(!state->counts || state->on_disk <= storage.state,
+                          "I10: a state is not on disk");
 }
 
-inline void member_world::write(int id, std::string text)
+inline void watchdog_simulator::write(int id, std::string text)
 {
     auto& self = at(id);
     const auto& memory = self.machine->memory();
-    const bool is_damaged = self.is.is_damaged && memory.memory != recall::whole;
-    self.will_be = {std::move(text), memory.term, memory.vote, memory.state.id, is_damaged};
+    const bool is_damaged = self.storage.is_damaged && memory.memory != recall::whole;
+    self.pending_disk = {std::move(text), memory.term, memory.vote, memory.state.id, is_damaged};
     self.is_writing = true;
     const auto length = self.is_slow ? between(0, 4 * second) : between(0, 20 * millisecond);
     plan(now_ + length, what::written, id);
 }
 
-inline std::uint64_t member_world::decide(int id, agreed_state next)
+inline std::uint64_t watchdog_simulator::decide(int id, agreed_state next)
 {
     auto& self = at(id);
-    const auto mark = next.switch_lsn = history_.decides(next.switch_lsn);
+    const auto mark = next.switch_lsn = history_.record_decision(next.switch_lsn);
     const bool is_done = self.machine->decide(std::move(next), local(self));
-    demand(is_done, "a leader with a lease can't decide");
-    obey(id);
+    require_invariant(is_done, "a leader with a lease can't decide");
+    process_output(id);
     return mark;
 }
 
-/// The promises that can be seen after each event.
-inline void member_world::check(int id)
+/// Checks the invariants that must hold after each event.
+inline void watchdog_simulator::check(int id)
 {
     auto& self = at(id);
     const auto& machine = *self.machine;
@@ -360,19 +366,19 @@ inline void member_world::check(int id)
         history_.holds_grant(id, machine.term(), machine.agreed().memory.epoch,
                              real(self, machine.grant_until()), now_);
         if (machine.can_decide(local(self)))
-            history_.counts_grants(id, real(self, machine.grants_end()), now_);
+            history_.check_grants_known(id, real(self, machine.grants_end()), now_);
     }
     if (machine.term() == std::exchange(self.term, machine.term())) return;
-    const bool stands = machine.present_role() == consensus::role::candidate;
-    if (!stands || now_ < self.chosen_at + second) return;
-    const auto heard = std::count_if(self.heard.begin(), self.heard.end(), [this](instant each) {
-        return each > 0 && now_ < each + 3 * second;
-    });
-    demand(static_cast<std::size_t>(heard) + 1 >= machine.votes_needed(),
-           "a member that is cut off raises the term");
+    const bool became_candidate = machine.present_role() == consensus::role::candidate;
+    if (!became_candidate || now_ < self.chosen_at + second) return;
+    const auto received =
+        std::count_if(self.received.begin(), self.received.end(),
+                      [this](instant each) { return each > 0 && now_ < each + 3 * second; });
+    require_invariant(static_cast<std::size_t>(received) + 1 >= machine.votes_needed(),
+                      "a member that is cut off raises the term");
 }
 
-inline bool member_world::is_well()
+inline bool watchdog_simulator::is_healthy()
 {
     const int leader = this->leader();
     return leader >= 0 && std::all_of(nodes_.begin(), nodes_.end(), [&](const node& each) {
@@ -388,7 +394,7 @@ inline bool member_world::is_well()
            });
 }
 
-inline std::string member_world::describe()
+inline std::string watchdog_simulator::describe()
 {
     const auto text_of = [](state_id id) {
         return std::to_string(id.term) + "/" + std::to_string(id.number);

@@ -40,7 +40,7 @@ agreed_state rich_state()
     return state;
 }
 
-/// As large as any can be.
+/// Returns a state of the maximum size.
 agreed_state greatest_state()
 {
     const std::string longest(1000, 'x');
@@ -98,22 +98,22 @@ std::string cause_of(const bytes& input)
 
 }  // namespace
 
-TEST_CASE("What a member says arrives as it was said")
+TEST_CASE("Every watchdog message survives encoding and decoding")
 {
     for (const auto& body : all_bodies()) {
-        const auto said = message_with(body);
-        const auto encoded = encode(said);
+        const auto sent = message_with(body);
+        const auto encoded = encode(sent);
         CHECK(encoded.size() <= member_message::bytes_max);
-        const auto heard = decode_member_message(encoded);
-        REQUIRE(heard.has_value());
-        CHECK(encode(*heard) == encoded);
-        CHECK(heard->content.index() == body.index());
+        const auto decoded = decode_member_message(encoded);
+        REQUIRE(decoded.has_value());
+        CHECK(encode(*decoded) == encoded);
+        CHECK(decoded->content.index() == body.index());
     }
-    const auto said = message_with(all_bodies()[1]);
-    CHECK(*decode_member_message(encode(said)) == said);
+    const auto sent = message_with(all_bodies()[1]);
+    CHECK(*decode_member_message(encode(sent)) == sent);
 }
 
-TEST_CASE("Bytes that are no message are refused with a cause")
+TEST_CASE("A malformed watchdog message is rejected with a reason")
 {
     for (const auto& body : all_bodies()) {
         const auto whole = encode(message_with(body));
@@ -132,21 +132,21 @@ TEST_CASE("Bytes that are no message are refused with a cause")
     CHECK(cause_of(bytes(member_message::bytes_max + 1)) == "message is too long");
 }
 
-TEST_CASE("A hostile member can't make the decoder do more than refuse")
+TEST_CASE("The decoder survives corrupted watchdog messages")
 {
-    std::mt19937 chance{1};
+    std::mt19937 random{1};
     const auto bodies = all_bodies();
     for (int i = 0; i < pgtorii::test::rounds(20'000); ++i) {
         auto input = encode(message_with(bodies[static_cast<std::size_t>(i) % bodies.size()]));
-        for (auto count = chance() % 4 + 1; count > 0; --count)
-            input[chance() % input.size()] = static_cast<std::byte>(chance());
+        for (auto count = random() % 4 + 1; count > 0; --count)
+            input[random() % input.size()] = static_cast<std::byte>(random());
         const auto found = decode_member_message(input);
-        // What it takes can be said again.
+        // An accepted message can be encoded again.
         if (found.has_value()) CHECK(encode(*found).size() <= member_message::bytes_max);
     }
 }
 
-TEST_CASE("A member remembers what its file says")
+TEST_CASE("The consensus state file is read back only if it is intact")
 {
     consensus_memory memory{.memory = recall::whole,
                             .self = 1,
@@ -191,7 +191,7 @@ TEST_CASE("A member remembers what its file says")
     }
 }
 
-TEST_CASE("Texts in a state take one line, and no more than they may")
+TEST_CASE("Texts in the agreed state are limited to one line and a maximum length")
 {
     auto state = rich_state();
     state.plan.evidence = "two\nlines\t" + std::string(500, 'x');
@@ -206,7 +206,7 @@ TEST_CASE("Texts in a state take one line, and no more than they may")
     CHECK(read->plan.steps[0].name == "two_words");
 }
 
-TEST_CASE("An older node is told that a node that does not serve cannot lead")
+TEST_CASE("An older watchdog node sees a node that does not serve as ineligible to lead")
 {
     const auto serving = message_with(member_message::status{true, true});
     CHECK(without_availability(serving) == serving);

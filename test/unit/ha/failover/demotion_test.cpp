@@ -117,7 +117,7 @@ TEST_CASE_METHOD(restarting_world, "Demotion: no read begins where the promotion
     CHECK(view().nodes[0].is_astray);
 }
 
-TEST_CASE("Demotion: the connection string")
+TEST_CASE("Demotion: the old primary gets a connection string to the new one")
 {
     node_config next;
     next.hostname = "b";

@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-// Single histories of a failover; failover_simulation_test.cpp has thousands.
+// Specific failover scenarios. failover_simulation_test.cpp runs random ones.
 
 using namespace pgtorii;
 using namespace pgtorii::ha;
@@ -14,7 +14,7 @@ TEST_CASE_METHOD(running_world, "A lost primary is replaced by the standby with 
     run_for(1s);
     db[0].runs = db[1].is_cut = false;
     run_until(plan_step::promoting);
-    CHECK(orders.empty());  // the record comes first
+    CHECK(orders.empty());  // the record is stored before any action
     CHECK(std::tuple(record().epoch, record().primary, record().plan.candidate) ==
           std::tuple(1, 0, 2));
     run_for(3s);
@@ -23,13 +23,13 @@ TEST_CASE_METHOD(running_world, "A lost primary is replaced by the standby with 
           std::tuple(1, 2, -1));
 }
 
-TEST_CASE_METHOD(running_world, "Who has lost its place serves again as a standby only")
+TEST_CASE_METHOD(running_world, "A replaced primary is reattached only as a standby")
 {
     db[0].runs = false;
     run_until(plan_step::promoting);
     const int next = record().plan.candidate;
     db.start(0);
-    SECTION("when it comes back before the other one is promoted")
+    SECTION("it returns before the candidate is promoted")
     {
         db[next].is_replay_blocked = true;
         ask(admin_request::kind::attach, 0);
@@ -44,7 +44,7 @@ TEST_CASE_METHOD(running_world, "Who has lost its place serves again as a standb
         run_for(3s);
         CHECK(view().is_valid(0));
     }
-    SECTION("unless nobody was promoted")
+    SECTION("it stays the primary if no standby was promoted")
     {
         db[1].runs = db[2].runs = false;
         run_for(5s);
@@ -92,7 +92,7 @@ TEST_CASE_METHOD(failover_world, "Without a record a primary is replaced only if
 }
 
 TEST_CASE_METHOD(running_world,
-                 "A switchover of which nobody knows whether it has worked is not called off")
+                 "A switchover whose promotion has an unknown outcome is not canceled")
 {
     ask(admin_request::kind::promote, 1);
     run_until(plan_step::promoting);
@@ -102,7 +102,7 @@ TEST_CASE_METHOD(running_world,
     run_for(27s);
     CHECK(view().primary == -1);
     CHECK_THAT(hint(), Catch::Contains("pcp_promote_node -n 0"));
-    SECTION("it has")
+    SECTION("the promotion has succeeded")
     {
         db[1].is_replay_blocked = false;
         run_for(3s);
@@ -110,7 +110,7 @@ TEST_CASE_METHOD(running_world,
         CHECK(view().primary == 1);
         CHECK(db[0].fenced != 0);
     }
-    SECTION("it has not, as a restart shows")
+    SECTION("a restart shows that the promotion has failed")
     {
         db[1].runs = false;
         db.start(1);
@@ -130,7 +130,7 @@ TEST_CASE_METHOD(running_world,
     }
 }
 
-TEST_CASE_METHOD(running_world, "A successor promotes the server that was named before")
+TEST_CASE_METHOD(running_world, "A restarted pgtorii promotes the recorded candidate")
 {
     ask(admin_request::kind::promote, 2);
     run_until(plan_step::promoting);

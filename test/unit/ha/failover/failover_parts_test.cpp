@@ -35,7 +35,7 @@ struct lost_primary {
 
 }  // namespace
 
-TEST_CASE("The standby with the most WAL takes over; of equal ones the lowest id")
+TEST_CASE("The standby with the most WAL is chosen, and the lowest ID breaks a tie")
 {
     lost_primary all{100, 300, 300};
     CHECK(all.choose().node == 2);
@@ -45,13 +45,13 @@ TEST_CASE("The standby with the most WAL takes over; of equal ones the lowest id
         all.record.nodes[3].history = node_history::diverged;
         CHECK(all.choose().node == 1);
     }
-    SECTION("by id, as Pgpool-II; what that costs is told")
+    SECTION("choosing by ID, as Pgpool-II does, reports the data loss")
     {
         all.config.is_by_id = true;
         CHECK(all.choose().node == 1);
         CHECK(all.choose().reason == "Node 2 has newer data, which will be lost.");
     }
-    SECTION("not one that does not answer, is away, or may not take part")
+    SECTION("a standby that is unreachable, detached or excluded is not chosen")
     {
         all.seen.servers[2].answers = false;
         all.seen.servers[3].config.disallow_failover = true;
@@ -60,7 +60,7 @@ TEST_CASE("The standby with the most WAL takes over; of equal ones the lowest id
         all.record.nodes[1].state = node_state::detached;
         CHECK(all.choose().node == -1);
     }
-    SECTION("of equal ones, that with the logical failover slots")
+    SECTION("logical failover slots break a tie")
     {
         all.seen.servers[3].facts.failover_slot_count = 1;
         CHECK(all.choose().node == 3);
@@ -77,18 +77,18 @@ TEST_CASE("failover_max_lag bounds the known loss")
     CHECK(all.choose().next_best == 1);
     all.config.failover_command = "promote";
     CHECK(all.choose().node == 1);
-    SECTION("of a script if it is set")
+    SECTION("with a script, if the limit is set explicitly")
     {
         all.config.lag_max = 1000;
     }
-    SECTION("of a script if the standby is down")
+    SECTION("with a script, if the standby is down")
     {
         all.record.nodes[1].state = node_state::down;
     }
     CHECK(all.choose().node == -1);
 }
 
-TEST_CASE("With synchronous replication nobody takes over who may lack a confirmed commit")
+TEST_CASE("With synchronous replication, no standby that may lack a confirmed commit is promoted")
 {
     lost_primary all{100, 300, 400};
     all.record.nodes[1].sync = all.record.nodes[2].sync = sync_role::member;
@@ -113,14 +113,14 @@ TEST_CASE("With synchronous replication nobody takes over who may lack a confirm
         all.seen.servers[2].answers = all.seen.servers[2].facts.may_have_more_wal = true;
         CHECK(all.choose().node == 2);
     }
-    SECTION("the lowest id is no excuse")
+    SECTION("the rule also applies when choosing by ID")
     {
         all.seen.servers[2].answers = all.config.is_by_id = true;
         CHECK(all.choose().node == 2);
     }
 }
 
-TEST_CASE("Scripts are told of the servers")
+TEST_CASE("The placeholders of failover scripts are replaced with quoted values")
 {
     node_config lost;
     lost.id = 2;
@@ -140,7 +140,7 @@ TEST_CASE("Scripts are told of the servers")
     CHECK(fill_in("%m %H %r %R %P %N", {.subject = &lost}) == "-1 \"\" \"\" \"\" -1 \"\"");
 }
 
-TEST_CASE("What a failover has to remember is read as it was written, or not at all")
+TEST_CASE("The failover state file is read back only if it is intact")
 {
     const failover_memory memory{.epoch = 7, .primary = 1, .candidate = -1};
     const auto text = text_of(memory);
@@ -155,7 +155,7 @@ TEST_CASE("What a failover has to remember is read as it was written, or not at 
     CHECK_FALSE(read_failover_memory(text + "x").has_value());
 }
 
-TEST_CASE("A standby is led elsewhere, and all else of its connection stays")
+TEST_CASE("Repointing a standby changes only the address in its connection string")
 {
     CHECK(conninfo_to("", "db2", 5433) == "host='db2' port=5433");
     CHECK(conninfo_to("user=repl host=db1 port = 5432 password='a b\\'=' hostaddr=1.2.3.4 "

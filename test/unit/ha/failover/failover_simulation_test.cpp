@@ -1,6 +1,5 @@
-// Whole clusters under thousands of schedules of faults: the real cluster_state and
-// failover_machine, and servers that are a few numbers each. One seed is one schedule; a failure
-// names it.
+// Runs the real cluster_state and failover_machine against model servers, under thousands of fault
+// schedules. Each seed is one schedule, and a failure reports its seed.
 
 #include "test/unit/ha/failover/failover_world.hpp"
 
@@ -149,7 +148,8 @@ private:
         db[id].is_frozen = db[id].is_full = db[id].is_cut = db[id].is_replay_blocked = false;
     }
 
-    /// Once the faults are over, writes go on: by themselves, or after the command in the hint.
+    /// Ends all faults, and checks that writes resume, either automatically or after the command in
+    /// the hint.
     void recover()
     {
         start_failure_rate = script_failure_rate = script_hang_rate = 0;
@@ -158,15 +158,17 @@ private:
         if (view().primary < 0) run_for(15s);
         if (view().primary < 0) follow_hint();
         const int primary = view().primary;
-        demand(primary >= 0, "in the end there is no primary");
-        demand(!record().plan.is_active(), "in the end a plan is at work");
-        demand(unanswered_count == 0, "in the end an administrator waits for an answer");
+        require_invariant(primary >= 0, "in the end there is no primary");
+        require_invariant(!record().plan.is_active(), "in the end a plan is at work");
+        require_invariant(unanswered_count == 0, "in the end an administrator waits for an answer");
         for (int id = 0; id < db.size(); ++id) {
             const bool gets_reads =
                 view().is_valid(id) && !view().nodes[static_cast<std::size_t>(id)].is_astray;
-            demand(!gets_reads || db[primary].extends(db[id]), "reads go to another history");
-            demand(!db[id].in_recovery || db[id].fenced == 0, "a standby is still fenced");
-            demand(!db[id].has_standby_signal, "a running primary has standby.signal");
+            require_invariant(!gets_reads || db[primary].extends(db[id]),
+                              "reads go to another history");
+            require_invariant(!db[id].in_recovery || db[id].fenced == 0,
+                              "a standby is still fenced");
+            require_invariant(!db[id].has_standby_signal, "a running primary has standby.signal");
             if (id != primary) db.rebuild(id, primary);
         }
         // Only attached standbys are listed.
@@ -176,7 +178,7 @@ private:
         }
         const int before = commit_count;
         run_for(2s);
-        demand(commit_count > before, "in the end nothing is committed");
+        require_invariant(commit_count > before, "in the end nothing is committed");
     }
 
     void follow_hint()

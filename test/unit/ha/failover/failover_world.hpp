@@ -25,7 +25,7 @@ class failover_world {
 public:
     explicit failover_world(int count = 3, unsigned seed = 1)
         : db{.servers = std::vector<model_server>(static_cast<std::size_t>(count))},
-          chance(seed)
+          generator(seed)
     {
         db[0].in_recovery = false;
         config.failover = {.is_managed = true, .auto_promote = true, .startup_grace = 5s};
@@ -40,26 +40,27 @@ public:
 
     model_cluster db;
     cluster_config config;
-    std::mt19937 chance;
+    std::mt19937 generator;
     double script_failure_rate = 0;
     double script_hang_rate = 0;
     double start_failure_rate = 0;  ///< restart_command only stops the server.
     bool uses_slots = false;
     bool was_promoted_by_hand = false;
-    std::string orders;             ///< Those that change a server, as "promote1 follow2 ".
-    std::optional<outcome> answer;  ///< To the last request.
+    std::string orders;  ///< The actions that changed a server, as in "promote1 follow2 ".
+    std::optional<outcome> answer;  ///< The reply to the last administrator request.
     int unanswered_count = 0;
     int commit_count = 0;
 
-    double draw() { return std::uniform_real_distribution<double>{0, 1}(chance); }
+    double draw() { return std::uniform_real_distribution<double>{0, 1}(generator); }
     const cluster_view& view() const { return *state_->view(); }
     const cluster_record& record() const { return state_->decided(); }
 
-    /// Starts or restarts pgtorii. Of the previous process only a promotion may still arrive.
+    /// Starts or restarts pgtorii. Only a promotion that the previous process sent may still take
+    /// effect.
     void start(bool discards_status = false)
     {
         trace("pgtorii starts");
-        ++life_;
+        ++incarnation_;
         unanswered_count = 0;
         pending_.reset();
         const auto statuses = discards_status ? status_file{} : read_status_file(status_);
@@ -101,9 +102,9 @@ public:
             std::cout << (now_.time_since_epoch() - 1000s) / 1ms << " ms: " << what << "\n";
     }
 
-    void demand(bool is_true, std::string what)
+    void require_invariant(bool condition, std::string what)
     {
-        if (is_true) return;
+        if (condition) return;
         for (int id = 0; id < db.size(); ++id) {
             what += fmt::format("; {} {} at {}/{}", id,
                                 db[id].in_recovery ? fmt::format("follows {}", db[id].sender)
@@ -117,7 +118,7 @@ public:
 private:
     struct commit {
         int node;
-        std::size_t place;
+        std::size_t wal_index;
         int number;
     };
     struct prober {
@@ -158,8 +159,8 @@ private:
         seen.begun = now_;
         seen.may_be_early = true;
         const auto length = db[id].runs && db[id].is_frozen ? 2s : draw() < 0.1 ? 200ms : 1ms;
-        events_.emplace(now_ + length, [this, id, is_check, seen, life = life_] {
-            if (life != life_) return;
+        events_.emplace(now_ + length, [this, id, is_check, seen, incarnation = incarnation_] {
+            if (incarnation != incarnation_) return;
             auto& ended = (is_check ? checks_ : probes_)[static_cast<std::size_t>(id)];
             ended.is_running = false;
             ended.schedule.end(now_);
@@ -171,24 +172,25 @@ private:
         });
     }
 
-    /// One commit at a time. Commits are ordered, so that the last acknowledged one stands for all.
+    /// Commits one transaction at a time. Commits are ordered, so checking the last acknowledged
+    /// one covers all.
     void write()
     {
         if (pending_ && (!view().is_valid(pending_->node) || !db[pending_->node].runs ||
                          db[pending_->node].in_recovery))
             pending_.reset();
         if (pending_ && db[pending_->node].works() &&
-            db.is_confirmed(pending_->node, pending_->place)) {
+            db.is_confirmed(pending_->node, pending_->wal_index)) {
             acknowledged_ = std::exchange(pending_, std::nullopt);
             ++commit_count;
         }
         const int id = view().primary;
         if (id < 0) return;
-        demand(view().is_valid(id), "the primary is no valid node");
+        require_invariant(view().is_valid(id), "the primary is no valid node");
         if (!db[id].runs) probes_[static_cast<std::size_t>(id)].schedule.on_report();
         if (!db[id].works() || db[id].in_recovery || db[id].fenced != 0) return;
-        if (acknowledged_ && !db[id].has(acknowledged_->place, acknowledged_->number)) {
-            demand(is_loss_reported_, "an acknowledged commit is lost");
+        if (acknowledged_ && !db[id].has(acknowledged_->wal_index, acknowledged_->number)) {
+            require_invariant(is_loss_reported_, "an acknowledged commit is lost");
             acknowledged_.reset();
         }
         is_loss_reported_ = false;
@@ -213,9 +215,9 @@ private:
             if (line.message.find(" replaces ") == std::string::npos) continue;
             const bool is_lossy = line.detail.find("may be lost") != std::string::npos;
             is_loss_reported_ = is_loss_reported_ || is_lossy;
-            demand(!is_lossy || db.synchronous_count == 0 || !acknowledged_ ||
-                       unanswered_count > 0 || was_promoted_by_hand,
-                   "synchronous commits are given up without an administrator");
+            require_invariant(!is_lossy || db.synchronous_count == 0 || !acknowledged_ ||
+                                  unanswered_count > 0 || was_promoted_by_hand,
+                              "synchronous commits are given up without an administrator");
             was_promoted_by_hand = was_promoted_by_hand || (is_lossy && unanswered_count > 0);
         }
         for (const auto& [node, from] : made.probes)
@@ -231,15 +233,14 @@ private:
     {
         const bool hangs = order.what == failover_order::kind::command && draw() < script_hang_rate;
         if (order.is_restart) restart_order_ = order.id;
-        events_.emplace(now_ + (hangs ? 20s : 200ms),
-                        [this, order, epoch = record().epoch, life = life_] {
-                            if (life != life_ && order.what != failover_order::kind::promote)
-                                return;
-                            auto how = carry_out(order, epoch);
-                            if (life != life_) return;
-                            machine_->on_result(order.id, std::move(how));
-                            wake_at_ = now_;
-                        });
+        events_.emplace(now_ + (hangs ? 20s : 200ms), [this, order, epoch = record().epoch,
+                                                       incarnation = incarnation_] {
+            if (incarnation != incarnation_ && order.what != failover_order::kind::promote) return;
+            auto how = carry_out(order, epoch);
+            if (incarnation != incarnation_) return;
+            machine_->on_result(order.id, std::move(how));
+            wake_at_ = now_;
+        });
     }
 
     order_result carry_out(const failover_order& order, std::uint64_t epoch)
@@ -335,8 +336,8 @@ private:
     void begin_promotion(int node, std::uint64_t epoch)
     {
         note("promote", node);
-        demand(promoted_.try_emplace(epoch, node).first->second == node,
-               "two are promoted in one epoch");
+        require_invariant(promoted_.try_emplace(epoch, node).first->second == node,
+                          "two are promoted in one epoch");
         db[node].is_promoting = db[node].in_recovery;
     }
 
@@ -350,7 +351,7 @@ private:
     clock::time_point now_{1000s};
     clock::time_point wake_at_{};
     std::multimap<clock::time_point, std::function<void()>> events_;
-    std::uint64_t life_ = 0;
+    std::uint64_t incarnation_ = 0;
     std::uint64_t restart_order_ = 0;
     std::optional<cluster_state> state_;
     std::optional<failover_machine> machine_;

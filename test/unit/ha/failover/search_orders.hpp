@@ -22,7 +22,7 @@ enum class defect : std::uint8_t {
     no_promotion,
 };
 
-/// What ha/orders does on a server, one statement at a time. Keep the two in agreement.
+/// Models the actions of ha/orders on a server, one statement at a time. Keep the two in agreement.
 class order_session {
 public:
     order_session(failover_order order, int session, defect planted)

@@ -8,21 +8,21 @@ namespace pgtorii::ha::test::search {
 
 struct scripted_fault {
     fault event;
-    /// It happens as soon as this holds, and otherwise when the cluster has settled.
+    /// The fault occurs as soon as this returns true, and otherwise when the cluster has settled.
     bool (*is_due)(const server_group&) = nullptr;
 };
 
 struct scenario {
     const char* name;
     std::vector<scripted_fault> script{};
-    /// Faults are added once this many of the script have happened.
+    /// Further faults are added after this many scripted ones have occurred.
     std::size_t prelude_length = 1;
 };
 
 struct bounds {
     std::vector<fault> faults{};
-    int count = 0;                                   ///< At most this many are added to a scenario.
-    int distance = std::numeric_limits<int>::max();  ///< The most steps between two of them.
+    int count = 0;  ///< The maximum number of faults added to a scenario.
+    int distance = std::numeric_limits<int>::max();  ///< The most steps between two faults.
 };
 
 struct search_result {

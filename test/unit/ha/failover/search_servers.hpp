@@ -51,7 +51,7 @@ struct configuration {
 struct server {
     bool runs = true;
     bool in_recovery = true;
-    bool is_reachable = true;  ///< For the present leader.
+    bool is_reachable = true;  ///< From the current watchdog leader.
     int start_count = 0;
     /// A letter for each record names the server that wrote it. Commits are in upper case.
     std::string wal = "a";
@@ -64,7 +64,7 @@ struct server {
     std::size_t acknowledged = 0;  ///< The end of the last commit that this server acknowledged.
     int upstream = -1;             ///< The server that its WAL receiver is connected to.
     int receiver_pid = 0;
-    quorum sender_copy{};  ///< That of its WAL sender on `upstream`.
+    quorum sender_copy{};  ///< The setting in its WAL sender on `upstream`.
     int names_lock = 0;    ///< The session that holds the advisory lock.
     int conninfo_lock = 0;
 

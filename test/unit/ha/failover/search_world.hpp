@@ -16,7 +16,7 @@ using namespace std::chrono_literals;
 /// it.
 struct fault {
     enum class kind : std::uint8_t {
-        crash,        ///< Of the server `node`.
+        crash,        ///< Crashes the server `node`.
         isolate,      ///< Cuts the link between pgtorii and `node`.
         cut,          ///< Cuts the link between the two servers other than `node`.
         stale_probe,  ///< A probe of `node` is answered now, and the answer arrives seconds later.
@@ -24,7 +24,7 @@ struct fault {
         slow_order,   ///< The running order stalls.
         timeout,      ///< The running order fails, and its statement is delayed.
         restart,      ///< pgtorii crashes, and the statements that it has sent are delayed.
-        new_leader,   ///< The old one is suspended with its orders, and is unaware of the change.
+        new_leader,   ///< The old leader is suspended with its orders, unaware of the change.
         resume,       ///< All that was stalled, delayed or suspended continues.
     };
     kind what;
@@ -57,9 +57,9 @@ public:
                 if (run_statement()) return true;
             }
             if (decided_) return store();
-            if (std::exchange(has_news_, false) && decide()) return true;
+            if (std::exchange(has_new_input_, false) && decide()) return true;
             if (run_statement()) return true;
-            if (has_news_) continue;
+            if (has_new_input_) continue;
             if (idle_count_ >= slow_round && db_.reload_one_process()) return end_step("SIGHUP");
             if (idle_count_ == pauses.size() || now_ > disturbed_at_ + horizon) return false;
             probe_all();
@@ -108,7 +108,7 @@ public:
         case stale_probe: stale_[id] = db_.probe(id, now_ += 1ms); break;
         case timers:
             now_ += pauses.back();
-            has_news_ = true;
+            has_new_input_ = true;
             break;
         case slow_order:
         case timeout: hold_order(next.what == timeout); break;
@@ -141,7 +141,7 @@ public:
     }
 
 private:
-    /// Between rounds of probes while nothing else happens.
+    /// The pauses between rounds of probes while nothing else happens.
     static constexpr std::array<clock::duration, 4> pauses{200ms, 1s, 3s, 11s};
     static constexpr std::size_t slow_round = 2;
     static constexpr clock::duration horizon = 40s;
@@ -159,7 +159,7 @@ private:
     };
     struct task {
         order_session session;
-        bool is_awaited = true;  ///< By the present leader. Other statements pass a cut link.
+        bool is_awaited = true;  ///< By the current leader. Other statements ignore network cuts.
         bool is_held = false;
 
         bool is_running() const { return is_awaited && !is_held; }
@@ -207,7 +207,7 @@ private:
             }
         }
         idle_count_ = was_stale ? 0 : idle_count_ + 1;
-        has_news_ = true;
+        has_new_input_ = true;
     }
 
     bool decide()
@@ -237,7 +237,7 @@ private:
     {
         publish();
         give(*std::exchange(decided_, std::nullopt), true);
-        has_news_ = true;
+        has_new_input_ = true;
         return end_step("store");
     }
 
@@ -264,10 +264,10 @@ private:
                 return end_step(session.run_next(db_, !next->is_awaited), session.order().node);
             if (next->is_awaited) {
                 leader_.machine.on_result(session.order().id, session.result());
-                has_news_ = true;
+                has_new_input_ = true;
             }
             tasks_.erase(next);
-            if (has_news_) return false;
+            if (has_new_input_) return false;
         }
     }
 
@@ -279,7 +279,7 @@ private:
         running.is_awaited = false;
         running.session.disconnect();
         leader_.machine.on_result(running.session.order().id, {.cause = "timeout"});
-        has_news_ = true;
+        has_new_input_ = true;
     }
 
     void replace_leader(bool has_crashed)
@@ -300,7 +300,7 @@ private:
         } else {
             leader_.machine = failover_machine{stored_, now_};
         }
-        has_news_ = true;
+        has_new_input_ = true;
     }
 
     /// The deposed leader reaches all servers, and acts on a decision that needs no store.
@@ -375,14 +375,14 @@ private:
     process leader_;
     std::shared_ptr<const process> deposed_;
     cluster_record stored_;
-    std::optional<std::vector<failover_order>> decided_;  ///< They wait for the store.
+    std::optional<std::vector<failover_order>> decided_;  ///< Orders awaiting the record's store.
     std::vector<task> tasks_;
     std::array<std::optional<observation>, node_ids.size()> stale_;
-    bool has_news_ = false;
+    bool has_new_input_ = false;
     std::size_t idle_count_ = 0;
     int session_count_ = 0;
-    int failure_count_ = 0;        ///< Of servers and links.
-    bool must_fail_over_ = false;  ///< There was only one, and it found a synchronous standby.
+    int failure_count_ = 0;        ///< Failures of servers and network links.
+    bool must_fail_over_ = false;  ///< The only failure occurred while a standby was synchronous.
     node_set recorded_primaries_;
     std::vector<std::pair<const char*, int>> steps_;
 };

@@ -25,7 +25,7 @@ struct model_server {
     bool is_replay_blocked = false;
     bool in_recovery = true;
     bool is_promoting = false;
-    bool has_standby_signal = false;  ///< Of a primary.
+    bool has_standby_signal = false;  ///< A primary will restart as a standby.
     int sender = 0;
     int start_count = 0;
     std::vector<wal_record> wal{{}};
@@ -38,9 +38,9 @@ struct model_server {
 
     bool works() const { return runs && !is_frozen; }
     std::uint32_t timeline() const { return wal.back().timeline; }
-    bool has(std::size_t place, int number) const
+    bool has(std::size_t wal_index, int number) const
     {
-        return place < wal.size() && wal[place].number == number;
+        return wal_index < wal.size() && wal[wal_index].number == number;
     }
     bool extends(const model_server& other) const
     {
@@ -53,7 +53,7 @@ struct model_cluster {
     std::string synchronous_names{};
     int synchronous_count = 0;
     std::vector<int> synchronous_nodes{};
-    bool is_privileged = true;  ///< The monitor user.
+    bool is_privileged = true;  ///< The monitoring user is a superuser.
     int record_count = 0;
 
     int size() const { return static_cast<int>(servers.size()); }
@@ -104,7 +104,7 @@ struct model_cluster {
         server.is_promoting = server.is_replay_blocked = false;
     }
 
-    /// As pg_basebackup does.
+    /// Recreates a standby from the primary, as pg_basebackup does.
     void rebuild(int id, int primary)
     {
         auto& self = *this;
@@ -115,7 +115,7 @@ struct model_cluster {
                     .control_timeline = self[primary].timeline()};
     }
 
-    bool is_confirmed(int primary, std::size_t place)
+    bool is_confirmed(int primary, std::size_t wal_index)
     {
         auto needed = synchronous_count;
         auto members = synchronous_nodes;
@@ -129,7 +129,7 @@ struct model_cluster {
         }
         return needed <= std::ranges::count_if(members, [&](int id) {
                    return streams(id) && (*this)[id].sender == primary &&
-                          (*this)[id].wal.size() > place;
+                          (*this)[id].wal.size() > wal_index;
                });
     }
 

@@ -10,8 +10,8 @@ namespace {
 
 using check_outcome = check_tally::outcome;
 
-/// A tally and its time.
-struct counted {
+/// Health check counters with a simulated clock.
+struct timed_checks {
     void attempt(check_outcome how, clock::duration took)
     {
         const auto begun = clock::time_point(now);
@@ -26,7 +26,7 @@ struct counted {
 
 }  // namespace
 
-TEST_CASE("Before the first health check all figures are zero")
+TEST_CASE("Before the first health check all statistics are zero")
 {
     const check_tally tally;
     CHECK(tally.figures() == check_statistics{});
@@ -36,7 +36,7 @@ TEST_CASE("Before the first health check all figures are zero")
 
 TEST_CASE("A health check is an attempt with its retries")
 {
-    counted checks;
+    timed_checks checks;
     checks.attempt(check_outcome::success, 4ms);
     checks.attempt(check_outcome::retry, 10ms);
     checks.now += 1s;  // health_check_retry_delay
@@ -64,9 +64,9 @@ TEST_CASE("A health check is an attempt with its retries")
     CHECK_FALSE(figures.last_skip);
 }
 
-TEST_CASE("A skipped health check counts, but for the averages")
+TEST_CASE("A skipped health check is counted, except in the averages")
 {
-    counted checks;
+    timed_checks checks;
     checks.tally.on_skip(checks.wall());
     CHECK(checks.tally.figures().average_duration() == 0);
     checks.attempt(check_outcome::retry, 5ms);
@@ -82,7 +82,7 @@ TEST_CASE("A skipped health check counts, but for the averages")
     CHECK(figures.average_duration() == 5);
 }
 
-TEST_CASE("The board shows what was last put there, by node")
+TEST_CASE("The shared health check statistics hold the last value for each node")
 {
     check_board board;
     CHECK(board.all().empty());

@@ -1,4 +1,4 @@
-// What administrators, and the status file, ask of the cluster.
+// Tests how administrator commands and the status file change the cluster state.
 
 #include "ha/monitor/cluster_state.hpp"
 
@@ -18,7 +18,7 @@ namespace {
 
 using lines = std::vector<std::string>;
 
-class managed : public world {
+class managed_world : public world {
 public:
     using world::world;
     std::string detach(int node) { return text_of_refusal(ask(admin_request::kind::detach, node)); }
@@ -39,9 +39,9 @@ private:
     }
 };
 
-managed managed_cluster(cluster_config config = three_nodes())
+managed_world managed_cluster(cluster_config config = three_nodes())
 {
-    managed cluster(std::move(config));
+    managed_world cluster(std::move(config));
     cluster.see_all({primary(0), standby(1), standby(2)});
     cluster.log();
     return cluster;
@@ -56,7 +56,7 @@ observation receiving(int node, std::uint32_t timeline = 1)
 
 }  // namespace
 
-TEST_CASE("A detached server stays away until it is attached")
+TEST_CASE("A detached server stays down until it is attached")
 {
     auto cluster = managed_cluster();
     cluster.pass(5s);
@@ -68,7 +68,7 @@ TEST_CASE("A detached server stays away until it is attached")
     CHECK(cluster.log() == lines{"node 1 (server1:5432) was detached by an administrator"});
 
     cluster.see(standby(1));
-    CHECK(cluster.node(1).answers);  // it is still looked at
+    CHECK(cluster.node(1).answers);  // the server is still probed
     CHECK_FALSE(cluster.state.on_connected(1, cluster.at()));
     cluster.see_all({absent(1), standby(1)});
     CHECK(cluster.node(1).status == node_status::down);
@@ -83,7 +83,7 @@ TEST_CASE("A detached server stays away until it is attached")
 
 TEST_CASE("A health check skips a detached server, and counts that")
 {
-    managed cluster(with_health_check(three_nodes()));
+    managed_world cluster(with_health_check(three_nodes()));
     cluster.see_all({primary(0), standby(1), standby(2)});
     cluster.detach(1);
     CHECK(cluster.state.skips_check(1));
@@ -95,7 +95,7 @@ TEST_CASE("A health check skips a detached server, and counts that")
     CHECK_FALSE(cluster.state.skips_check(1));
 }
 
-TEST_CASE("Of a server that is lost, detaching says that it shall not come back by itself")
+TEST_CASE("Detaching a server that is down prevents its automatic failback")
 {
     auto cluster = managed_cluster();
     cluster.see(absent(1));
@@ -107,7 +107,7 @@ TEST_CASE("Of a server that is lost, detaching says that it shall not come back 
     CHECK(cluster.node(1).is_valid());
 }
 
-TEST_CASE("One that is not there when it is attached serves as soon as it answers")
+TEST_CASE("A server that is unreachable when it is attached is used as soon as it responds")
 {
     auto cluster = managed_cluster();
     cluster.detach(1);
@@ -118,7 +118,7 @@ TEST_CASE("One that is not there when it is attached serves as soon as it answer
     CHECK(cluster.node(1).is_valid());
 }
 
-TEST_CASE("The place of a detached primary stays empty")
+TEST_CASE("Detaching the primary leaves the cluster without a primary")
 {
     auto cluster = managed_cluster();
     CHECK(cluster.detach(0).empty());
@@ -191,7 +191,7 @@ TEST_CASE("The place of a detached primary stays empty")
 
 TEST_CASE("Logical replication: no subscriber is written to in the place of a detached publisher")
 {
-    managed cluster(with_mode(config::clustering_mode::logical_replication));
+    managed_world cluster(with_mode(config::clustering_mode::logical_replication));
     cluster.see_all({answers(0, false, 1, 3), answers(1, false, 5, 2), answers(2, false, 1, 1)});
     REQUIRE(cluster.view().primary == 0);
     cluster.detach(0);
@@ -204,7 +204,7 @@ TEST_CASE("Logical replication: no subscriber is written to in the place of a de
     CHECK(cluster.view().primary == 0);
 }
 
-TEST_CASE("A flagged primary that is detached leaves nobody to write to")
+TEST_CASE("Detaching an ALWAYS_PRIMARY node leaves no writable node")
 {
     auto config = three_nodes();
     config.nodes[0].always_primary = true;
@@ -218,7 +218,7 @@ TEST_CASE("A flagged primary that is detached leaves nobody to write to")
 
 TEST_CASE("Raw mode: the next server takes over from a detached main node, which can come back")
 {
-    managed cluster(with_mode(config::clustering_mode::raw));
+    managed_world cluster(with_mode(config::clustering_mode::raw));
     cluster.see_all({primary(0), primary(1), primary(2)});
     CHECK(cluster.attach(0) ==
           "invalid failback request, node id : 0 status: [1] not valid for failback");
@@ -228,14 +228,14 @@ TEST_CASE("Raw mode: the next server takes over from a detached main node, which
     CHECK(cluster.view().primary == 0);
     CHECK(cluster.node(1).is_valid());
 
-    SECTION("one that was lost is attached again, too")
+    SECTION("a main node that failed can be attached too")
     {
         cluster.see_all({absent(0), primary(0)});
         CHECK(cluster.node(0).why_down == down_reason::replaced);
         CHECK(cluster.attach(0).empty());
         CHECK(cluster.view().primary == 0);
     }
-    SECTION("and while all are lost, the administrator says whose data count")
+    SECTION("if all nodes have failed, attaching one makes it the main node")
     {
         cluster.see_all({absent(2), absent(1), absent(0), primary(2)});
         CHECK(cluster.view().primary == -1);
@@ -244,12 +244,12 @@ TEST_CASE("Raw mode: the next server takes over from a detached main node, which
     }
 }
 
-TEST_CASE("What can't be detached or attached is refused in Pgpool-II's words")
+TEST_CASE("Invalid detach and attach requests are refused with Pgpool-II's messages")
 {
     auto config = three_nodes();
     config.nodes[1].disallow_failover = true;
     config.nodes[2].is_configured = false;
-    managed cluster(config);
+    managed_world cluster(config);
     cluster.see_all({primary(0), standby(1)});
     const auto epoch = cluster.view().epoch;
     CHECK(cluster.detach(3) == "invalid degenerate backend request, node id: 3 is out of range. "
@@ -267,14 +267,14 @@ TEST_CASE("What can't be detached or attached is refused in Pgpool-II's words")
     CHECK(cluster.attach(2) ==
           "invalid failback request, node id : 2 status: [0] not valid for failback");
     CHECK(cluster.drain(1) == cluster.detach(1));
-    CHECK(cluster.attach(0).empty());  // it is there already
+    CHECK(cluster.attach(0).empty());  // the node is already attached
     CHECK(cluster.view().epoch == epoch);
     CHECK(cluster.detach(0).empty());
     CHECK(cluster.detach(0) == "invalid degenerate backend request, node id : 0 status: [3] is not "
                                "valid for failover");
 }
 
-TEST_CASE("A server that is drained lets nobody in, and those who are in go on")
+TEST_CASE("A draining server accepts no new sessions, and keeps its existing ones")
 {
     auto cluster = managed_cluster();
     CHECK(cluster.drain(1).empty());
@@ -295,13 +295,13 @@ TEST_CASE("A server that is drained lets nobody in, and those who are in go on")
     CHECK_FALSE(cluster.node(1).is_closed);
 }
 
-// What the status file has kept.
+// The following tests start from a status file.
 
 using enum remembered_status;
 
-TEST_CASE("A server that was detached stays so over a restart")
+TEST_CASE("A detached server stays detached after a restart")
 {
-    managed cluster(three_nodes(), {usable, detached});
+    managed_world cluster(three_nodes(), {usable, detached});
     CHECK(cluster.node(1).why_down == down_reason::administrator);
     CHECK(cluster.log() == lines{"reading status file: 1 th backend is set to down status"});
     cluster.see_all({primary(0), receiving(1), standby(2)});
@@ -310,9 +310,9 @@ TEST_CASE("A server that was detached stays so over a restart")
     CHECK(cluster.node(1).is_valid());
 }
 
-TEST_CASE("So does a primary, and its place stays empty")
+TEST_CASE("A detached primary stays detached after a restart, and is not replaced")
 {
-    managed cluster(three_nodes(), {detached, usable, usable});
+    managed_world cluster(three_nodes(), {detached, usable, usable});
     const auto others = GENERATE(as<observation>{}, standby(1), primary(1));
     cluster.see_all({primary(0), others, standby(2)});
     CHECK(cluster.view().primary == -1);
@@ -328,16 +328,16 @@ TEST_CASE("So does a primary, and its place stays empty")
     }
 }
 
-TEST_CASE("One that could not be reached serves again as soon as it answers")
+TEST_CASE("A server that was unreachable before a restart is reattached as soon as it responds")
 {
-    managed cluster(three_nodes(), {unreachable, usable, unreachable});
+    managed_world cluster(three_nodes(), {unreachable, usable, unreachable});
     CHECK(cluster.node(0).why_down == down_reason::unreachable);
     cluster.see_all({standby(1), standby(2), primary(0)});
     CHECK(cluster.view().primary == 0);
     CHECK(cluster.node(2).is_valid());
 }
 
-TEST_CASE("A bare down stays down, unless the state file shows that pgtorii wrote it")
+TEST_CASE("A node marked down without a reason stays down, unless pgtorii itself wrote that status")
 {
     const auto state_after = [](cluster_record record) {
         take_statuses(record, {usable, down, usable}, three_nodes());
@@ -354,17 +354,17 @@ TEST_CASE("A bare down stays down, unless the state file shows that pgtorii wrot
 
 TEST_CASE("A standby that was rejoining serves when it streams from the primary")
 {
-    managed cluster(three_nodes(), {usable, rejoining, usable});
+    managed_world cluster(three_nodes(), {usable, rejoining, usable});
     cluster.see(receiving(1));
-    CHECK(cluster.node(1).why_down == down_reason::remembered);  // from whom?
+    CHECK(cluster.node(1).why_down == down_reason::remembered);  // no primary is known yet
     cluster.see_all({standby(2), primary(0)});
     CHECK(cluster.node(1).is_valid());
     CHECK(cluster.log().back() == "node 1 (server1:5432) is up");
 }
 
-TEST_CASE("One that streams from nobody, or elsewhere, has to be attached")
+TEST_CASE("A rejoining standby that does not stream from the primary must be attached manually")
 {
-    managed cluster(three_nodes(), {usable, rejoining, usable});
+    managed_world cluster(three_nodes(), {usable, rejoining, usable});
     auto seen = GENERATE(as<observation>{}, cut_off(1), receiving(1, 2), primary(1));
     cluster.see_all({primary(0), absent(1), standby(2), seen});
     CHECK(cluster.view().primary == 0);
@@ -374,9 +374,9 @@ TEST_CASE("One that streams from nobody, or elsewhere, has to be attached")
     CHECK(cluster.node(1).is_valid());
 }
 
-TEST_CASE("A primary that the file calls down for an unknown reason may have a successor")
+TEST_CASE("A primary that the status file marks down without a reason may have a successor")
 {
-    managed cluster(three_nodes(), {down, usable, usable});
+    managed_world cluster(three_nodes(), {down, usable, usable});
     cluster.see_all({primary(0), standby(2)});
     SECTION("while not all others have been seen")
     {
@@ -384,37 +384,37 @@ TEST_CASE("A primary that the file calls down for an unknown reason may have a s
         cluster.pass(1h);
         cluster.see(primary(0));
         CHECK(cluster.view().primary == -1);
-        SECTION("and has it")
+        SECTION("a successor is found")
         {
             cluster.see(primary(1, 2));
             CHECK(cluster.view().primary == 1);
         }
-        SECTION("unless an administrator knows better")
+        SECTION("an administrator attaches the old primary")
         {
             cluster.attach(0);
             CHECK(cluster.view().primary == 0);
         }
     }
-    SECTION("and has none when all others are standbys")
+    SECTION("it stays the primary if all other servers are standbys")
     {
         cluster.see(standby(1));
         CHECK(cluster.view().primary == 0);
     }
 }
 
-TEST_CASE("A node that must not fail over was never down, whatever the file says")
+TEST_CASE("The status file cannot mark a DISALLOW_TO_FAILOVER node down")
 {
     auto config = three_nodes();
     config.nodes[0].disallow_failover = true;
     const auto status = GENERATE(down, unreachable);
-    managed cluster(config, {status, usable});
+    managed_world cluster(config, {status, usable});
     CHECK(cluster.node(0).is_valid());
     CHECK(cluster.log().empty());
 }
 
 TEST_CASE("Raw mode: a main node that was replaced before a restart stays so")
 {
-    managed cluster(with_mode(config::clustering_mode::raw), {down, usable, usable});
+    managed_world cluster(with_mode(config::clustering_mode::raw), {down, usable, usable});
     cluster.see_all({primary(0), primary(1)});
     CHECK(cluster.view().primary == 1);
     CHECK(cluster.node(0).why_down == down_reason::replaced);

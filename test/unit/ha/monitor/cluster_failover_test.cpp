@@ -2,7 +2,7 @@
 
 #include <catch2/catch.hpp>
 
-// What failovers tell cluster_state, and what it keeps away for their sake.
+// Tests how failovers change cluster_state, and which nodes stay detached afterward.
 
 using namespace pgtorii;
 using namespace pgtorii::ha;
@@ -31,7 +31,7 @@ bool serves(const world& cluster, int node)
 
 }  // namespace
 
-TEST_CASE("A standby that was lost stays away until it is attached")
+TEST_CASE("A failed standby stays detached until it is attached")
 {
     auto config = three_nodes();
     config.keeps_lost_away = true;
@@ -41,7 +41,7 @@ TEST_CASE("A standby that was lost stays away until it is attached")
     CHECK_FALSE(cluster.ask(admin_request::kind::attach, 1).has_value());
     CHECK(serves(cluster, 1));
 
-    SECTION("but a primary is back as soon as it answers, if nobody has taken its place")
+    SECTION("a primary is reattached as soon as it responds, unless it was replaced")
     {
         cluster.see(absent(0));
         CHECK(cluster.view().primary == -1);
@@ -50,7 +50,7 @@ TEST_CASE("A standby that was lost stays away until it is attached")
     }
 }
 
-TEST_CASE("auto_failback attaches a standby when it streams, and one that comes and goes later")
+TEST_CASE("auto_failback attaches a standby when it streams, and delays a flapping one")
 {
     auto config = three_nodes();
     config.keeps_lost_away = config.has_auto_failback = true;
@@ -76,7 +76,7 @@ TEST_CASE("auto_failback attaches a standby when it streams, and one that comes 
     CHECK(serves(cluster, 1));
 }
 
-TEST_CASE("A switchover holds transactions back, and no others")
+TEST_CASE("A switchover holds back new transactions without marking the primary down")
 {
     auto cluster = streaming_cluster();
     auto record = cluster.state.decided();
@@ -113,7 +113,7 @@ TEST_CASE("Several servers behind one address are known by their start times")
           std::vector<std::string>{"node 1 (server1:5432) is the address of several servers"});
 }
 
-TEST_CASE("A standby that does not follow the new primary is astray")
+TEST_CASE("A standby that does not follow the new primary is marked as being on an old timeline")
 {
     auto cluster = streaming_cluster();
     cluster.see_all({absent(0), primary(1, 2)});

@@ -1,4 +1,4 @@
-// Health checks beside looks at roles: which of them says what of a server.
+// Tests how health checks and replication checks together determine the status of a server.
 
 #include "ha/monitor/cluster_state.hpp"
 
@@ -31,7 +31,7 @@ observation reported(observation seen)
 
 }  // namespace
 
-TEST_CASE("Without a health check nothing is checked, and looks at roles tell who is there")
+TEST_CASE("Without health checks, the replication check detects a failed server")
 {
     world cluster;
     cluster.see_all({primary(0), standby(1), standby(2)});
@@ -41,7 +41,7 @@ TEST_CASE("Without a health check nothing is checked, and looks at roles tell wh
     CHECK(cluster.node(1).status == node_status::down);
 }
 
-TEST_CASE("With a health check a look at the role says nothing of a server's life")
+TEST_CASE("With health checks, a failed replication check does not mark a server down")
 {
     auto cluster = checked_cluster();
     CHECK(*cluster.state.pause_until_next_look(1) == 10s);
@@ -49,9 +49,9 @@ TEST_CASE("With a health check a look at the role says nothing of a server's lif
     cluster.see(absent(1));
     CHECK(cluster.node(1).is_valid());
     CHECK(cluster.node(1).answers);
-    CHECK(*cluster.state.pause_until_next_check(1) == 0s);  // but it is checked at once
+    CHECK(*cluster.state.pause_until_next_check(1) == 0s);  // a health check is due at once
 
-    SECTION("the check finds it: it is well, and yet tells no role")
+    SECTION("the health check succeeds while the replication check keeps failing")
     {
         cluster.check(standby(1));
         CHECK(*cluster.state.pause_until_next_check(1) == 20s);
@@ -63,7 +63,7 @@ TEST_CASE("With a health check a look at the role says nothing of a server's lif
         CHECK(cluster.log() == lines{"replication check failed on node 1 (server1:5432)"});
         CHECK(cluster.node(1).is_valid());
     }
-    SECTION("the check finds nobody either")
+    SECTION("the health check fails too")
     {
         cluster.check(absent(1));
         CHECK(cluster.node(1).status == node_status::down);
@@ -73,7 +73,8 @@ TEST_CASE("With a health check a look at the role says nothing of a server's lif
     }
 }
 
-TEST_CASE("A lost server is back when both kinds of looks have found it")
+TEST_CASE(
+    "A failed server is reattached when both the replication check and the health check succeed")
 {
     auto cluster = checked_cluster();
     cluster.check(absent(1));
@@ -90,7 +91,7 @@ TEST_CASE("A lost server is back when both kinds of looks have found it")
     CHECK_FALSE(cluster.state.skips_check(1));
     CHECK(*cluster.state.pause_until_next_check(1) == 0s);
 
-    SECTION("and not before")
+    SECTION("it stays down while the health check fails")
     {
         cluster.check(absent(1));
         CHECK(cluster.node(1).status == node_status::down);
@@ -115,11 +116,11 @@ TEST_CASE("Health checks are retried as configured")
     cluster.check(absent(1));
     CHECK(*cluster.state.pause_until_next_check(1) == 3s);
     cluster.see(absent(1));
-    CHECK(*cluster.state.pause_until_next_check(1) == 3s);  // it is under suspicion already
+    CHECK(*cluster.state.pause_until_next_check(1) == 3s);  // a retry is already scheduled
     cluster.check(absent(1));
     CHECK(cluster.node(1).is_valid());
 
-    SECTION("the third failure in a row is the end")
+    SECTION("the third consecutive failure marks the server down")
     {
         cluster.check(absent(1));
         CHECK(cluster.node(1).status == node_status::down);
@@ -139,7 +140,7 @@ TEST_CASE("Health checks are retried as configured")
         cluster.check(absent(1));
         CHECK(cluster.node(1).is_valid());
     }
-    SECTION("what a session has seen makes one enough")
+    SECTION("one failure suffices after a session has reported an error")
     {
         cluster.check(standby(1));
         cluster.check(reported(absent(1)));
@@ -164,7 +165,7 @@ TEST_CASE("A server that refuses a health check is alive, but a rejected login c
     CHECK(cluster.state.evidence().servers[1].health_rejection->sqlstate == sqlstate);
 }
 
-TEST_CASE("Whichever look is newer says whether a server is closed")
+TEST_CASE("The latest check of either kind decides whether a server rejects connections")
 {
     auto cluster = checked_cluster();
     cluster.check(refused(1, "57P03"));
@@ -178,7 +179,7 @@ TEST_CASE("Whichever look is newer says whether a server is closed")
     CHECK_FALSE(cluster.node(1).is_closed);
 }
 
-TEST_CASE("A user who can't look at roles is told apart from a health check that fails")
+TEST_CASE("A rejected login of the replication check is not a failed health check")
 {
     auto cluster = checked_cluster();
     cluster.see(refused(2, "28P01"));
@@ -188,7 +189,7 @@ TEST_CASE("A user who can't look at roles is told apart from a health check that
     CHECK(cluster.node(2).answers);
 }
 
-TEST_CASE("A primary that a health check has lost makes room for its successor")
+TEST_CASE("A primary that fails its health check can be replaced")
 {
     auto cluster = checked_cluster();
     cluster.check(absent(0));
@@ -212,27 +213,27 @@ TEST_CASE("A node that must not fail over is checked, counted and never down")
     CHECK(cluster.state.statistics(2).fail_count == 3);
 }
 
-TEST_CASE("In raw mode a server that doesn't know the checks' users comes back all the same")
+TEST_CASE("In raw mode a server is reattached even if it rejects the users of the checks")
 {
     auto config = three_nodes();
     config.mode = config::clustering_mode::raw;
     const bool is_checked = GENERATE(true, false);
     world cluster(is_checked ? with_health_check(config) : config);
-    const auto look = [&](const observation& seen) {
+    const auto probe_both = [&](const observation& seen) {
         cluster.see(seen);
         if (is_checked) cluster.check(seen);
     };
-    look(refused(0, "28000"));
+    probe_both(refused(0, "28000"));
     CHECK(cluster.view().primary == 0);
-    look(absent(0));
+    probe_both(absent(0));
     CHECK(cluster.view().primary == -1);
-    look(refused(0, "57P03"));
+    probe_both(refused(0, "57P03"));
     CHECK(cluster.view().primary == -1);
-    look(refused(0, "28000"));
+    probe_both(refused(0, "28000"));
     CHECK(cluster.view().primary == 0);
 }
 
-TEST_CASE("A reload begins and ends health checks")
+TEST_CASE("A reload enables and disables health checks")
 {
     world cluster;
     cluster.see_all({primary(0), standby(1), absent(2)});
@@ -240,11 +241,11 @@ TEST_CASE("A reload begins and ends health checks")
     CHECK(*cluster.state.pause_until_next_check(1) == 20s);
     cluster.see(standby(2));
     CHECK(cluster.node(2).status == node_status::down);
-    SECTION("a lost server has to pass its first one")
+    SECTION("a failed server must pass its first health check")
     {
         cluster.check(standby(2));
     }
-    SECTION("or needs none, when they are off again")
+    SECTION("a failed server needs no health check once they are disabled again")
     {
         cluster.state.on_configuration(three_nodes(), cluster.at());
         CHECK_FALSE(cluster.state.pause_until_next_check(2));
@@ -253,7 +254,8 @@ TEST_CASE("A reload begins and ends health checks")
     CHECK(cluster.node(2).status == node_status::up);
 }
 
-TEST_CASE("A lost host was alive at its last answer, and an ended server until it was missed")
+TEST_CASE("A lost host counts as alive until its last reply, and a stopped server until its first "
+          "refusal")
 {
     auto cluster = checked_cluster();
     const auto alive_at = [&] { return cluster.state.evidence().servers[1].progress.alive_at; };

@@ -4,7 +4,7 @@
 
 using pgtorii::ha::calls_down;
 
-TEST_CASE("A line of a node id, a tab and \"down\" calls that node down")
+TEST_CASE("A line with a node ID, a tab and \"down\" marks that node down")
 {
     CHECK(calls_down("1\tdown\n", 1));
     CHECK(calls_down("0\talready_down\n1\tdown", 1));
@@ -12,7 +12,7 @@ TEST_CASE("A line of a node id, a tab and \"down\" calls that node down")
     CHECK(calls_down("1\tup\n1\tdown\n", 1));
 }
 
-TEST_CASE("All other lines call nobody down")
+TEST_CASE("Lines for other nodes and malformed lines do not mark a node down")
 {
     const char* const text =
         GENERATE("", "\n\n", "0\tdown\n", "10\tdown\n", "1\talready_down\n", "1\tdowned\n", "1\n",

@@ -29,7 +29,7 @@ TEST_CASE("WAL writes hang only if WAL that must be flushed stays unflushed")
     CHECK(reported_at(0, true, 0) == -1);
 }
 
-TEST_CASE("A failed test write stands while the server has no connection left")
+TEST_CASE("A test write stays failed while the server has no free connection")
 {
     write_health health;
     observation seen;

@@ -23,16 +23,16 @@ member_handshake::nonce nonce_of(char letter)
     return made;
 }
 
-/// Member 1 calls member 2.
-struct greeting {
+/// A handshake in which watchdog node 1 connects to node 2.
+struct handshake_pair {
     member_handshake caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'));
     member_handshake listener =
         member_handshake::of_listener(members_key, 2, {0, 1, 2}, nonce_of('b'));
     std::string to_caller;
     std::string to_listener;
-    /// What happens to each message on its way; the first has the number 0.
-    std::function<void(int, std::string&)> on_way = [](int, std::string&) {};
-    std::size_t part_bytes = 1000;  // so many arrive at a time
+    /// Can alter each message in transit. Messages are numbered from 0.
+    std::function<void(int, std::string&)> in_transit = [](int, std::string&) {};
+    std::size_t part_bytes = 1000;  // the number of bytes that arrive at a time
     int message_count = 0;
     int caller_id = 1;
 
@@ -43,17 +43,17 @@ struct greeting {
     }
     bool pass(member_handshake& from, member_handshake& to, std::string& input)
     {
-        auto said = from.take_output();
-        if (said.empty()) return false;
-        CHECK(said.size() <= member_handshake::message_bytes_max);
-        on_way(message_count++, said);
-        for (std::size_t done = 0; done < said.size(); done += part_bytes) {
-            input += said.substr(done, part_bytes);
+        auto sent = from.take_output();
+        if (sent.empty()) return false;
+        CHECK(sent.size() <= member_handshake::message_bytes_max);
+        in_transit(message_count++, sent);
+        for (std::size_t done = 0; done < sent.size(); done += part_bytes) {
+            input += sent.substr(done, part_bytes);
             to.take(input);
         }
         return true;
     }
-    bool is_proven() const
+    bool both_authenticated() const
     {
         return caller.present() == handshake_state::proven &&
                listener.present() == handshake_state::proven;
@@ -72,41 +72,41 @@ std::string plain_text(const std::vector<std::byte>& bytes)
 
 }  // namespace
 
-TEST_CASE("Members prove themselves to each other, in however many parts their words arrive")
+TEST_CASE("Watchdog nodes authenticate each other however their messages are split")
 {
     for (std::size_t part_bytes = 1; part_bytes <= 64; ++part_bytes) {
-        greeting talk;
-        talk.part_bytes = part_bytes;
-        talk.play();
-        REQUIRE(talk.is_proven());
-        CHECK(talk.message_count == 4);
-        CHECK(talk.listener.peer() == 1);
-        CHECK(talk.to_caller.empty());
-        CHECK(talk.to_listener.empty());
+        handshake_pair handshake;
+        handshake.part_bytes = part_bytes;
+        handshake.play();
+        REQUIRE(handshake.both_authenticated());
+        CHECK(handshake.message_count == 4);
+        CHECK(handshake.listener.peer() == 1);
+        CHECK(handshake.to_caller.empty());
+        CHECK(handshake.to_listener.empty());
 
         std::string line;
-        talk.caller.sealer().seal(plain_bytes("question"), line);
-        CHECK(plain_text(**talk.listener.opener().open(line)) == "question");
-        talk.listener.sealer().seal(plain_bytes("answer"), line);
-        CHECK(plain_text(**talk.caller.opener().open(line)) == "answer");
+        handshake.caller.sealer().seal(plain_bytes("question"), line);
+        CHECK(plain_text(**handshake.listener.opener().open(line)) == "question");
+        handshake.listener.sealer().seal(plain_bytes("answer"), line);
+        CHECK(plain_text(**handshake.caller.opener().open(line)) == "answer");
     }
 }
 
-TEST_CASE("A handshake that breaks off anywhere proves nobody to who waits")
+TEST_CASE("A truncated handshake message authenticates no peer")
 {
     for (int step = 0; step < 4; ++step) {
         for (std::size_t length = 0; length < 38; ++length) {
-            greeting talk;
+            handshake_pair handshake;
             bool is_cut = false;
-            talk.on_way = [&](int number, std::string& said) {
-                if (number != step || length >= said.size()) return;
-                said.resize(length);
+            handshake.in_transit = [&](int number, std::string& sent) {
+                if (number != step || length >= sent.size()) return;
+                sent.resize(length);
                 is_cut = true;
             };
-            talk.play();
-            CHECK(talk.is_proven() == !is_cut);
-            const auto& who_waits = step % 2 == 0 ? talk.listener : talk.caller;
-            if (is_cut) CHECK(who_waits.present() == handshake_state::talks);
+            handshake.play();
+            CHECK(handshake.both_authenticated() == !is_cut);
+            const auto& receiver = step % 2 == 0 ? handshake.listener : handshake.caller;
+            if (is_cut) CHECK(receiver.present() == handshake_state::talks);
         }
     }
 }
@@ -115,140 +115,143 @@ TEST_CASE("A handshake with any bit changed on its way fails")
 {
     for (int step = 0; step < 4; ++step) {
         for (std::size_t bit = 0; bit < 38 * 8; ++bit) {
-            greeting talk;
+            handshake_pair handshake;
             bool is_changed = false;
-            talk.on_way = [&](int number, std::string& said) {
-                if (number != step || bit / 8 >= said.size()) return;
-                said[bit / 8] = static_cast<char>(said[bit / 8] ^ (1 << (bit % 8)));
+            handshake.in_transit = [&](int number, std::string& sent) {
+                if (number != step || bit / 8 >= sent.size()) return;
+                sent[bit / 8] = static_cast<char>(sent[bit / 8] ^ (1 << (bit % 8)));
                 is_changed = true;
             };
-            talk.play();
+            handshake.play();
             CAPTURE(step, bit);
-            CHECK(talk.is_proven() == !is_changed);
+            CHECK(handshake.both_authenticated() == !is_changed);
             if (is_changed)
-                CHECK((talk.caller.present() == handshake_state::refused ||
-                       talk.listener.present() == handshake_state::refused));
+                CHECK((handshake.caller.present() == handshake_state::refused ||
+                       handshake.listener.present() == handshake_state::refused));
         }
     }
 }
 
-TEST_CASE("Both ends say why they refuse each other")
+TEST_CASE("Both ends of a failed handshake report the reason")
 {
-    greeting talk;
-    std::string here;
-    std::string there;
+    handshake_pair handshake;
+    std::string listener_cause;
+    std::string caller_cause;
     SECTION("another key")
     {
-        talk.listener = member_handshake::of_listener(other_key, 2, {1, 2}, nonce_of('b'));
-        here = there = "wd_authkey does not match";
+        handshake.listener = member_handshake::of_listener(other_key, 2, {1, 2}, nonce_of('b'));
+        listener_cause = caller_cause = "wd_authkey does not match";
     }
     SECTION("no key at one end")
     {
         const auto no_key = member_key_of(config::secret{});
-        talk.caller = member_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
-        here = there = "wd_authkey does not match";
+        handshake.caller = member_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
+        listener_cause = caller_cause = "wd_authkey does not match";
     }
-    SECTION("another member than expected")
+    SECTION("another node than expected")
     {
-        talk.listener = member_handshake::of_listener(members_key, 3, {1, 2, 3}, nonce_of('b'));
-        here = "remote node expects watchdog node 2 at this address, but this is node 3";
-        there = "remote node is not watchdog node 2";
+        handshake.listener =
+            member_handshake::of_listener(members_key, 3, {1, 2, 3}, nonce_of('b'));
+        listener_cause = "remote node expects watchdog node 2 at this address, but this is node 3";
+        caller_cause = "remote node is not watchdog node 2";
     }
-    SECTION("one that has called itself")
+    SECTION("a node that has connected to itself")
     {
-        talk.listener = member_handshake::of_listener(members_key, 1, {1, 2}, nonce_of('b'));
-        here = "remote node expects watchdog node 2 at this address, but this is node 1";
-        there = "remote node is not watchdog node 2";
+        handshake.listener = member_handshake::of_listener(members_key, 1, {1, 2}, nonce_of('b'));
+        listener_cause = "remote node expects watchdog node 2 at this address, but this is node 1";
+        caller_cause = "remote node is not watchdog node 2";
     }
-    SECTION("two with the same id")
+    SECTION("two nodes with the same ID")
     {
-        talk.caller = member_handshake::of_caller(members_key, 2, 1, nonce_of('a'));
-        talk.caller_id = 2;
-        talk.on_way = [](int number, std::string& said) {
-            if (number == 0) said[7] = 2;  // its configuration has the ids the other way round
+        handshake.caller = member_handshake::of_caller(members_key, 2, 1, nonce_of('a'));
+        handshake.caller_id = 2;
+        handshake.in_transit = [](int number, std::string& sent) {
+            if (number == 0) sent[7] = 2;  // its configuration has the ids the other way round
         };
-        here = "remote node has the same pgpool_node_id 2 as this node";
-        there = "remote node has the same pgpool_node_id 2 as this node";
+        listener_cause = "remote node has the same pgpool_node_id 2 as this node";
+        caller_cause = "remote node has the same pgpool_node_id 2 as this node";
     }
-    SECTION("an unknown one")
+    SECTION("an unknown node")
     {
-        talk.listener = member_handshake::of_listener(members_key, 2, {0, 2}, nonce_of('b'));
-        here = "remote node has pgpool_node_id 1, which is not configured on this node";
-        there = "watchdog node 1 is not configured on the remote node";
+        handshake.listener = member_handshake::of_listener(members_key, 2, {0, 2}, nonce_of('b'));
+        listener_cause = "remote node has pgpool_node_id 1, which is not configured on this node";
+        caller_cause = "watchdog node 1 is not configured on the remote node";
     }
     SECTION("another version")
     {
-        talk.on_way = [](int number, std::string& said) {
-            if (number == 0) said[4] = 7;
-            if (number == 1) said[4] = 7;  // as that version answers
+        handshake.in_transit = [](int number, std::string& sent) {
+            if (number == 0) sent[4] = 7;
+            if (number == 1) sent[4] = 7;  // as that version answers
         };
-        here = there = "watchdog protocol version is 7 on the remote node, but 1 on this node";
+        listener_cause = caller_cause =
+            "watchdog protocol version is 7 on the remote node, but 1 on this node";
     }
     SECTION("TLS at the caller alone")
     {
-        talk.caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
-        here = "wd_ssl differs: remote node has on, this node has off";
-        there = "wd_ssl differs: remote node has off, this node has on";
+        handshake.caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
+        listener_cause = "wd_ssl differs: remote node has on, this node has off";
+        caller_cause = "wd_ssl differs: remote node has off, this node has on";
     }
     SECTION("TLS at the listener alone")
     {
-        talk.listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
-        here = "wd_ssl differs: remote node has off, this node has on";
-        there = "wd_ssl differs: remote node has on, this node has off";
+        handshake.listener =
+            member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
+        listener_cause = "wd_ssl differs: remote node has off, this node has on";
+        caller_cause = "wd_ssl differs: remote node has on, this node has off";
     }
-    talk.play();
-    CHECK(talk.listener.present() == handshake_state::refused);
-    CHECK(talk.caller.present() == handshake_state::refused);
-    CHECK(talk.listener.peer() == talk.caller_id);
-    CHECK(talk.listener.cause() == here);
-    CHECK(talk.caller.cause() == there);
+    handshake.play();
+    CHECK(handshake.listener.present() == handshake_state::refused);
+    CHECK(handshake.caller.present() == handshake_state::refused);
+    CHECK(handshake.listener.peer() == handshake.caller_id);
+    CHECK(handshake.listener.cause() == listener_cause);
+    CHECK(handshake.caller.cause() == caller_cause);
 }
 
-TEST_CASE("With TLS the same is said inside of it, by members whose certificates name them")
+TEST_CASE("With TLS the handshake continues encrypted, and each certificate must match its node")
 {
     const bool is_wrong_at_caller = GENERATE(false, true);
     const bool is_wrong_at_listener = GENERATE(false, true);
     CAPTURE(is_wrong_at_caller, is_wrong_at_listener);
-    greeting talk;
-    talk.caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
-    talk.listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
-    talk.play();
-    REQUIRE(talk.caller.present() == handshake_state::encrypts);
-    REQUIRE(talk.listener.present() == handshake_state::encrypts);
-    CHECK(talk.message_count == 2);
-    const auto doubt_of = [](int expected, bool is_wrong) {
+    handshake_pair handshake;
+    handshake.caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
+    handshake.listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
+    handshake.play();
+    REQUIRE(handshake.caller.present() == handshake_state::encrypts);
+    REQUIRE(handshake.listener.present() == handshake_state::encrypts);
+    CHECK(handshake.message_count == 2);
+    const auto verifier_for = [](int expected, bool is_wrong) {
         return [=](int member) {
             CHECK(member == expected);
             return std::string{is_wrong ? "its certificate is another one's" : ""};
         };
     };
-    talk.listener.on_encrypted(doubt_of(1, is_wrong_at_caller));
-    talk.caller.on_encrypted(doubt_of(2, is_wrong_at_listener));
-    talk.play();
-    CHECK(talk.is_proven() == (!is_wrong_at_caller && !is_wrong_at_listener));
+    handshake.listener.on_encrypted(verifier_for(1, is_wrong_at_caller));
+    handshake.caller.on_encrypted(verifier_for(2, is_wrong_at_listener));
+    handshake.play();
+    CHECK(handshake.both_authenticated() == (!is_wrong_at_caller && !is_wrong_at_listener));
     if (is_wrong_at_listener)
-        CHECK(talk.caller.cause() == "its certificate is another one's");
+        CHECK(handshake.caller.cause() == "its certificate is another one's");
     else if (is_wrong_at_caller)
-        CHECK(talk.listener.cause() == "its certificate is another one's");
+        CHECK(handshake.listener.cause() == "its certificate is another one's");
 }
 
 TEST_CASE("With an empty key on both sides the handshake is the same")
 {
     const auto no_key = member_key_of(config::secret{});
-    greeting talk;
-    talk.caller = member_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
-    talk.listener = member_handshake::of_listener(no_key, 2, {1, 2}, nonce_of('b'));
-    talk.play();
-    CHECK(talk.is_proven());
+    handshake_pair handshake;
+    handshake.caller = member_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
+    handshake.listener = member_handshake::of_listener(no_key, 2, {1, 2}, nonce_of('b'));
+    handshake.play();
+    CHECK(handshake.both_authenticated());
 }
 
-TEST_CASE("What was said in one handshake proves nothing in another")
+TEST_CASE("Replayed handshake messages are rejected")
 {
     std::vector<std::string> recorded;
-    greeting first;
-    first.on_way = [&](int, std::string& said) { recorded.push_back(said); };
+    handshake_pair first;
+    first.in_transit = [&](int, std::string& sent) { recorded.push_back(sent); };
     first.play();
-    REQUIRE(first.is_proven());
+    REQUIRE(first.both_authenticated());
     SECTION("to a listener")
     {
         auto listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('c'));
@@ -263,7 +266,7 @@ TEST_CASE("What was said in one handshake proves nothing in another")
         caller.take(recorded[3]);
         CHECK(caller.present() == handshake_state::refused);
     }
-    SECTION("one's own words are no answer")
+    SECTION("reflected to their sender")
     {
         auto caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('c'));
         auto hello = caller.take_output();
@@ -272,9 +275,9 @@ TEST_CASE("What was said in one handshake proves nothing in another")
     }
 }
 
-TEST_CASE("A stranger can't have a member answer its own challenge")
+TEST_CASE("An attacker cannot make a watchdog node answer its own challenge")
 {
-    // Member 1 calls the stranger, who calls member 1 back as member 2, and hands all over.
+    // Node 1 connects to the attacker, who connects back as node 2 and relays all messages.
     auto caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'));
     auto listener = member_handshake::of_listener(members_key, 1, {1, 2}, nonce_of('b'));
     auto hello = caller.take_output();
@@ -289,25 +292,25 @@ TEST_CASE("A stranger can't have a member answer its own challenge")
     CHECK(caller.present() == handshake_state::talks);
 }
 
-TEST_CASE("Who speaks another protocol is refused at once, and gets no answer")
+TEST_CASE("A peer that uses another protocol is rejected at once, without a reply")
 {
     const std::string input =
         GENERATE(as<std::string>{}, "GET / HTTP/1.1\r\n", "p", std::string(1, '\0'),
                  std::string("pgt\xff"), std::string("\0\0\0\x08\x04\xd2\x16\x2f", 8));
-    auto said = input;
+    auto sent = input;
     auto listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'));
-    listener.take(said);
+    listener.take(sent);
     const bool may_become_a_hello = input == "p";
     CHECK((listener.present() == handshake_state::refused) == !may_become_a_hello);
     CHECK(listener.take_output().empty());
 }
 
-TEST_CASE("Random bytes prove nothing")
+TEST_CASE("Random bytes never complete a handshake")
 {
     std::minstd_rand random{1};
     for (int round = 0; round < 2000; ++round) {
-        greeting talk;
-        auto& victim = round % 2 == 0 ? talk.caller : talk.listener;
+        handshake_pair handshake;
+        auto& victim = round % 2 == 0 ? handshake.caller : handshake.listener;
         auto input = round % 4 < 2 ? std::string("pgtM\x01") : std::string();
         input += "hcpwr"[random() % 5];
         for (std::size_t left = random() % 64; left > 0; --left)
@@ -317,7 +320,7 @@ TEST_CASE("Random bytes prove nothing")
     }
 }
 
-TEST_CASE("Sealed messages arrive in order, unaltered and once, or the connection ends")
+TEST_CASE("Signed messages arrive in order, unaltered and once, or the connection ends")
 {
     message_sealer sealer{members_key};
     message_opener opener{members_key};
@@ -340,9 +343,9 @@ TEST_CASE("Sealed messages arrive in order, unaltered and once, or the connectio
     }
     SECTION("altered anywhere")
     {
-        for (std::size_t place = 0; place < first.size(); ++place) {
+        for (std::size_t offset = 0; offset < first.size(); ++offset) {
             auto input = first;
-            input[place] = static_cast<char>(input[place] ^ 0x10);
+            input[offset] = static_cast<char>(input[offset] ^ 0x10);
             input.resize(100 + member_message::bytes_max);  // enough for a length that has grown
             message_opener fresh{members_key};
             CHECK(fresh.open(input).has_error());
@@ -363,12 +366,12 @@ TEST_CASE("Sealed messages arrive in order, unaltered and once, or the connectio
         message_opener other{other_key};
         CHECK(other.open(first).has_error());
     }
-    SECTION("too long: nobody waits for it")
+    SECTION("an oversized message is rejected by its header")
     {
         std::string input{"\x01\x00\x01\x00", 4};
         CHECK(opener.open(input).error().cause == "message is too long");
     }
-    SECTION("as long as can be")
+    SECTION("a message of the maximum length")
     {
         const std::string longest(member_message::bytes_max, 'x');
         std::string input;

@@ -25,19 +25,19 @@ namespace {
 using namespace std::chrono_literals;
 using boost::asio::ip::tcp;
 
-/// The host of a member: its port stays open while the member is restarted.
-class station {
+/// The host of a watchdog node. Its port stays open while the node is restarted.
+class watchdog_host {
 public:
-    station(boost::asio::io_context& control, int id)
+    watchdog_host(boost::asio::io_context& control, int id)
         : control_(control),
           id_(id),
           port_(control, tcp::endpoint{boost::asio::ip::address_v4::loopback(), 0})
     {
         accept();
     }
-    ~station() { end(); }
-    station(const station&) = delete;
-    station& operator=(const station&) = delete;
+    ~watchdog_host() { end(); }
+    watchdog_host(const watchdog_host&) = delete;
+    watchdog_host& operator=(const watchdog_host&) = delete;
 
     member_place place() const
     {
@@ -52,9 +52,9 @@ public:
                                   .members = std::move(members),
                                   .key = config::secret{key},
                                   .settings = std::move(settings)},
-            [this](const member_message& message) { got.push_back(message); });
+            [this](const member_message& message) { received.push_back(message); });
         network->use_tls(std::move(tls));
-        network->listen([this](int, std::string_view words) { heard = words; });
+        network->listen([this](int, std::string_view payload) { received_text = payload; });
         network->start();
     }
     void end()
@@ -63,7 +63,7 @@ public:
         network->stop();
         bool has_ended = false;
         runtime::task_group waiting{control_.get_executor()};
-        // NOLINTNEXTLINE: the group keeps it to its end
+        // NOLINTNEXTLINE: the task group keeps the closure alive
         waiting.spawn([&]() -> runtime::awaitable<> {
             co_await network->join();
             has_ended = true;
@@ -78,15 +78,16 @@ public:
                        .content = member_message::proposal_answer{
                            .number = number, .refusal = std::string(1000, 'x')}});
     }
-    /// A message of this member has come.
+    /// Returns whether a message from this node has arrived.
     bool has_from(int member) const
     {
-        return std::ranges::any_of(got, [member](const auto& each) { return each.from == member; });
+        return std::ranges::any_of(received,
+                                   [member](const auto& each) { return each.from == member; });
     }
 
     std::unique_ptr<member_network> network;
-    std::vector<member_message> got;
-    std::string heard;
+    std::vector<member_message> received;
+    std::string received_text;
 
 private:
     void accept()
@@ -103,26 +104,26 @@ private:
     tcp::acceptor port_;
 };
 
-/// Lets all of them work until it holds, or for too long.
+/// Runs the event loop until the condition holds. Returns false after a timeout.
 template <class Condition>
-bool comes_true(boost::asio::io_context& control, Condition holds, clock::duration limit = 20s)
+bool run_until_true(boost::asio::io_context& control, Condition holds, clock::duration limit = 20s)
 {
     const auto until = clock::now() + limit;
     while (!holds() && clock::now() < until) control.run_one_for(10ms);
     return holds();
 }
 
-bool is_connected(const station& from, int to)
+bool is_connected(const watchdog_host& from, int to)
 {
     return from.network->trouble_with(to).empty();
 }
 
 /// Sends until something arrives: a message may get lost.
-bool reaches(boost::asio::io_context& control, const station& from, station& to, int from_id,
-             int to_id)
+bool reaches(boost::asio::io_context& control, const watchdog_host& from, watchdog_host& to,
+             int from_id, int to_id)
 {
-    to.got.clear();
-    return comes_true(control, [&] {
+    to.received.clear();
+    return run_until_true(control, [&] {
         from.send(to_id, 1);
         return to.has_from(from_id);
     });
@@ -130,7 +131,7 @@ bool reaches(boost::asio::io_context& control, const station& from, station& to,
 
 }  // namespace
 
-TEST_CASE("The newest heartbeat takes the place of one that waits, and old messages make room")
+TEST_CASE("A new heartbeat replaces a queued one, and a full queue drops its oldest messages")
 {
     member_queue queue;
     member_message beat{.from = 1, .to = 2, .content = member_message::heartbeat{}};
@@ -151,61 +152,63 @@ TEST_CASE("The newest heartbeat takes the place of one that waits, and old messa
     CHECK(decode_member_message(*queue.pop())->term == 100 - member_queue::count_max);
 }
 
-TEST_CASE("A complaint is written once a minute, and not too many different ones")
+TEST_CASE("A connection error is logged once a minute, and the number of distinct ones is limited")
 {
-    complaint_list told;
+    complaint_list limiter;
     const clock::time_point start{1h};
-    CHECK(told.lets_pass("wrong key", start));
-    CHECK_FALSE(told.lets_pass("wrong key", start + 59s));
-    CHECK(told.lets_pass("wrong id", start + 59s));
-    CHECK(told.lets_pass("wrong key", start + 60s));
+    CHECK(limiter.lets_pass("wrong key", start));
+    CHECK_FALSE(limiter.lets_pass("wrong key", start + 59s));
+    CHECK(limiter.lets_pass("wrong id", start + 59s));
+    CHECK(limiter.lets_pass("wrong key", start + 60s));
     std::size_t count = 0;
-    for (int i = 0; i < 1000; ++i) count += told.lets_pass(std::to_string(i), start + 61s) ? 1 : 0;
+    for (int i = 0; i < 1000; ++i)
+        count += limiter.lets_pass(std::to_string(i), start + 61s) ? 1 : 0;
     CHECK(count == complaint_list::count_max - 2);
 }
 
-TEST_CASE("Two members talk both ways, and the last words of one that ends arrive")
+TEST_CASE("Two watchdog nodes exchange messages, including the last one before a shutdown")
 {
     boost::asio::io_context control{1};
-    station one{control, 1};
-    station two{control, 2};
+    watchdog_host one{control, 1};
+    watchdog_host two{control, 2};
     const std::vector all{one.place(), two.place()};
     one.begin(all);
     CHECK(one.network->trouble_with(2) == "not connected yet");
     CHECK(one.network->trouble_with(3) == "it is not configured");
     two.begin(all);
-    REQUIRE(comes_true(control, [&] { return is_connected(one, 2) && is_connected(two, 1); }));
+    REQUIRE(run_until_true(control, [&] { return is_connected(one, 2) && is_connected(two, 1); }));
     one.send(2, 7);
     two.send(1, 8);
-    REQUIRE(comes_true(control, [&] { return !one.got.empty() && !two.got.empty(); }));
-    CHECK(std::get<member_message::proposal_answer>(one.got[0].content).number == 8);
-    CHECK(std::get<member_message::proposal_answer>(two.got[0].content).number == 7);
+    REQUIRE(
+        run_until_true(control, [&] { return !one.received.empty() && !two.received.empty(); }));
+    CHECK(std::get<member_message::proposal_answer>(one.received[0].content).number == 8);
+    CHECK(std::get<member_message::proposal_answer>(two.received[0].content).number == 7);
 
-    two.got.clear();
+    two.received.clear();
     one.network->send({.from = 1, .to = 2, .content = member_message::farewell{}});
     one.end();
-    REQUIRE(comes_true(control, [&] { return !two.got.empty(); }));
-    CHECK(std::holds_alternative<member_message::farewell>(two.got[0].content));
-    REQUIRE(comes_true(control, [&] { return !is_connected(two, 1); }));
+    REQUIRE(run_until_true(control, [&] { return !two.received.empty(); }));
+    CHECK(std::holds_alternative<member_message::farewell>(two.received[0].content));
+    REQUIRE(run_until_true(control, [&] { return !is_connected(two, 1); }));
 }
 
-TEST_CASE("Three members talk, also after a restart; one with another key stays out")
+TEST_CASE("Three watchdog nodes reconnect after restarts, and reject a node with another key")
 {
     boost::asio::io_context control{1};
-    station one{control, 1};
-    station two{control, 2};
-    station three{control, 3};
+    watchdog_host one{control, 1};
+    watchdog_host two{control, 2};
+    watchdog_host three{control, 3};
     const std::vector all{one.place(), two.place(), three.place()};
     one.begin(all);
     two.begin(all);
     three.begin(all, "sesame");
     REQUIRE(reaches(control, one, two, 1, 2));
-    const auto is_told = [&] {
+    const auto is_reported = [&] {
         return one.network->trouble_with(3) == "wd_authkey does not match" &&
                three.network->trouble_with(2) == "wd_authkey does not match";
     };
-    REQUIRE(comes_true(control, is_told));
-    CHECK(three.got.empty());
+    REQUIRE(run_until_true(control, is_reported));
+    CHECK(three.received.empty());
 
     three.end();
     three.begin(all);
@@ -213,13 +216,14 @@ TEST_CASE("Three members talk, also after a restart; one with another key stays 
     REQUIRE(reaches(control, two, three, 2, 3));
 
     one.end();
-    REQUIRE(comes_true(control, [&] { return !is_connected(two, 1) && !is_connected(three, 1); }));
+    REQUIRE(
+        run_until_true(control, [&] { return !is_connected(two, 1) && !is_connected(three, 1); }));
     one.begin(all);
     REQUIRE(reaches(control, two, one, 2, 1));
     REQUIRE(reaches(control, one, three, 1, 3));
 }
 
-TEST_CASE("Members that show each other good certificates talk by TLS, and others stay out")
+TEST_CASE("Watchdog nodes connect over TLS only with valid certificates")
 {
     pgtorii::test::tls_files files;
     pgtorii::test::tls_files foreign;
@@ -235,197 +239,198 @@ TEST_CASE("Members that show each other good certificates talk by TLS, and other
         return runtime::make_tls_contexts(values).members;
     };
     boost::asio::io_context control{1};
-    station one{control, 1};
-    station two{control, 2};
+    watchdog_host one{control, 1};
+    watchdog_host two{control, 2};
     const std::vector all{one.place(), two.place()};
     one.begin(all, "", tls_of(files, "good"));
-    const auto find_causes = [&](std::string_view here, std::string_view there) {
+    const auto find_causes = [&](std::string_view first_cause, std::string_view second_cause) {
         const auto is_found = [&] {
-            return one.network->trouble_with(2).starts_with(here) &&
-                   two.network->trouble_with(1).starts_with(there);
+            return one.network->trouble_with(2).starts_with(first_cause) &&
+                   two.network->trouble_with(1).starts_with(second_cause);
         };
-        const bool is_told = comes_true(control, is_found);
+        const bool is_reported = run_until_true(control, is_found);
         INFO(one.network->trouble_with(2));
         INFO(two.network->trouble_with(1));
-        CHECK(is_told);
-        CHECK(one.got.empty());
-        CHECK(two.got.empty());
+        CHECK(is_reported);
+        CHECK(one.received.empty());
+        CHECK(two.received.empty());
     };
-    SECTION("good ones")
+    SECTION("valid certificates")
     {
         two.begin(all, "", tls_of(files, "good"));
         REQUIRE(reaches(control, one, two, 1, 2));
         REQUIRE(reaches(control, two, one, 2, 1));
         constexpr std::uint64_t count = 3000;  // more than a socket takes at a time
         for (std::uint64_t number = 1; number <= count; ++number) one.send(2, number);
-        CHECK(comes_true(control, [&] {
-            const auto& last = std::get<member_message::proposal_answer>(two.got.back().content);
+        CHECK(run_until_true(control, [&] {
+            const auto& last =
+                std::get<member_message::proposal_answer>(two.received.back().content);
             return last.number == count;
         }));
     }
-    SECTION("of another authority")
+    SECTION("a certificate from another authority")
     {
         two.begin(all, "", tls_of(foreign, "good"));
         find_causes("could not verify certificate of the remote node: ",
                     "could not verify certificate of the remote node: ");
     }
-    SECTION("made out to another host")
+    SECTION("a certificate for another host")
     {
         two.begin(all, "", tls_of(files, "other"));
         find_causes(
             "certificate of the remote node does not match host name \"127.0.0.1\"",
             "remote node reports that this node's certificate does not match its host name");
     }
-    SECTION("none")
+    SECTION("no TLS on one node")
     {
         two.begin(all, "");
         find_causes("wd_ssl differs: remote node has off, this node has on",
                     "wd_ssl differs: remote node has on, this node has off");
     }
-    SECTION("a good one, but another key")
+    SECTION("a valid certificate, but another wd_authkey")
     {
         two.begin(all, "sesame", tls_of(files, "good"));
         find_causes("wd_authkey does not match", "wd_authkey does not match");
     }
 }
 
-TEST_CASE("Members whose settings don't go together say so, and leave each other alone")
+TEST_CASE("Watchdog nodes with incompatible settings report the difference, and stay disconnected")
 {
     boost::asio::io_context control{1};
-    station one{control, 1};
-    station two{control, 2};
+    watchdog_host one{control, 1};
+    watchdog_host two{control, 2};
     const std::vector all{one.place(), two.place()};
     one.begin(all, "", nullptr, "!the time=5 s\n");
     two.begin(all, "", nullptr, "!the time=9 s\n");
-    const auto is_told = [&] {
+    const auto is_reported = [&] {
         return one.network->trouble_with(2) ==
                    "the time differs: remote node has 9 s, this node has 5 s" &&
                two.network->trouble_with(1) ==
                    "the time differs: remote node has 5 s, this node has 9 s";
     };
-    CHECK(comes_true(control, is_told));
+    CHECK(run_until_true(control, is_reported));
     two.network->set_settings("!the time=5 s\n");
     REQUIRE(reaches(control, one, two, 1, 2));
-    REQUIRE(comes_true(control, [&] {
+    REQUIRE(run_until_true(control, [&] {
         two.network->say(1, "hello");
-        return one.heard == "hello";
+        return one.received_text == "hello";
     }));
 }
 
-TEST_CASE("Two members talk when only one can reach the other")
+TEST_CASE("Two watchdog nodes communicate even if only one can connect to the other")
 {
     boost::asio::io_context control{1};
-    station one{control, 1};
-    station two{control, 2};
+    watchdog_host one{control, 1};
+    watchdog_host two{control, 2};
     one.begin({one.place(), two.place()});
     two.begin({{.id = 1, .hosts = {}, .port = 0}, two.place()});
     REQUIRE(reaches(control, one, two, 1, 2));
     REQUIRE(reaches(control, two, one, 2, 1));
 }
 
-TEST_CASE("A member is reached at its second host when the first one is closed")
+TEST_CASE("A watchdog node is reached at its second address if the first refuses connections")
 {
     boost::asio::io_context control{1};
-    station one{control, 1};
-    station two{control, 2};
+    watchdog_host one{control, 1};
+    watchdog_host two{control, 2};
     auto place = two.place();
     place.hosts = {"127.0.0.2", "127.0.0.1"};
-    // Bound, so that no other program has it, but nothing listens there.
+    // The address is bound so that no other program can use it, but nothing listens there.
     const boost::asio::ip::address_v4 closed{{127, 0, 0, 2}};
     const tcp::socket taken{control, tcp::endpoint{closed, place.port}};
     one.begin({one.place(), place});
-    REQUIRE(comes_true(control, [&] {
-        return one.network->trouble_with(2).starts_with("Connection refused; ");  // and the other's
+    REQUIRE(run_until_true(control, [&] {
+        return one.network->trouble_with(2).starts_with("Connection refused; ");  // one per address
     }));
     two.begin({{.id = 1, .hosts = {}, .port = 0}, two.place()});
     REQUIRE(reaches(control, one, two, 1, 2));
 }
 
-TEST_CASE("A member can't speak in the name of another one")
+TEST_CASE("A watchdog node cannot impersonate another")
 {
     boost::asio::io_context control{1};
-    station one{control, 1};
+    watchdog_host one{control, 1};
     one.begin({one.place(), {.id = 2, .hosts = {}, .port = 0}, {.id = 3, .hosts = {}, .port = 0}});
     const auto key = member_key_of(config::secret{"abracadabra"});
     const auto two =
         std::make_shared<peer_connection>(peer_connection::socket{control.get_executor()},
                                           member_handshake::of_caller(key, 2, 1, {}));
     runtime::task_group tasks{control.get_executor()};
-    bool is_proven = false;
-    // NOLINTNEXTLINE: the group keeps it to its end
+    bool has_authenticated = false;
+    // NOLINTNEXTLINE: the task group keeps the closure alive
     tasks.spawn([&]() -> runtime::awaitable<> {
         const auto where = literal_address("127.0.0.1", one.place().port);
-        const bool is_there = co_await two->connect(*where);
-        is_proven = is_there && co_await two->shake_hands();
-        if (is_proven) two->say("s");  // as its settings
+        const bool has_connected = co_await two->connect(*where);
+        has_authenticated = has_connected && co_await two->shake_hands();
+        if (has_authenticated) two->say("s");  // the settings message
     });
-    REQUIRE(comes_true(control, [&] { return is_proven && is_connected(one, 2); }));
+    REQUIRE(run_until_true(control, [&] { return has_authenticated && is_connected(one, 2); }));
     two->send({.from = 3, .to = 1, .content = member_message::farewell{}});
     two->send({.from = 2, .to = 3, .content = member_message::farewell{}});
     two->send({.from = 2, .to = 1, .content = member_message::farewell{}});
-    REQUIRE(comes_true(control, [&] { return !one.got.empty(); }));
-    CHECK(one.got.size() == 1);
-    CHECK(one.got[0].from == 2);
+    REQUIRE(run_until_true(control, [&] { return !one.received.empty(); }));
+    CHECK(one.received.size() == 1);
+    CHECK(one.received[0].from == 2);
     CHECK(one.network->trouble_with(3) == "not connected yet");
     two->end("it was a test");
 }
 
-TEST_CASE("Strangers keep no member out, and are sent away")
+TEST_CASE("Unauthenticated connections block no watchdog node, and are closed")
 {
     boost::asio::io_context control{1};
-    station one{control, 1};
-    station two{control, 2};
+    watchdog_host one{control, 1};
+    watchdog_host two{control, 2};
     const std::vector all{one.place(), two.place()};
     one.begin(all);
     const tcp::endpoint port{boost::asio::ip::address_v4::loopback(), one.place().port};
-    std::deque<tcp::socket> strangers;
-    const auto add = [&](std::string_view words) {
-        strangers.emplace_back(control).connect(port);
-        boost::asio::write(strangers.back(), boost::asio::buffer(words));
+    std::deque<tcp::socket> unauthenticated;
+    const auto add = [&](std::string_view payload) {
+        unauthenticated.emplace_back(control).connect(port);
+        boost::asio::write(unauthenticated.back(), boost::asio::buffer(payload));
         control.poll();
     };
     add("GET / HTTP/1.1\r\n\r\n");
     for (int count = 0; count < 100; ++count) add("pgtM");
     two.begin(all);
     REQUIRE(reaches(control, two, one, 2, 1));
-    // The last ones have three seconds.
+    // The last connections time out after three seconds.
     const auto are_gone = [&] {
-        return std::ranges::all_of(strangers, [](tcp::socket& each) {
+        return std::ranges::all_of(unauthenticated, [](tcp::socket& each) {
             std::byte unread;
             return runtime::receive_some(each.native_handle(), {&unread, 1}).has_error();
         });
     };
-    CHECK(comes_true(control, are_gone, peer_connection::proof_limit + 5s));
+    CHECK(run_until_true(control, are_gone, peer_connection::proof_limit + 5s));
     CHECK(is_connected(one, 2));
 }
 
-TEST_CASE("A member that hangs holds nobody up, loses what is old, and is noticed")
+TEST_CASE("A hung watchdog node blocks no sender, loses its oldest messages, and is detected")
 {
     boost::asio::io_context control{1};
     boost::asio::io_context other_control{1};
-    station one{control, 1};
-    station two{other_control, 2};
+    watchdog_host one{control, 1};
+    watchdog_host two{other_control, 2};
     const std::vector all{one.place(), two.place()};
     one.begin(all);
     two.begin(all);
-    REQUIRE(comes_true(control, [&] {
+    REQUIRE(run_until_true(control, [&] {
         other_control.poll();
         return is_connected(one, 2) && is_connected(two, 1);
     }));
     constexpr std::uint64_t count = 20'000;
     for (std::uint64_t number = 1; number <= count; ++number) one.send(2, number);
     const auto newest = [&]() -> std::uint64_t {
-        if (two.got.empty()) return 0;
-        return std::get<member_message::proposal_answer>(two.got.back().content).number;
+        if (two.received.empty()) return 0;
+        return std::get<member_message::proposal_answer>(two.received.back().content).number;
     };
-    REQUIRE(comes_true(control, [&] {
+    REQUIRE(run_until_true(control, [&] {
         other_control.poll();
         return newest() == count;
     }));
-    CHECK(two.got.size() < count);
+    CHECK(two.received.size() < count);
 
-    REQUIRE(comes_true(control, [&] { return !is_connected(one, 2); }));
-    CHECK(comes_true(control, [&] {
+    REQUIRE(run_until_true(control, [&] { return !is_connected(one, 2); }));
+    CHECK(run_until_true(control, [&] {
         other_control.poll();
         return is_connected(one, 2) && is_connected(two, 1);
     }));

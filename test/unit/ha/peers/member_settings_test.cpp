@@ -24,21 +24,21 @@ std::string settings_text(const std::string& conf, clock::duration election = 5s
     return ha::shared_settings_of(loaded.values, election);
 }
 
-ha::settings_difference difference_to(const std::string& its)
+ha::settings_difference difference_to(const std::string& remote_settings)
 {
-    return ha::compare_settings(settings_text(two_servers), its);
+    return ha::compare_settings(settings_text(two_servers), remote_settings);
 }
 
 }  // namespace
 
-TEST_CASE("Members with the same settings find no difference")
+TEST_CASE("Watchdog nodes with the same settings report no difference")
 {
     CHECK(difference_to(settings_text(two_servers)) == ha::settings_difference{});
     CHECK(difference_to("") == ha::settings_difference{});
     CHECK(difference_to("a_setting_of_a_later_version=on\n") == ha::settings_difference{});
 }
 
-TEST_CASE("Members that promise different things don't go together")
+TEST_CASE("Watchdog nodes with different election settings are incompatible")
 {
     CHECK(difference_to(settings_text(two_servers, 2s)).refusal ==
           "the time of wd_heartbeat_deadtime differs: remote node has 2000 ms, this node has 5000 "
@@ -48,7 +48,7 @@ TEST_CASE("Members that promise different things don't go together")
           "enable_consensus_with_half_votes differs: remote node has on, this node has off");
 }
 
-TEST_CASE("A server that has another number there would be the wrong one")
+TEST_CASE("Watchdog nodes that give one server different node IDs are incompatible")
 {
     const auto found = difference_to(settings_text(R"(
 backend_hostname0 = 'db2'
@@ -57,7 +57,7 @@ backend_hostname1 = 'db1'
 backend_port1 = 5432
 )"));
     CHECK(found.refusal == "db2:5432 is node 0 on the remote node, but node 1 on this node");
-    // Each host may have a server of its own, and reach it so.
+    // localhost may be a different server on each host.
     const auto local = [](int id) {
         return settings_text(fmt::format("backend_hostname{0} = 'localhost'\n"
                                          "backend_port{0} = 5432\n",
@@ -66,7 +66,7 @@ backend_port1 = 5432
     CHECK(ha::compare_settings(local(0), local(1)).refusal.empty());
 }
 
-TEST_CASE("Of other differences the log gets one line")
+TEST_CASE("Compatible differences in settings are logged in one line")
 {
     const auto found = difference_to(settings_text(R"(
 backend_hostname0 = '10.0.0.1'
@@ -84,11 +84,11 @@ delegate_ip = '10.0.0.100'
         "; failover_require_consensus differs: remote node has off, this node has on; and 2 more");
 }
 
-TEST_CASE("What another member says of its settings is bounded, and harmless in a log")
+TEST_CASE("The settings of a remote node are truncated and escaped for the log")
 {
-    std::string its = "node 0=db1\x1b[31m:1\nno value\n=\n";
-    its += "auto_promote=" + std::string(100'000, 'x');
-    const auto found = difference_to(its);
+    std::string remote_settings = "node 0=db1\x1b[31m:1\nno value\n=\n";
+    remote_settings += "auto_promote=" + std::string(100'000, 'x');
+    const auto found = difference_to(remote_settings);
     CHECK(found.remark.size() < 1000);
     CHECK(found.remark.find('\x1b') == std::string::npos);
     std::string many;

@@ -63,14 +63,14 @@ TEST_CASE("The record follows a server to its new node id")
 
 TEST_CASE("No change of the backends loses an entry of the record, or separates a plan from it")
 {
-    std::mt19937 chance{1};
+    std::mt19937 random{1};
     std::string letters = "abcdefgh";
     for (int i = 0; i < 2000; ++i) {
         auto record = recorded("abcde", 1);
         record.plan.candidate = 3;
         record.moved = {{.node = 4, .candidate = 3}};
-        std::ranges::shuffle(letters, chance);
-        const auto after = letters.substr(0, 1 + chance() % letters.size());
+        std::ranges::shuffle(letters, random);
+        const auto after = letters.substr(0, 1 + random() % letters.size());
         INFO(after);
         renumber_nodes(record, backends(after));
         const auto entries = entries_of(record);

@@ -95,7 +95,7 @@ TEST_CASE("A malformed record is refused")
     CHECK(read_cluster_record(R"({"primary":1,"later":true})").value().primary == 1);
 }
 
-TEST_CASE("A state file of release 0.2.0 opens whole")
+TEST_CASE("A state file of release 0.2.0 is read completely")
 {
     const auto* const file =
         R"x(version 3)x"

@@ -63,20 +63,20 @@ recovery_plan plan_for_node_2()
     return std::get<recovery_plan>(plan_recovery(four_nodes(), settings_of_recovery(), 2));
 }
 
-void log_in(recovery_talk& talk)
+void log_in(recovery_talk& session)
 {
     const std::array<std::byte, 4> secret{};
-    message_buffer said;
-    said.authentication_ok().backend_key_data(1234, secret).ready_for_query('I');
-    talk.on_sent();
-    talk.on_bytes(said.bytes());
+    message_buffer reply;
+    reply.authentication_ok().backend_key_data(1234, secret).ready_for_query('I');
+    session.on_sent();
+    session.on_bytes(reply.bytes());
 }
 
-/// What was sent, with the zero byte behind each text as a bar.
-std::string question_in(recovery_talk& talk)
+/// Returns the bytes that were sent, with each zero byte replaced by "|".
+std::string sent_text(recovery_talk& session)
 {
-    auto sent = std::string(protocol::as_text(talk.output()));
-    talk.on_sent();
+    auto sent = std::string(protocol::as_text(session.output()));
+    session.on_sent();
     std::ranges::replace(sent, '\0', '|');
     return sent;
 }
@@ -131,20 +131,20 @@ TEST_CASE("Scripts get seven values, none of which is part of the statement")
     auto plan = plan_for_node_2();
     plan.first_stage_command = "it's.sh";
     plan.source.hostname = "/run/postgresql";
-    recovery_talk talk(plan.login);
-    log_in(talk);
-    talk.lift_limits();
-    CHECK(question_in(talk).find("'statement_timeout'") != std::string::npos);
-    message_buffer said;
-    said.command_complete("SELECT 1").ready_for_query('I');
-    talk.on_bytes(said.bytes());
-    REQUIRE(talk.is_done());
+    recovery_talk session(plan.login);
+    log_in(session);
+    session.lift_limits();
+    CHECK(sent_text(session).find("'statement_timeout'") != std::string::npos);
+    message_buffer reply;
+    reply.command_complete("SELECT 1").ready_for_query('I');
+    session.on_bytes(reply.bytes());
+    REQUIRE(session.is_done());
 
-    talk.run_first_stage(plan);
-    auto sent = question_in(talk);
+    session.run_first_stage(plan);
+    auto sent = sent_text(session);
     const auto bind = sent.find("SELECT pgpool_recovery(");
     REQUIRE(bind != std::string::npos);
-    std::size_t at = sent.find("||", bind);  // behind the text
+    std::size_t at = sent.find("||", bind);  // the end of the query text
     REQUIRE(at != std::string::npos);
     for (const std::string_view value :
          {"it's.sh", "server2", "/data2", "5432", "2", "5434", "localhost"}) {
@@ -156,42 +156,42 @@ TEST_CASE("Scripts get seven values, none of which is part of the statement")
     }
 }
 
-TEST_CASE("The primary's own words tell why a call has failed, until the next one")
+TEST_CASE("A failed recovery call keeps the primary's error message until the next call")
 {
     const auto plan = plan_for_node_2();
-    recovery_talk talk(plan.login);
-    log_in(talk);
-    talk.start_target(plan);
-    CHECK(question_in(talk).find("SELECT pgpool_remote_start(") != std::string::npos);
-    message_buffer said;
-    said.error_response({.severity = "ERROR",
-                         .sqlstate = "XX000",
-                         .message = "pgpool_remote_start failed",
-                         .detail = {},
-                         .hint = {}});
-    said.ready_for_query('I');
-    talk.on_bytes(said.bytes());
-    REQUIRE(talk.is_done());
-    CHECK_FALSE(talk.failure());
-    CHECK(text_of(remote_start_failed(talk.refusal())) ==
+    recovery_talk session(plan.login);
+    log_in(session);
+    session.start_target(plan);
+    CHECK(sent_text(session).find("SELECT pgpool_remote_start(") != std::string::npos);
+    message_buffer reply;
+    reply.error_response({.severity = "ERROR",
+                          .sqlstate = "XX000",
+                          .message = "pgpool_remote_start failed",
+                          .detail = {},
+                          .hint = {}});
+    reply.ready_for_query('I');
+    session.on_bytes(reply.bytes());
+    REQUIRE(session.is_done());
+    CHECK_FALSE(session.failure());
+    CHECK(text_of(remote_start_failed(session.refusal())) ==
           "executing remote start failed with error: \"pgpool_remote_start failed\"");
-    talk.start_target(plan);
-    CHECK(talk.refusal().empty());
+    session.start_target(plan);
+    CHECK(session.refusal().empty());
 }
 
-TEST_CASE("A primary that lets recovery_user in no more says why")
+TEST_CASE("A rejected login of recovery_user is reported with the primary's message")
 {
     const auto plan = plan_for_node_2();
-    recovery_talk talk(plan.login);
-    message_buffer said;
-    said.error_response({.severity = "FATAL",
-                         .sqlstate = "28000",
-                         .message = "role \"boss\" does not exist",
-                         .detail = {},
-                         .hint = {}});
-    talk.on_bytes(said.bytes());
-    CHECK(talk.failure() == errc::server_refused);
-    CHECK(talk.refusal() == "role \"boss\" does not exist");
+    recovery_talk session(plan.login);
+    message_buffer reply;
+    reply.error_response({.severity = "FATAL",
+                          .sqlstate = "28000",
+                          .message = "role \"boss\" does not exist",
+                          .detail = {},
+                          .hint = {}});
+    session.on_bytes(reply.bytes());
+    CHECK(session.failure() == errc::server_refused);
+    CHECK(session.refusal() == "role \"boss\" does not exist");
 }
 
 TEST_CASE("A failed first stage names the command, and what the server adds to it")
@@ -204,7 +204,7 @@ TEST_CASE("A failed first stage names the command, and what the server adds to i
           "permission denied");
 }
 
-TEST_CASE("A server that doesn't come up is named as Pgpool-II names it")
+TEST_CASE("A recovered server that does not start is reported with Pgpool-II's message")
 {
     CHECK(text_of(target_did_not_start(plan_for_node_2(), "Connection refused")) ==
           "recovery is checking if postmaster is started / postmaster on hostname:\"server2\" "

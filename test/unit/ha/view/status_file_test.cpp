@@ -42,7 +42,7 @@ std::string old_form(std::vector<std::int32_t> numbers)
     return bytes;
 }
 
-/// What Pgpool-II takes the lines for: eight bytes at a time, by their beginning.
+/// Parses the lines as Pgpool-II does: eight bytes at a time, matched by prefix.
 std::vector<std::string> read_as_pgpool(std::string_view text)
 {
     std::vector<std::string> words;
@@ -59,7 +59,7 @@ std::vector<std::string> read_as_pgpool(std::string_view text)
 
 }  // namespace
 
-TEST_CASE("The status file tells of each node whether it is up, in Pgpool-II's words")
+TEST_CASE("The status file lists the status of each node in Pgpool-II's format")
 {
     auto view = view_of({down_reason::none, down_reason::stale_timeline, down_reason::unreachable,
                          down_reason::administrator, down_reason::none});
@@ -84,11 +84,11 @@ TEST_CASE("A file that Pgpool-II or a person has written is read as Pgpool-II re
 {
     CHECK(read_status_file("UP\r\nDown \nUNUSED\nup").nodes ==
           statuses{usable, down, usable, usable});
-    SECTION("an unknown reason is none")
+    SECTION("an unknown reason is ignored")
     {
         CHECK(read_status_file("up\ndown x\ndownhill\n").nodes == statuses{usable, down, down});
     }
-    SECTION("a line that can't be read says nothing, and the first one is told")
+    SECTION("invalid lines are ignored, and the first one is reported")
     {
         const auto read = read_status_file("up\n\nsideways\ndown\n");
         CHECK(read.nodes == statuses{usable, usable, usable, down});
@@ -113,14 +113,14 @@ TEST_CASE("The old binary form of the status file has a number for each node")
           statuses{usable, down, usable, usable});
     CHECK(read_status_file(old_form({3, 3})).is_useless);
     CHECK(read_status_file(old_form({1, 77})).unreadable_line == 1);
-    // More than 73 nodes make a text as long as that form.
+    // With more than 73 nodes, the text can be as long as the binary form.
     std::string text = "up\n";
     for (int i = 0; i < 127; ++i) text += "unused\n";
     CHECK(read_status_file(text).nodes.size() == 128);
     CHECK(read_status_file(text + text).nodes.size() == 128);
 }
 
-TEST_CASE("Whatever the status file holds, reading it ends with what its nodes may be")
+TEST_CASE("A status file with random contents yields at most 128 nodes")
 {
     std::mt19937 random{13};
     constexpr std::string_view letters{"up\ndown a u\0\3\xff", 14};
@@ -136,37 +136,37 @@ TEST_CASE("Whatever the status file holds, reading it ends with what its nodes m
 
 TEST_CASE("Only an ordinary file of this user counts as a status file")
 {
-    const pgtorii::test::temporary_directory place;
-    const auto path = (place / "pgpool_status").string();
+    const pgtorii::test::temporary_directory directory;
+    const auto path = (directory / "pgpool_status").string();
     CHECK(load_status_file(path).empty());
     pgtorii::test::write_file(path, "up\ndown a\n");
     CHECK(load_status_file(path) == statuses{usable, detached});
-    SECTION("a link is none")
+    SECTION("a symbolic link is ignored")
     {
-        std::filesystem::rename(path, place / "elsewhere");
-        std::filesystem::create_symlink(place / "elsewhere", path);
+        std::filesystem::rename(path, directory / "elsewhere");
+        std::filesystem::create_symlink(directory / "elsewhere", path);
         CHECK(load_status_file(path).empty());
     }
-    SECTION("nor is a pipe, which hangs nobody")
+    SECTION("a FIFO is ignored without blocking")
     {
         std::filesystem::remove(path);
         REQUIRE(::mkfifo(path.c_str(), 0600) == 0);
         CHECK(load_status_file(path).empty());
     }
-    SECTION("nor one that is too long")
+    SECTION("an oversized file is ignored")
     {
         std::string text;
         while (text.size() <= status_file::bytes_max) text += "up\n";
         pgtorii::test::write_file(path, text);
         CHECK(load_status_file(path).empty());
     }
-    SECTION("nor is a directory")
+    SECTION("a directory is ignored")
     {
         std::filesystem::remove(path);
         std::filesystem::create_directory(path);
         CHECK(load_status_file(path).empty());
     }
-    SECTION("one that is discarded is gone")
+    SECTION("a discarded file is deleted")
     {
         discard_status_file(path);
         CHECK_FALSE(std::filesystem::exists(path));
@@ -174,21 +174,21 @@ TEST_CASE("Only an ordinary file of this user counts as a status file")
     }
 }
 
-TEST_CASE("The keeper writes the last text that it was given")
+TEST_CASE("The status file ends up with the last text that was submitted")
 {
-    const pgtorii::test::temporary_directory place;
-    const auto path = (place / "pgpool_status").string();
+    const pgtorii::test::temporary_directory directory;
+    const auto path = (directory / "pgpool_status").string();
     boost::asio::io_context context;
     status_keeper keeper{context.get_executor(), path};
     keeper.start();
     runtime::task_group end{context.get_executor()};
-    SECTION("and replaces a link instead of what it names")
+    SECTION("a symbolic link is replaced, and its target is untouched")
     {
-        pgtorii::test::write_file(place / "precious", "other things");
-        std::filesystem::create_symlink(place / "precious", path);
+        pgtorii::test::write_file(directory / "precious", "other things");
+        std::filesystem::create_symlink(directory / "precious", path);
         keeper.keep("up\n");
     }
-    SECTION("of many")
+    SECTION("many texts are submitted")
     {
         for (int i = 0; i < 100; ++i) keeper.keep("down\nup\n" + std::to_string(i));
         keeper.keep("up\n");
@@ -198,11 +198,11 @@ TEST_CASE("The keeper writes the last text that it was given")
     context.run();
     CHECK(pgtorii::test::read_file(path) == "up\n");
     CHECK_FALSE(std::filesystem::is_symlink(path));
-    if (std::filesystem::exists(place / "precious"))
-        CHECK(pgtorii::test::read_file(place / "precious") == "other things");
+    if (std::filesystem::exists(directory / "precious"))
+        CHECK(pgtorii::test::read_file(directory / "precious") == "other things");
 }
 
-TEST_CASE("A directory that can't be written to keeps nobody from ending")
+TEST_CASE("An unwritable status file does not block the shutdown")
 {
     boost::asio::io_context context;
     status_keeper keeper{context.get_executor(), "/nonexistent/pgpool_status"};

@@ -36,7 +36,7 @@ config::settings defaults()
 
 }  // namespace
 
-TEST_CASE("The usual if_up_cmd tells the interface and the network")
+TEST_CASE("The interface and the prefix length are parsed from the usual if_up_cmd")
 {
     // The default, and forms that are found in public configurations.
     CHECK(place("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev eth0 label eth0:0") ==
@@ -59,7 +59,7 @@ TEST_CASE("The usual if_up_cmd tells the interface and the network")
     CHECK(place("ip addr add $_IP_$/24 brd + dev eth0 scope global") == with_broadcast);
 }
 
-TEST_CASE("Any other if_up_cmd is left to its own program")
+TEST_CASE("An unrecognized if_up_cmd is left to be run as a command")
 {
     for (const auto* const command : {
              "",
@@ -103,7 +103,7 @@ TEST_CASE("The parameters of Pgpool-II work unchanged")
     CHECK(found.test_command == "exec /bin/ping -q -c1 10.0.0.100");
 }
 
-TEST_CASE("Commands are prefixed with their directories, and no shell looks at their words")
+TEST_CASE("Virtual IP commands get their directory prefix, and their arguments are quoted")
 {
     auto settings = defaults();
     settings.if_up_cmd = "move_ip.sh $_IP_$ $HOME 'a b' $_LFT_$";
@@ -128,7 +128,7 @@ TEST_CASE("An if_down_cmd of another kind is run, and so is if_up_cmd")
     CHECK(address_config_of(settings).place);
 }
 
-TEST_CASE("Without delegate_ip there is no address, and the commands of an escalation remain")
+TEST_CASE("Without delegate_ip there is no virtual IP, and the escalation commands remain")
 {
     auto settings = defaults();
     settings.delegate_ip.clear();

@@ -24,37 +24,37 @@ struct host {
     void start()
     {
         plan.start(now);
-        obey();
+        process_output();
     }
     void lease(clock::duration length = 4600ms)
     {
         lease_until = now + length;
         plan.on_lease(lease_until, now);
-        obey();
+        process_output();
     }
     void give_up()
     {
         plan.give_up(now);
-        obey();
+        process_output();
     }
-    /// Time goes on with a lease that is renewed twice a second.
+    /// Advances the time, and renews the lease twice a second.
     void lead(clock::duration time)
     {
         const auto until = now + time;
-        for (lease(); now < until; lease()) pass_to(now + 500ms);
+        for (lease(); now < until; lease()) advance_to(now + 500ms);
     }
-    /// Time goes on, and the plan wakes when it wants to.
-    void pass_to(clock::time_point until)
+    /// Advances the time, and runs the plan at each of its wakeup times.
+    void advance_to(clock::time_point until)
     {
         while (plan.wake_at() <= until) {
             now = std::max(now, plan.wake_at());
             plan.step(now);
-            obey();
+            process_output();
         }
         now = until;
     }
-    /// Ends the oldest command that runs and has this word.
-    void ends(const std::string& word, const std::string& cause = {})
+    /// Finishes the oldest running command that contains `word`. It fails if `cause` is not empty.
+    void finish_command(const std::string& word, const std::string& cause = {})
     {
         const auto found = std::ranges::find_if(commands, [&word](const address_order& each) {
             return each.text.find(word) != std::string::npos;
@@ -65,11 +65,11 @@ struct host {
         if (cause.empty() && word == "up" && !is_in_cloud) address_until = clock::time_point::max();
         if (cause.empty() && word == "down") address_until = std::min(address_until, now);
         plan.on_result(id, {.is_done = cause.empty(), .cause = cause}, now);
-        obey();
+        process_output();
     }
     bool has_address() const { return now < address_until; }
 
-    /// What was ordered since the last call.
+    /// Returns the actions that the plan has requested since the last call.
     texts orders() { return std::exchange(ordered, {}); }
     texts log() { return std::exchange(logged, {}); }
     bool logs(const std::string& message)
@@ -83,15 +83,15 @@ struct host {
     clock::time_point lease_until{};
     clock::time_point address_until{};
     std::string label = "eth0:0";
-    bool is_in_cloud = false;                  // the address leads here, but no interface has it
-    address_result refusal{.is_done = true};   // of `set`, `remove`
-    address_result deafness{.is_done = true};  // of `announce`
+    bool is_in_cloud = false;  // the virtual IP is routed here, but is on no interface
+    address_result change_result{.is_done = true};    // the result of `set` and `remove`
+    address_result announce_result{.is_done = true};  // the result of `announce`
     std::vector<address_order> commands;
     texts ordered;
     texts logged;
 
 private:
-    void obey()
+    void process_output()
     {
         for (auto orders = plan.take_orders(); !orders.empty(); orders = plan.take_orders())
             for (const auto& each : orders) carry_out(each);
@@ -109,18 +109,18 @@ private:
             return;
         case kind::set:
             ordered.push_back(fmt::format("set {}", what.lifetime.count()));
-            how = refusal;
+            how = change_result;
             how.is_there = has_address();
             if (how.is_done) address_until = now + what.lifetime;
             break;
         case kind::remove:
             ordered.emplace_back("remove");
-            how = refusal;
+            how = change_result;
             if (how.is_done) address_until = std::min(address_until, now);
             break;
         case kind::announce:
             ordered.emplace_back("announce");
-            how = deafness;
+            how = announce_result;
             break;
         case kind::look:
             how.is_there = has_address();
@@ -159,225 +159,227 @@ address_config by_command()
 
 }  // namespace
 
-TEST_CASE("A new leader clears the cache, runs its command, and then has the address")
+TEST_CASE("A new leader clears the cache, runs wd_escalation_command, and then adds the virtual IP")
 {
-    host here{native()};
-    here.start();
-    here.pass_to(here.now + 60s);
-    CHECK(here.orders().empty());
+    host node{native()};
+    node.start();
+    node.advance_to(node.now + 60s);
+    CHECK(node.orders().empty());
 
-    here.lease();
-    CHECK(here.orders() == texts{"clear cache", "escalate"});
-    CHECK(here.plan.at() == address_step::escalating);
-    here.lead(2s);
-    CHECK(here.orders().empty());
-    here.ends("escalate");
-    CHECK(here.orders() == texts{"set 4", "announce"});
-    CHECK(here.plan.is_escalated());
-    CHECK(here.log() == texts{"watchdog: escalation started",
+    node.lease();
+    CHECK(node.orders() == texts{"clear cache", "escalate"});
+    CHECK(node.plan.at() == address_step::escalating);
+    node.lead(2s);
+    CHECK(node.orders().empty());
+    node.finish_command("escalate");
+    CHECK(node.orders() == texts{"set 4", "announce"});
+    CHECK(node.plan.is_escalated());
+    CHECK(node.log() == texts{"watchdog: escalation started",
                               "clearing all the query cache on shared memory",
                               "watchdog escalation successful",
                               "successfully acquired the delegate IP:\"10.0.0.100\""});
 }
 
-TEST_CASE("The address is renewed with the lease, and announced for ten seconds")
+TEST_CASE("The virtual IP is renewed with the lease, and announced for ten seconds")
 {
     auto config = native();
     config.escalation_command.clear();
-    host here{config};
-    here.start();
-    here.lead(30s);
-    const auto orders = here.orders();
+    host node{config};
+    node.start();
+    node.lead(30s);
+    const auto orders = node.orders();
     CHECK(std::ranges::count(orders, "announce") == 11);
     CHECK(std::ranges::count(orders, "set 4") == 31);
-    CHECK(here.has_address());
+    CHECK(node.has_address());
 }
 
-TEST_CASE("An address that a short lease allows for one second at a time is always there")
+TEST_CASE("The virtual IP has no gaps even if the lease allows a lifetime of only one second")
 {
     auto config = native();
     config.escalation_command.clear();
-    host here{config};
-    here.start();
-    here.lease(1640ms);
+    host node{config};
+    node.start();
+    node.lease(1640ms);
     for (int i = 0; i < 20; ++i) {
-        here.pass_to(here.now + 400ms);
-        CHECK(here.has_address());
-        here.lease(1640ms);
-        CHECK(here.address_until < here.lease_until);
+        node.advance_to(node.now + 400ms);
+        CHECK(node.has_address());
+        node.lease(1640ms);
+        CHECK(node.address_until < node.lease_until);
     }
-    CHECK(std::ranges::count(here.orders(), "set 1") == 21);
+    CHECK(std::ranges::count(node.orders(), "set 1") == 21);
 }
 
-TEST_CASE("A leader that gives up removes the address first")
+TEST_CASE("A leader that steps down removes the virtual IP first")
 {
-    host here{native()};
-    here.start();
-    here.lease();
-    here.ends("escalate");
-    here.orders();
-    here.log();
-    here.give_up();
-    CHECK(here.orders() == texts{"remove", "resign"});
-    CHECK_FALSE(here.plan.is_at_rest());
-    here.ends("resign");
-    CHECK(here.plan.is_at_rest());
-    CHECK(here.log() == texts{"watchdog: de-escalation started",
+    host node{native()};
+    node.start();
+    node.lease();
+    node.finish_command("escalate");
+    node.orders();
+    node.log();
+    node.give_up();
+    CHECK(node.orders() == texts{"remove", "resign"});
+    CHECK_FALSE(node.plan.is_at_rest());
+    node.finish_command("resign");
+    CHECK(node.plan.is_at_rest());
+    CHECK(node.log() == texts{"watchdog: de-escalation started",
                               "successfully released the delegate IP:\"10.0.0.100\"",
                               "watchdog de-escalation successful"});
 }
 
 TEST_CASE("A lease that is not renewed is given up before its end")
 {
-    host here{native()};
-    here.start();
-    here.lease();
-    here.ends("escalate");
-    here.orders();
-    here.pass_to(here.lease_until - 601ms);
-    CHECK(std::ranges::count(here.orders(), "remove") == 0);
-    here.pass_to(here.lease_until - 600ms);
-    CHECK(here.orders() == texts{"remove", "resign"});
+    host node{native()};
+    node.start();
+    node.lease();
+    node.finish_command("escalate");
+    node.orders();
+    node.advance_to(node.lease_until - 601ms);
+    CHECK(std::ranges::count(node.orders(), "remove") == 0);
+    node.advance_to(node.lease_until - 600ms);
+    CHECK(node.orders() == texts{"remove", "resign"});
 
-    SECTION("and a lease that comes back is a new escalation")
+    SECTION("a regained lease starts a new escalation")
     {
-        here.lease();
-        CHECK(here.orders().empty());
-        here.ends("resign");
-        CHECK(here.orders() == texts{"clear cache", "escalate"});
+        node.lease();
+        CHECK(node.orders().empty());
+        node.finish_command("resign");
+        CHECK(node.orders() == texts{"clear cache", "escalate"});
     }
-    SECTION("and a de-escalation that hangs delays a new one for five seconds")
+    SECTION("a de-escalation that hangs delays a new escalation for five seconds")
     {
-        here.lead(4s);
-        CHECK(here.orders().empty());
-        here.lead(2s);
-        CHECK(here.orders() == texts{"clear cache", "escalate"});
+        node.lead(4s);
+        CHECK(node.orders().empty());
+        node.lead(2s);
+        CHECK(node.orders() == texts{"clear cache", "escalate"});
     }
 }
 
-TEST_CASE("A process that was stopped beyond its lease gives up at once")
+TEST_CASE("A process that was suspended beyond its lease de-escalates at once")
 {
-    host here{native()};
-    here.start();
-    here.lease();
-    here.ends("escalate");
-    here.orders();
-    here.log();
-    here.now += 1min;
-    CHECK_FALSE(here.has_address());
-    here.pass_to(here.now);
-    CHECK(here.orders() == texts{"remove", "resign"});
-    CHECK(here.logs("leader lease expired 55400 ms before this process noticed"));
+    host node{native()};
+    node.start();
+    node.lease();
+    node.finish_command("escalate");
+    node.orders();
+    node.log();
+    node.now += 1min;
+    CHECK_FALSE(node.has_address());
+    node.advance_to(node.now);
+    CHECK(node.orders() == texts{"remove", "resign"});
+    CHECK(node.logs("leader lease expired 55400 ms before this process noticed"));
 }
 
-TEST_CASE("A lease that is over when it is told is none")
+TEST_CASE("A lease that has expired or is about to expire starts no escalation")
 {
-    host here{native()};
-    here.start();
-    here.plan.on_lease(here.now - 1s, here.now);
-    here.lease(500ms);
-    CHECK(here.plan.at() == address_step::resting);
-    CHECK(here.orders().empty());
+    host node{native()};
+    node.start();
+    node.plan.on_lease(node.now - 1s, node.now);
+    node.lease(500ms);
+    CHECK(node.plan.at() == address_step::resting);
+    CHECK(node.orders().empty());
 }
 
 TEST_CASE("An escalation goes on without a command that hangs")
 {
-    host here{native()};
-    here.start();
-    here.lead(4500ms);
-    CHECK(here.orders() == texts{"clear cache", "escalate"});
-    here.lead(1s);
-    CHECK(here.has_address());
-    CHECK(here.logs("wd_escalation_command has not finished yet"));
-    here.ends("escalate", "timed out");
-    CHECK(here.logs("watchdog escalation command exit abnormally"));
+    host node{native()};
+    node.start();
+    node.lead(4500ms);
+    CHECK(node.orders() == texts{"clear cache", "escalate"});
+    node.lead(1s);
+    CHECK(node.has_address());
+    CHECK(node.logs("wd_escalation_command has not finished yet"));
+    node.finish_command("escalate", "timed out");
+    CHECK(node.logs("watchdog escalation command exit abnormally"));
 }
 
-TEST_CASE("A de-escalation waits for the command of the escalation, but not for ever")
+TEST_CASE("A de-escalation waits a limited time for wd_escalation_command")
 {
-    host here{native()};
-    here.start();
-    here.lease();
-    here.orders();
-    here.give_up();
-    CHECK(here.orders().empty());
+    host node{native()};
+    node.start();
+    node.lease();
+    node.orders();
+    node.give_up();
+    CHECK(node.orders().empty());
     SECTION("it ends")
     {
-        here.ends("escalate", "exit code 3");
-        CHECK(here.orders() == texts{"resign"});
-        CHECK(here.logs("watchdog escalation command failed with exit status: 3"));
+        node.finish_command("escalate", "exit code 3");
+        CHECK(node.orders() == texts{"resign"});
+        CHECK(node.logs("watchdog escalation command failed with exit status: 3"));
     }
     SECTION("it hangs")
     {
-        here.pass_to(here.now + 5s);
-        CHECK(here.orders() == texts{"resign"});
+        node.advance_to(node.now + 5s);
+        CHECK(node.orders() == texts{"resign"});
     }
 }
 
-TEST_CASE("An address that can't be added is tried again, and the log hears of it once")
+TEST_CASE("A failure to add the virtual IP is retried, and logged once")
 {
     auto config = native();
     config.escalation_command.clear();
-    host here{config};
-    here.refusal = {.is_done = false, .cause = "No such device"};
-    here.start();
-    here.lead(10s);
-    const auto tries = here.orders();
+    host node{config};
+    node.change_result = {.is_done = false, .cause = "No such device"};
+    node.start();
+    node.lead(10s);
+    const auto tries = node.orders();
     CHECK(std::ranges::count(tries, "set 4") + std::ranges::count(tries, "set 3") == 11);
-    CHECK(here.plan.failure() == "No such device");
-    CHECK(here.log() == texts{"watchdog: escalation started",
+    CHECK(node.plan.failure() == "No such device");
+    CHECK(node.log() == texts{"watchdog: escalation started",
                               "clearing all the query cache on shared memory",
                               "watchdog escalation failed to acquire delegate IP"});
-    here.refusal = {.is_done = true};
-    here.lead(2s);
-    CHECK(here.has_address());
-    CHECK(here.plan.failure().empty());
+    node.change_result = {.is_done = true};
+    node.lead(2s);
+    CHECK(node.has_address());
+    CHECK(node.plan.failure().empty());
 }
 
-TEST_CASE("An address that others have removed comes back, and is announced again")
+TEST_CASE("A virtual IP that another program has removed is added and announced again")
 {
     auto config = native();
     config.escalation_command.clear();
-    host here{config};
-    here.start();
-    here.lead(20s);
-    here.orders();
-    here.address_until = here.now;
-    here.lead(2s);
-    CHECK(here.has_address());
-    CHECK(std::ranges::count(here.orders(), "announce") >= 1);
-    CHECK(here.logs("virtual IP has disappeared, adding it again"));
+    host node{config};
+    node.start();
+    node.lead(20s);
+    node.orders();
+    node.address_until = node.now;
+    node.lead(2s);
+    CHECK(node.has_address());
+    CHECK(std::ranges::count(node.orders(), "announce") >= 1);
+    CHECK(node.logs("virtual IP has disappeared, adding it again"));
 }
 
-TEST_CASE("Without the capability for it, the commands add and remove the address")
+TEST_CASE("Without CAP_NET_ADMIN, if_up_cmd and if_down_cmd manage the virtual IP")
 {
     auto config = native();
     config.escalation_command.clear();
     config.de_escalation_command.clear();
-    host here{config};
-    here.refusal = {.is_done = false, .cause = "Operation not permitted", .is_forbidden = true};
-    here.start();
-    here.lease();
-    CHECK(here.orders() == texts{"clear cache", "set 4", "up"});
-    here.ends("up");
-    CHECK(here.orders() == texts{"arping"});
-    CHECK(here.logs("successfully acquired the delegate IP:\"10.0.0.100\""));
-    here.give_up();
-    CHECK(here.orders() == texts{"down"});
-    here.ends("down");
-    CHECK(here.plan.is_at_rest());
+    host node{config};
+    node.change_result = {
+        .is_done = false, .cause = "Operation not permitted", .is_forbidden = true};
+    node.start();
+    node.lease();
+    CHECK(node.orders() == texts{"clear cache", "set 4", "up"});
+    node.finish_command("up");
+    CHECK(node.orders() == texts{"arping"});
+    CHECK(node.logs("successfully acquired the delegate IP:\"10.0.0.100\""));
+    node.give_up();
+    CHECK(node.orders() == texts{"down"});
+    node.finish_command("down");
+    CHECK(node.plan.is_at_rest());
 }
 
-TEST_CASE("Without the right to send ARP, arping does it")
+TEST_CASE("Without the privilege to send ARP packets, arping_cmd announces the virtual IP")
 {
     auto config = native();
     config.escalation_command.clear();
-    host here{config};
-    here.deafness = {.is_done = false, .cause = "Operation not permitted", .is_forbidden = true};
-    here.start();
-    here.lease();
-    CHECK(here.orders() == texts{"clear cache", "set 4", "announce", "arping"});
-    CHECK(here.has_address());
+    host node{config};
+    node.announce_result = {
+        .is_done = false, .cause = "Operation not permitted", .is_forbidden = true};
+    node.start();
+    node.lease();
+    CHECK(node.orders() == texts{"clear cache", "set 4", "announce", "arping"});
+    CHECK(node.has_address());
 }
 
 TEST_CASE("An arping_cmd that is not arping runs once, beside our own announcements")
@@ -386,237 +388,238 @@ TEST_CASE("An arping_cmd that is not arping runs once, beside our own announceme
     config.escalation_command.clear();
     config.announce_command = "tell_router";
     config.is_arping = false;
-    host here{config};
-    here.start();
-    here.lead(15s);
-    const auto orders = here.orders();
+    host node{config};
+    node.start();
+    node.lead(15s);
+    const auto orders = node.orders();
     CHECK(std::ranges::count(orders, "tell_router") == 1);
     CHECK(std::ranges::count(orders, "announce") == 11);
 }
 
-TEST_CASE("An address that a command adds too late is removed again")
+TEST_CASE("A virtual IP that if_up_cmd adds too late is removed again")
 {
-    host here{by_command()};
-    here.start();
-    here.lease();
-    CHECK(here.orders() == texts{"up"});
-    here.give_up();
-    CHECK(here.orders() == texts{"down"});
-    SECTION("the command ends after that of the removal")
+    host node{by_command()};
+    node.start();
+    node.lease();
+    CHECK(node.orders() == texts{"up"});
+    node.give_up();
+    CHECK(node.orders() == texts{"down"});
+    SECTION("if_up_cmd ends after if_down_cmd")
     {
-        here.ends("down");
-        here.ends("up");
-        CHECK(here.orders() == texts{"down"});
+        node.finish_command("down");
+        node.finish_command("up");
+        CHECK(node.orders() == texts{"down"});
     }
-    SECTION("the command ends before that of the removal")
+    SECTION("if_up_cmd ends before if_down_cmd")
     {
-        here.ends("up");
-        CHECK(here.orders().empty());
-        here.ends("down");
-        CHECK(here.orders() == texts{"down"});
+        node.finish_command("up");
+        CHECK(node.orders().empty());
+        node.finish_command("down");
+        CHECK(node.orders() == texts{"down"});
     }
-    here.ends("down");
-    CHECK_FALSE(here.has_address());
-    CHECK(here.plan.is_at_rest());
+    node.finish_command("down");
+    CHECK_FALSE(node.has_address());
+    CHECK(node.plan.is_at_rest());
 }
 
-TEST_CASE("A new leader waits until the address is removed before it is added")
+TEST_CASE("A new leader waits for a pending removal before it adds the virtual IP")
 {
-    host here{by_command()};
-    here.start();
-    here.lease();
-    here.ends("up");
-    here.give_up();
-    here.orders();
-    here.pass_to(here.now + 10s);
-    here.lease();
-    CHECK(here.plan.at() == address_step::raising);
-    CHECK(here.orders().empty());
-    here.ends("down");
-    CHECK(here.orders() == texts{"up"});
+    host node{by_command()};
+    node.start();
+    node.lease();
+    node.finish_command("up");
+    node.give_up();
+    node.orders();
+    node.advance_to(node.now + 10s);
+    node.lease();
+    CHECK(node.plan.at() == address_step::raising);
+    CHECK(node.orders().empty());
+    node.finish_command("down");
+    CHECK(node.orders() == texts{"up"});
 }
 
-TEST_CASE("An address that comes up while a late command removes it is added again")
+TEST_CASE("A virtual IP that comes up while a late if_down_cmd runs is added again")
 {
-    host here{by_command()};
-    here.start();
-    here.lease();
-    here.give_up();
-    here.pass_to(here.now + 10s);
-    here.lease();
-    CHECK(here.orders() == texts{"up", "down"});
-    here.ends("up");
-    CHECK(here.plan.at() == address_step::raising);
-    here.ends("down");
-    CHECK(here.orders() == texts{"up"});
+    host node{by_command()};
+    node.start();
+    node.lease();
+    node.give_up();
+    node.advance_to(node.now + 10s);
+    node.lease();
+    CHECK(node.orders() == texts{"up", "down"});
+    node.finish_command("up");
+    CHECK(node.plan.at() == address_step::raising);
+    node.finish_command("down");
+    CHECK(node.orders() == texts{"up"});
 }
 
-TEST_CASE("if_up_cmd is run again when it sets a lifetime, or when the address is gone")
+TEST_CASE("if_up_cmd is run again if it sets a lifetime, or if the virtual IP has disappeared")
 {
     auto config = by_command();
-    SECTION("a lifetime")
+    SECTION("the command sets a lifetime")
     {
         config.up_command = "up $_LFT_$";
-        host here{config};
-        here.start();
-        here.lease();
-        CHECK(here.orders() == texts{"up 3"});
-        here.ends("up");
-        here.ends("arping");
-        here.orders();
-        here.lead(1500ms);
-        CHECK(std::ranges::count(here.orders(), "up 3") == 0);
-        here.lead(1s);
-        CHECK(std::ranges::count(here.orders(), "up 3") == 1);
+        host node{config};
+        node.start();
+        node.lease();
+        CHECK(node.orders() == texts{"up 3"});
+        node.finish_command("up");
+        node.finish_command("arping");
+        node.orders();
+        node.lead(1500ms);
+        CHECK(std::ranges::count(node.orders(), "up 3") == 0);
+        node.lead(1s);
+        CHECK(std::ranges::count(node.orders(), "up 3") == 1);
     }
-    SECTION("gone")
+    SECTION("the virtual IP has disappeared")
     {
-        host here{config};
-        here.start();
-        here.lease();
-        here.ends("up");
-        here.lead(10s);
-        CHECK(std::ranges::count(here.orders(), "up") == 1);
-        here.address_until = here.now;
-        here.lead(3s);
-        CHECK(here.orders() == texts{"up"});
+        host node{config};
+        node.start();
+        node.lease();
+        node.finish_command("up");
+        node.lead(10s);
+        CHECK(std::ranges::count(node.orders(), "up") == 1);
+        node.address_until = node.now;
+        node.lead(3s);
+        CHECK(node.orders() == texts{"up"});
     }
 }
 
-TEST_CASE("An address that is there already is taken, although if_up_cmd fails")
+TEST_CASE("A virtual IP that is already present is used, although if_up_cmd fails")
 {
-    host here{by_command()};
-    here.start();
-    here.address_until = clock::time_point::max();
-    here.lease();
-    here.ends("up", "exit code 2");
-    CHECK(here.plan.at() == address_step::holding);
+    host node{by_command()};
+    node.start();
+    node.address_until = clock::time_point::max();
+    node.lease();
+    node.finish_command("up", "exit code 2");
+    CHECK(node.plan.at() == address_step::holding);
 }
 
-TEST_CASE("An address that no interface has must answer a ping")
+TEST_CASE("A virtual IP that is on no interface must answer a ping")
 {
-    host here{by_command()};
-    here.is_in_cloud = true;
-    here.start();
-    here.lease();
-    here.ends("up");
-    SECTION("it does")
+    host node{by_command()};
+    node.is_in_cloud = true;
+    node.start();
+    node.lease();
+    node.finish_command("up");
+    SECTION("the ping succeeds")
     {
-        here.ends("ask");
-        CHECK(here.logs("successfully acquired the delegate IP:\"10.0.0.100\""));
-        here.lead(10s);
-        CHECK(here.log().empty());
+        node.finish_command("ask");
+        CHECK(node.logs("successfully acquired the delegate IP:\"10.0.0.100\""));
+        node.lead(10s);
+        CHECK(node.log().empty());
         return;
     }
     for (int i = 0; i < 3; ++i) {
-        here.ends("ask", "exit code 1");
-        here.lead(1s);
+        node.finish_command("ask", "exit code 1");
+        node.lead(1s);
     }
-    CHECK(here.commands.size() == 1);  // arping
-    CHECK(here.plan.failure() == "the virtual IP does not respond");
-    CHECK(here.logs("failed to acquire the delegate IP address"));
+    CHECK(node.commands.size() == 1);  // arping
+    CHECK(node.plan.failure() == "the virtual IP does not respond");
+    CHECK(node.logs("failed to acquire the delegate IP address"));
 }
 
-TEST_CASE("A removal that fails is tried again, five times")
+TEST_CASE("The removal of the virtual IP is attempted five times")
 {
-    host here{by_command()};
-    here.start();
-    here.lease();
-    here.ends("up");
-    here.give_up();
+    host node{by_command()};
+    node.start();
+    node.lease();
+    node.finish_command("up");
+    node.give_up();
     for (int i = 0; i < 5; ++i) {
-        here.ends("down", "exit code 1");
-        here.pass_to(here.now + 1s);
+        node.finish_command("down", "exit code 1");
+        node.advance_to(node.now + 1s);
     }
-    CHECK(here.commands.size() == 1);  // arping
-    CHECK(here.plan.is_at_rest());
-    CHECK(here.logs("failed to release the delegate IP:\"10.0.0.100\""));
+    CHECK(node.commands.size() == 1);  // arping
+    CHECK(node.plan.is_at_rest());
+    CHECK(node.logs("failed to release the delegate IP:\"10.0.0.100\""));
 }
 
-TEST_CASE("An address of an earlier run is removed at the start, if its label is ours")
+TEST_CASE(
+    "A virtual IP left by an earlier run is removed at startup if it has the configured label")
 {
-    host here{native()};
-    here.address_until = clock::time_point::max();
-    SECTION("ours")
+    host node{native()};
+    node.address_until = clock::time_point::max();
+    SECTION("it has the configured label")
     {
-        here.start();
-        CHECK(here.orders() == texts{"remove"});
-        CHECK_FALSE(here.has_address());
+        node.start();
+        CHECK(node.orders() == texts{"remove"});
+        CHECK_FALSE(node.has_address());
     }
-    SECTION("the host's own")
+    SECTION("it has another label")
     {
-        here.label = "eth0";
-        here.start();
-        CHECK(here.orders().empty());
-        CHECK(here.logs("virtual IP is present on this host, which is not the leader"));
+        node.label = "eth0";
+        node.start();
+        CHECK(node.orders().empty());
+        CHECK(node.logs("virtual IP is present on this host, which is not the leader"));
     }
     SECTION("another process holds it with a lifetime")
     {
-        here.address_until = here.now + 3s;
-        here.start();
-        CHECK(here.orders().empty());
-        CHECK(here.log().empty());
+        node.address_until = node.now + 3s;
+        node.start();
+        CHECK(node.orders().empty());
+        CHECK(node.log().empty());
     }
 }
 
 TEST_CASE("Without delegate_ip only the commands of the escalation run")
 {
-    host here{{.text = "", .escalation_command = "escalate", .de_escalation_command = "resign"}};
-    here.start();
-    here.lease();
-    here.ends("escalate");
-    CHECK(here.plan.is_escalated());
-    here.give_up();
-    here.ends("resign");
-    CHECK(here.orders() == texts{"escalate", "resign"});
-    CHECK(here.plan.is_at_rest());
+    host node{{.text = "", .escalation_command = "escalate", .de_escalation_command = "resign"}};
+    node.start();
+    node.lease();
+    node.finish_command("escalate");
+    CHECK(node.plan.is_escalated());
+    node.give_up();
+    node.finish_command("resign");
+    CHECK(node.orders() == texts{"escalate", "resign"});
+    CHECK(node.plan.is_at_rest());
 }
 
 TEST_CASE("A reload changes the commands of the escalation")
 {
-    host here{{.text = "", .escalation_command = "old", .de_escalation_command = "old"}};
-    here.start();
-    here.plan.reconfigure({.text = "",
+    host node{{.text = "", .escalation_command = "old", .de_escalation_command = "old"}};
+    node.start();
+    node.plan.reconfigure({.text = "",
                            .clears_cache = true,
                            .escalation_command = "escalate",
                            .de_escalation_command = "resign"});
-    here.lease();
-    here.ends("escalate");
-    here.give_up();
-    CHECK(here.orders() == texts{"clear cache", "escalate", "resign"});
+    node.lease();
+    node.finish_command("escalate");
+    node.give_up();
+    CHECK(node.orders() == texts{"clear cache", "escalate", "resign"});
 }
 
-TEST_CASE("However commands and leases go, the address ends with its lease")
+TEST_CASE("The virtual IP ends with its lease under any schedule of commands and leases")
 {
     for (unsigned seed = 1; seed <= 400; ++seed) {
         INFO("seed " << seed);
         std::mt19937 random{seed};
         const auto chance = [&random](unsigned percent) { return random() % 100 < percent; };
         const bool is_native = seed % 2 == 0;
-        host here{is_native ? native() : by_command()};
-        const auto end_commands = [&here] {
-            while (!here.commands.empty()) here.ends(here.commands.front().text);
+        host node{is_native ? native() : by_command()};
+        const auto end_commands = [&node] {
+            while (!node.commands.empty()) node.finish_command(node.commands.front().text);
         };
-        here.start();
+        node.start();
         for (int i = 0; i < 300; ++i) {
-            if (chance(60)) here.lease();
-            if (chance(3)) here.give_up();
-            if (chance(20) && !here.commands.empty()) {
-                const auto word = here.commands[random() % here.commands.size()].text;
-                here.ends(word, word != "down" && chance(30) ? "exit code 1" : "");
+            if (chance(60)) node.lease();
+            if (chance(3)) node.give_up();
+            if (chance(20) && !node.commands.empty()) {
+                const auto word = node.commands[random() % node.commands.size()].text;
+                node.finish_command(word, word != "down" && chance(30) ? "exit code 1" : "");
             }
-            here.refusal = {.is_done = !chance(10), .cause = "refused"};
-            if (chance(2)) here.now += std::chrono::seconds{random() % 100};
-            here.pass_to(here.now + std::chrono::milliseconds{random() % 1000});
-            if (is_native) REQUIRE(here.address_until <= here.lease_until);
-            REQUIRE(here.commands.size() <= 6);
+            node.change_result = {.is_done = !chance(10), .cause = "refused"};
+            if (chance(2)) node.now += std::chrono::seconds{random() % 100};
+            node.advance_to(node.now + std::chrono::milliseconds{random() % 1000});
+            if (is_native) REQUIRE(node.address_until <= node.lease_until);
+            REQUIRE(node.commands.size() <= 6);
         }
-        here.refusal = {.is_done = true};
-        here.give_up();
+        node.change_result = {.is_done = true};
+        node.give_up();
         end_commands();
-        here.pass_to(here.now + 10s);
+        node.advance_to(node.now + 10s);
         end_commands();
-        CHECK(here.plan.is_at_rest());
-        CHECK_FALSE(here.has_address());
+        CHECK(node.plan.is_at_rest());
+        CHECK_FALSE(node.has_address());
     }
 }

@@ -39,8 +39,8 @@ config::ip_address ip(std::string_view text)
 
 const interface_place veth0{.device = "veth0", .prefix_bits = 24, .label = "veth0:0"};
 
-/// What Linux 6.18 has sent on a little-endian host for a list: 127.0.0.1, 10.1.1.1 for 4 s, ::1,
-/// fe80::94f8:1eff:fe76:c46b, not yet usable, and fd00::1 for 4 s.
+/// A netlink address dump from Linux 6.18 on a little-endian host: 127.0.0.1, 10.1.1.1 for 4 s,
+/// ::1, fe80::94f8:1eff:fe76:c46b (not yet usable), and fd00::1 for 4 s.
 constexpr std::string_view list =
     "4c000000140002000700000003610000020880fe01000000080001007f000001080002007f000001"
     "070003006c6f0000080008008000000014000600ffffffffffffffffe47e2c00e47e2c00"
@@ -56,7 +56,7 @@ constexpr std::string_view list =
 
 }  // namespace
 
-// The same bytes were given to a kernel, which has taken them.
+// A real kernel has accepted these bytes.
 TEST_CASE("An address is set with a lifetime")
 {
     CHECK(hex(request_to_set(ip("10.1.1.1"), veth0, 3, 4s, 7)) ==
@@ -114,7 +114,7 @@ TEST_CASE("The kernel's list of addresses is read")
     CHECK(read_answer(bytes_of_hex(list), 8).addresses.empty());
 }
 
-TEST_CASE("The kernel's refusal is an error of the system")
+TEST_CASE("A netlink error is returned as a system error code")
 {
     const auto taken = read_answer(
         bytes_of_hex("240000000200000107000000036100000000000048000000140005050700000000000000"),
@@ -129,7 +129,7 @@ TEST_CASE("The kernel's refusal is an error of the system")
     CHECK(refused.failure.value() == EADDRNOTAVAIL);
 }
 
-TEST_CASE("A damaged answer is an error, wherever it is cut or changed")
+TEST_CASE("A truncated or corrupted netlink reply is handled safely")
 {
     const auto whole = bytes_of_hex(list);
     for (std::size_t size = 1; size < whole.size(); ++size) {
@@ -146,7 +146,7 @@ TEST_CASE("A damaged answer is an error, wherever it is cut or changed")
     }
 }
 
-TEST_CASE("Neighbours hear of an IPv4 address by ARP")
+TEST_CASE("An IPv4 address is announced with gratuitous ARP")
 {
     const mac_address owner{2, 0, 0, 0, 0, 9};
     const auto frames = announcement_of(ip("10.1.1.1"), owner);
@@ -159,7 +159,7 @@ TEST_CASE("Neighbours hear of an IPv4 address by ARP")
                             "0200000000090a0101010200000000090a010101");
 }
 
-TEST_CASE("Neighbours hear of an IPv6 address by an advertisement")
+TEST_CASE("An IPv6 address is announced with a neighbor advertisement")
 {
     const auto frames = announcement_of(ip("fd00::1"), {2, 0, 0, 0, 0, 9});
     REQUIRE(frames.size() == 1);

@@ -17,7 +17,8 @@ ha::client_port_votes fresh_votes()
 
 }  // namespace
 
-TEST_CASE("A client port is called silent after so many failures in a row")
+TEST_CASE(
+    "A client port counts as unresponsive after the configured number of consecutive failures")
 {
     auto votes = fresh_votes();
     CHECK_FALSE(votes.verdict_on(1).has_value());
@@ -32,11 +33,11 @@ TEST_CASE("A client port is called silent after so many failures in a row")
     CHECK(votes.verdict_on(1) == true);
 }
 
-TEST_CASE("A member whose clients get no answer gives way to one that serves its own")
+TEST_CASE("A watchdog node with an unresponsive client port steps down for a responsive one")
 {
     auto votes = fresh_votes();
     votes.on_verdict(1, "Connection refused", begun);
-    SECTION("but not to nobody")
+    SECTION("it stays eligible while no other node responds")
     {
         CHECK(votes.flaw(begun).empty());
         votes.on_silence(1);
@@ -45,17 +46,17 @@ TEST_CASE("A member whose clients get no answer gives way to one that serves its
     votes.on_answer(1);
     CHECK(votes.flaw(begun) ==
           "its client port does not respond to watchdog node 1: Connection refused");
-    SECTION("until it answers again")
+    SECTION("it is eligible again when its port responds")
     {
         votes.on_verdict(1, "", begun + 1s);
         CHECK(votes.flaw(begun + 1s).empty());
     }
-    SECTION("unless it answers another one")
+    SECTION("it stays eligible if its port responds to another node")
     {
         votes.on_verdict(2, "", begun);
         CHECK(votes.flaw(begun).empty());
     }
-    SECTION("until nobody says so any more")
+    SECTION("it is eligible again when the report expires")
     {
         CHECK_FALSE(votes.flaw(begun + 29s).empty());
         CHECK(votes.flaw(begun + 30s).empty());

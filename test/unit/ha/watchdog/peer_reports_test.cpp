@@ -10,7 +10,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-/// What a member sees that has lost its only server.
+/// Returns the evidence of a watchdog node that cannot reach its only server.
 cluster_evidence lost_server(pgtorii::clock::time_point looked_at)
 {
     server_evidence server;
@@ -21,14 +21,14 @@ cluster_evidence lost_server(pgtorii::clock::time_point looked_at)
 
 }  // namespace
 
-TEST_CASE("The leader takes a server for lost when a majority says so")
+TEST_CASE("The leader considers a server down when a majority reports it unreachable")
 {
-    member_world three{configs_of(3), 1};
+    watchdog_simulator three{configs_of(3), 1};
     for (int id = 0; id < 3; ++id) three.start(id);
     three.run_for(15 * second);
     const int leader = three.leader();
     REQUIRE(leader >= 0);
-    const auto tell = [&](int id) {
+    const auto send_report = [&](int id) {
         const pgtorii::clock::time_point now{100s};
         three.machine(id).on_reports(reports_of(lost_server(now), now), three.local(three.at(id)));
         three.run_for(2 * second);
@@ -38,7 +38,7 @@ TEST_CASE("The leader takes a server for lost when a majority says so")
                             three.local(three.at(leader)))
             .servers.front();
     };
-    tell(leader);
+    send_report(leader);
     CHECK_FALSE(judged(lost_server({})).is_lost);
     CHECK_FALSE(judged(lost_server({})).has_failed);
     SECTION("an administrator alone is enough")
@@ -47,18 +47,18 @@ TEST_CASE("The leader takes a server for lost when a majority says so")
         seen.servers.front().is_detached = true;
         CHECK(judged(seen).is_lost);
     }
-    SECTION("a second member makes it two of three")
+    SECTION("a second node makes a majority")
     {
-        tell((leader + 1) % 3);
+        send_report((leader + 1) % 3);
         CHECK(judged(lost_server({})).is_lost);
-        three.run_for(60 * second);  // nobody has looked again
+        three.run_for(60 * second);  // the reports expire
         CHECK_FALSE(judged(lost_server({})).is_lost);
     }
 }
 
-TEST_CASE("A standby that most members miss is down for all, the leader included")
+TEST_CASE("A standby that a majority cannot reach is down for all nodes, including the leader")
 {
-    member_world three{configs_of(3), 1};
+    watchdog_simulator three{configs_of(3), 1};
     for (int id = 0; id < 3; ++id) three.start(id);
     three.run_for(15 * second);
     const int leader = three.leader();
@@ -67,17 +67,17 @@ TEST_CASE("A standby that most members miss is down for all, the leader included
     const pgtorii::clock::time_point now{100s};
     auto seen = lost_server(now);
     const auto reported = reports_of(seen, now);
-    seen.servers.front().is_lost = false;  // by the leader
+    seen.servers.front().is_lost = false;  // the leader still reaches the server
     const auto missed = [&] {
         return missed_standbys(seen, three.machine(leader), {}, three.local(three.at(leader)));
     };
-    const auto tell = [&](int id) {
+    const auto send_report = [&](int id) {
         three.machine(id).on_reports(reported, three.local(three.at(id)));
         three.run_for(2 * second);
     };
-    tell(others[0]);
+    send_report(others[0]);
     CHECK(missed().none());
-    tell(others[1]);
+    send_report(others[1]);
     CHECK(missed().count() == 1);
     three.machine(leader).on_missed(missed());
     three.run_for(2 * second);
@@ -86,16 +86,16 @@ TEST_CASE("A standby that most members miss is down for all, the leader included
     CHECK(missed().none());
 }
 
-TEST_CASE("A leader that alone can't reach the primary knows it, also with a witness")
+TEST_CASE("A leader detects that only it cannot reach the primary, also with a witness")
 {
     auto configs = configs_of(3);
     configs[2].is_witness = true;
-    member_world three{configs, 1};
+    watchdog_simulator three{configs, 1};
     for (int id = 0; id < 3; ++id) three.start(id);
     three.run_for(15 * second);
     const int leader = three.leader();
     REQUIRE(leader >= 0);
-    const auto tell = [&](int id, server_report::finding found) {
+    const auto send_report = [&](int id, server_report::finding found) {
         three.machine(id).on_reports({{.node = 0, .found = found}}, three.local(three.at(id)));
         three.run_for(second);
     };
@@ -103,14 +103,14 @@ TEST_CASE("A leader that alone can't reach the primary knows it, also with a wit
         return misses_primary_alone(lost_server({}), 0, three.machine(leader),
                                     three.local(three.at(leader)));
     };
-    tell(leader, server_report::finding::unreachable);
-    CHECK_FALSE(misses());  // nothing is known of the other one
-    tell(1 - leader, server_report::finding::unreachable);
+    send_report(leader, server_report::finding::unreachable);
+    CHECK_FALSE(misses());  // the other node has not reported yet
+    send_report(1 - leader, server_report::finding::unreachable);
     CHECK_FALSE(misses());
-    tell(1 - leader, server_report::finding::answers);
-    CHECK(misses());  // it can lead with the vote of the witness
+    send_report(1 - leader, server_report::finding::answers);
+    CHECK(misses());  // the other node can lead with the vote of the witness
     three.crash(2);
     three.run_for(12 * second);
-    tell(1 - leader, server_report::finding::answers);
+    send_report(1 - leader, server_report::finding::answers);
     CHECK_FALSE(misses());
 }

@@ -10,11 +10,11 @@ using namespace std::chrono_literals;
 
 namespace {
 
-/// Three members with a leader, who see one server.
-class watchers : public member_world {
+/// Watchdog nodes, three by default, that have a leader and monitor one server.
+class voting_cluster : public watchdog_simulator {
 public:
-    explicit watchers(std::vector<consensus_config> configs = configs_of(3))
-        : member_world(std::move(configs), 1)
+    explicit voting_cluster(std::vector<consensus_config> configs = configs_of(3))
+        : watchdog_simulator(std::move(configs), 1)
     {
         for (int id = 0; id < count(); ++id) start(id);
         run_for(15 * second);
@@ -38,19 +38,19 @@ constexpr auto not_seen = server_report::finding::unreachable;
 
 }  // namespace
 
-TEST_CASE("A server is lost when a majority of the members can't reach it")
+TEST_CASE("A server is down when a majority of the watchdog nodes cannot reach it")
 {
-    watchers three;
+    voting_cluster three;
     const int leader = three.leader();
     const int other = (leader + 1) % 3;
     three.report(leader, not_seen, 5);
-    SECTION("one member is not enough")
+    SECTION("one node is not enough")
     {
         CHECK_FALSE(three.judge().is_down);
         CHECK(three.judge({.failover_require_consensus = false}).is_down);
         CHECK(three.judge({.allow_multiple_failover_requests_from_node = true}).is_down);
     }
-    SECTION("two are")
+    SECTION("two nodes are enough")
     {
         three.report(other, not_seen);
         const auto verdict = three.judge();
@@ -63,7 +63,7 @@ TEST_CASE("A server is lost when a majority of the members can't reach it")
         three.report(other, server_report::finding::refuses);
         CHECK_FALSE(three.judge().is_down);
     }
-    SECTION("old reports say nothing")
+    SECTION("old reports are ignored")
     {
         three.report(other, not_seen, 1, 9s);
         CHECK_FALSE(three.judge().is_down);
@@ -77,11 +77,11 @@ TEST_CASE("A server is lost when a majority of the members can't reach it")
     }
 }
 
-TEST_CASE("Of two hosts with a witness, the one that is left decides")
+TEST_CASE("With two hosts and a witness, the surviving host alone can declare a server down")
 {
     auto configs = configs_of(3);
     configs[2].is_witness = true;
-    watchers three{configs};
+    voting_cluster three{configs};
     const int leader = three.leader();
     three.report(leader, not_seen);
     CHECK_FALSE(three.judge().is_down);
@@ -91,22 +91,22 @@ TEST_CASE("Of two hosts with a witness, the one that is left decides")
     CHECK(three.judge().is_down);
 }
 
-TEST_CASE("Witnesses don't count among those that must miss a server")
+TEST_CASE("Witnesses do not count toward the majority that declares a server down")
 {
     auto configs = configs_of(5);
     configs[3].is_witness = configs[4].is_witness = true;
-    watchers five{configs};
+    voting_cluster five{configs};
     const int leader = five.leader();
     REQUIRE(leader < 3);
     five.report(leader, not_seen);
     CHECK_FALSE(five.judge().is_down);
     five.report((leader + 1) % 3, not_seen);
-    CHECK(five.judge().is_down);  // two of three, though three of five lead
+    CHECK(five.judge().is_down);  // two of three, although an election needs three of five
 }
 
-TEST_CASE("Members show the states that Pgpool-II's tools know")
+TEST_CASE("Watchdog nodes report the states that Pgpool-II's tools know")
 {
-    watchers three;
+    voting_cluster three;
     const int leader = three.leader();
     const int other = (leader + 1) % 3;
     const int last = (leader + 2) % 3;

@@ -5,38 +5,38 @@
 using namespace pgtorii::ha;
 using namespace std::chrono_literals;
 
-TEST_CASE("The log tells once of a server that this member alone can't reach")
+TEST_CASE("A server that only this watchdog node cannot reach is logged once")
 {
-    vote_log talk{2s};
+    vote_log vote_logger{2s};
     const pgtorii::clock::time_point start{100s};
-    const auto told = [&](bool missed, bool is_down, pgtorii::clock::duration after) {
+    const auto logged = [&](bool missed, bool is_down, pgtorii::clock::duration after) {
         const auto opinion = is_down ? server_opinion::down : server_opinion::unconfirmed;
-        const auto texts = talk.on_own(1, missed, opinion, start + after);
+        const auto texts = vote_logger.on_own(1, missed, opinion, start + after);
         return texts.empty() ? std::string{} : texts.front().message;
     };
-    CHECK(told(false, false, 0s).empty());
-    CHECK_THAT(told(true, false, 0s), Catch::Contains("building consensus for request"));
-    CHECK(told(true, false, 1s).empty());
-    SECTION("the others reach it")
+    CHECK(logged(false, false, 0s).empty());
+    CHECK_THAT(logged(true, false, 0s), Catch::Contains("building consensus for request"));
+    CHECK(logged(true, false, 1s).empty());
+    SECTION("the other nodes reach it")
     {
-        CHECK_THAT(told(true, false, 2s), Catch::Contains("changed to quarantine node request"));
-        CHECK(told(true, false, 9s).empty());
-        CHECK(told(false, false, 10s).empty());
-        CHECK_THAT(told(true, false, 11s), Catch::Contains("building consensus for request"));
+        CHECK_THAT(logged(true, false, 2s), Catch::Contains("changed to quarantine node request"));
+        CHECK(logged(true, false, 9s).empty());
+        CHECK(logged(false, false, 10s).empty());
+        CHECK_THAT(logged(true, false, 11s), Catch::Contains("building consensus for request"));
     }
-    SECTION("they don't")
+    SECTION("the other nodes cannot reach it either")
     {
-        CHECK(told(true, true, 9s).empty());
+        CHECK(logged(true, true, 9s).empty());
     }
 }
 
-TEST_CASE("The leader notes each vote once")
+TEST_CASE("The leader logs each failover vote once")
 {
-    vote_log talk{2s};
-    REQUIRE(talk.on_vote(1, 0, true, false).size() == 1);
-    CHECK_THAT(talk.on_vote(2, 0, true, false).front().detail,
+    vote_log vote_logger{2s};
+    REQUIRE(vote_logger.on_vote(1, 0, true, false).size() == 1);
+    CHECK_THAT(vote_logger.on_vote(2, 0, true, false).front().detail,
                Catch::Contains("failover request noted"));
-    CHECK(talk.on_vote(1, 0, true, false).empty());
-    CHECK(talk.on_vote(1, 0, false, false).empty());
-    CHECK(talk.on_vote(1, 0, true, true).empty());
+    CHECK(vote_logger.on_vote(1, 0, true, false).empty());
+    CHECK(vote_logger.on_vote(1, 0, false, false).empty());
+    CHECK(vote_logger.on_vote(1, 0, true, true).empty());
 }

@@ -43,7 +43,7 @@ std::string refusal_of(const std::string& node_id)
 
 }  // namespace
 
-TEST_CASE("The members of the watchdog are those of the configuration")
+TEST_CASE("The watchdog nodes are taken from the configuration")
 {
     const auto made = made_from(" 1\n");
     CHECK(made.consensus.self == 1);
@@ -56,7 +56,7 @@ TEST_CASE("The members of the watchdog are those of the configuration")
     CHECK(made.consensus.times.election == 5s);
 }
 
-TEST_CASE("A watchdog may listen elsewhere, and elect faster")
+TEST_CASE("The watchdog's listen address and election timeout are configurable")
 {
     const auto made =
         made_from("3", "wd_listen_address = '*'\nwd_listen_port = 9100\nwd_heartbeat_deadtime = 2");
@@ -66,7 +66,7 @@ TEST_CASE("A watchdog may listen elsewhere, and elect faster")
     CHECK(made.consensus.times.heartbeat == 400ms);
 }
 
-TEST_CASE("A node id that names no member stops the start")
+TEST_CASE("A pgpool_node_id that matches no watchdog node prevents the startup")
 {
     CHECK(refusal_of("") == "use_watchdog is on, and \"/etc/pgpool_node_id\" is missing or empty");
     CHECK(refusal_of(" \n") == refusal_of(""));

@@ -7,9 +7,9 @@ using namespace std::chrono_literals;
 
 namespace {
 
-/// The first of three members, whose others are never heard.
-struct lonely_member {
-    lonely_member()
+/// The first of three watchdog nodes. The other two never respond.
+struct isolated_node {
+    isolated_node()
     {
         for (const int id : {0, 1, 2}) {
             const auto host = "db" + std::to_string(id);
@@ -30,14 +30,14 @@ struct lonely_member {
 
 }  // namespace
 
-TEST_CASE("A member without others says why there is no leader")
+TEST_CASE("An isolated watchdog node reports why there is no leader")
 {
-    const lonely_member world;
+    const isolated_node fixture;
     const clock::time_point start{100s};
-    ha::consensus self{world.config.consensus, {}, start};
+    ha::consensus self{fixture.config.consensus, {}, start};
     const auto now = start + 20s;
     self.tick(now);
-    const auto report = world.report(self, now);
+    const auto report = fixture.report(self, now);
     CHECK(report.leader == -1);
     CHECK(report.quorum == ha::watchdog_quorum::absent);
     CHECK(report.why_leaderless == "a quorum needs 2 of 3 watchdog nodes, but only this one is "
@@ -53,10 +53,10 @@ TEST_CASE("A member without others says why there is no leader")
 
 TEST_CASE("The log has the lines that scripts look for")
 {
-    const lonely_member world;
+    const isolated_node fixture;
     using kind = ha::consensus_event::kind;
-    const auto line = [&world](ha::consensus_event event) {
-        const auto lines = ha::text_of(event, world.config);
+    const auto line = [&fixture](ha::consensus_event event) {
+        const auto lines = ha::text_of(event, fixture.config);
         return lines.empty() ? std::string{} : lines.front().message;
     };
     CHECK(line({.what = kind::leads, .member = 0}) == "I am the cluster leader node");

@@ -25,17 +25,17 @@ cluster_view_ptr two_servers()
 
 }  // namespace
 
-TEST_CASE("Sessions write only where the members agree on it")
+TEST_CASE("Sessions write only to the primary that the watchdog nodes agree on")
 {
     const auto seen = two_servers();
-    SECTION("on the primary that all know")
+    SECTION("the agreed primary is writable")
     {
         const auto view = restricted_view(seen, {.is = granted::open, .primary = 0}, 9);
         CHECK(view->primary == 0);
         CHECK(view->epoch == 9);
         CHECK(restricted_view(seen, {.is = granted::open, .primary = -1}, 9)->primary == 0);
     }
-    SECTION("and read where most members reach the server")
+    SECTION("a standby that a majority cannot reach is down")
     {
         write_permission allowed{.is = granted::open, .primary = 0};
         allowed.missed.set(0).set(1).set(100);
@@ -44,7 +44,7 @@ TEST_CASE("Sessions write only where the members agree on it")
         CHECK(view->nodes[0].status == node_status::up);
         CHECK(view->nodes[1].status == node_status::down);
     }
-    SECTION("no transaction begins while the permission ends, or where others know another one")
+    SECTION("no transaction begins while the permission expires, or if another primary is agreed")
     {
         for (const auto& allowed : {write_permission{.is = granted::ending, .primary = 0},
                                     write_permission{.is = granted::open, .primary = 1}}) {
@@ -54,7 +54,7 @@ TEST_CASE("Sessions write only where the members agree on it")
             CHECK(view->is_valid(0));
         }
     }
-    SECTION("without it no connection stays")
+    SECTION("without the permission the primary is quarantined")
     {
         const auto view = restricted_view(seen, {.is = granted::closed, .primary = 0}, 9);
         CHECK(view->primary == -1);

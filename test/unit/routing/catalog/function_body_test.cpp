@@ -30,7 +30,7 @@ bool uses_name(const code_summary& code, name_use::kind what, std::string_view n
 
 }  // namespace
 
-TEST_CASE("A function that reads and writes tables leaves nothing by itself")
+TEST_CASE("A function that only reads and writes tables leaves no session state")
 {
     for (const char* text :
          {"BEGIN UPDATE t SET a = 1 WHERE b = 2; END", "BEGIN RETURN 1; END",
@@ -50,7 +50,7 @@ TEST_CASE("A function that reads and writes tables leaves nothing by itself")
     CHECK(has_clean_text("sql", "INSERT INTO t VALUES (1); SELECT a FROM t"));
 }
 
-TEST_CASE("Whatever a function may leave with its session, its text is not clean")
+TEST_CASE("A function body that may leave session state is detected")
 {
     for (const char* text : {"BEGIN SET work_mem = '1MB'; END",
                              "BEGIN NULL; SET LOCAL x = 1; END",

@@ -124,7 +124,7 @@ TEST_CASE("An object that cannot be read has unknown effects")
     CHECK_FALSE(source.facts("INSERT INTO t VALUES (1)").code_is_analyzed);
 }
 
-TEST_CASE("DDL costs what it has changed")
+TEST_CASE("DDL reloads only the catalog entries that it has changed")
 {
     row_source source;
     source.table(20'001, "a", "t");
@@ -166,7 +166,7 @@ TEST_CASE("CASCADE outdates user-defined objects, but no built-in name")
     CHECK(source.worst == catalog_store::change::none);
 }
 
-TEST_CASE("A new table is a rival only where the search_path has its namesake too")
+TEST_CASE("A new table can shadow another only if the search_path contains both")
 {
     row_source source;
     source.rows[{entry_kind::search_path}].push_back({"schema", 2, "62"});  // "b"
@@ -195,7 +195,7 @@ TEST_CASE("DDL on roles and tablespaces needs no lookup")
         CHECK_FALSE(is_nameless(*analyze(sql, {})));
 }
 
-TEST_CASE("The store keeps what is in use, within its size")
+TEST_CASE("The catalog cache keeps the entries in use, within its size limit")
 {
     row_source source;
     source.table(20'001, "a", "t");

@@ -40,7 +40,7 @@ bool covers(const verdict& wide, const verdict& narrow)
 
 }  // namespace
 
-TEST_CASE("A verdict is unknown without proof")
+TEST_CASE("The effects of a statement are unknown unless they are proven")
 {
     CHECK(is_wholly_unknown({}));
     for (const char* sql : {"SELECT 1 +", "DO 'x'", "SELECT query_to_xml('x', true, true, '')",
@@ -63,7 +63,7 @@ TEST_CASE("A verdict is unknown without proof")
     }
 }
 
-TEST_CASE("Proof narrows a verdict")
+TEST_CASE("Catalog facts narrow the possible effects of a statement")
 {
     using lines = std::vector<std::string>;
     CHECK(lines_of(verdict_for("TABLE t")) == lines{"Reads: public.t", "Writes: no table",
@@ -91,7 +91,7 @@ TEST_CASE("Proof narrows a verdict")
     CHECK(verdict_for("DELETE FROM t", &trigger).writes == extent::tables);
 }
 
-TEST_CASE("DDL changes the catalog, and what all databases share")
+TEST_CASE("DDL changes the catalog, and may affect all databases")
 {
     for (const char* sql : {"REVOKE a FROM b", "EXPLAIN ANALYZE CREATE TABLE t AS SELECT"}) {
         INFO(sql);
@@ -108,7 +108,7 @@ TEST_CASE("DDL changes the catalog, and what all databases share")
     CHECK(verdict_for("COMMIT PREPARED 'x'").catalog == catalog_effect::unknown);
 }
 
-TEST_CASE("EXECUTE has the verdict of what it runs")
+TEST_CASE("EXECUTE has the effects of its prepared statement")
 {
     const auto running = [](const char* sql) {
         return [sql](statement_kind, const std::string&) { return verdict_for(sql); };
@@ -123,7 +123,7 @@ TEST_CASE("EXECUTE has the verdict of what it runs")
     CHECK(is_wholly_unknown(verdict_for("EXECUTE p(f())", nullptr, running("TABLE t"))));
 }
 
-TEST_CASE("More statements, or fewer facts, never narrow a verdict")
+TEST_CASE("More statements, or fewer facts, never narrow the possible effects")
 {
     constexpr auto texts = std::to_array(
         {"TABLE t", "DELETE FROM t", "SET ROLE r", "SET work_mem = 1", "SELECT f()", "CALL p()",

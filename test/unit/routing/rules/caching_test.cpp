@@ -28,7 +28,7 @@ config::pattern_list tables(const char* text)
 
 }  // namespace
 
-TEST_CASE("A read is cached if nothing but tables decides on its result")
+TEST_CASE("A read is cached if its result depends only on tables")
 {
     for (const char* sql :
          {"SELECT * FROM t", "WITH x AS (SELECT 1) SELECT * FROM x, t", "SELECT 1", "TABLE t",
@@ -62,12 +62,12 @@ TEST_CASE("A read is cached if nothing but tables decides on its result")
     }
     CHECK(judge_caching(*analyze("SELECT * FROM t", {}), "SELECT * FROM t", nullptr, {}) ==
           catalog_unknown);
-    // Writes of those that are missing would end nothing.
+    // Writes to the unlisted tables would not invalidate the result.
     const catalog_facts some_tables{.tables = {"public.t"}, .tables_are_all = false};
     CHECK(judged("/*FORCE QUERY CACHE*/ SELECT * FROM t", some_tables) == catalog_unknown);
 }
 
-TEST_CASE("What the catalog tells keeps a result out of the cache")
+TEST_CASE("Catalog facts can keep a result out of the cache")
 {
     using enum cache_refusal;
     const std::pair<bool catalog_facts::*, cache_refusal> rows[] = {
@@ -88,13 +88,13 @@ TEST_CASE("What the catalog tells keeps a result out of the cache")
         catalog.*fact = true;
         INFO(name_of(why));
         CHECK(judged("SELECT * FROM t", catalog) == why);
-        // What a client asks for explicitly, but nobody else's rows.
+        // A client can force caching, unless another client could then get wrong rows.
         const auto forced = judged("/*FORCE QUERY CACHE*/ SELECT * FROM t", catalog);
         CHECK(forced == (unforced.contains(why) ? none : why));
     }
 }
 
-TEST_CASE("Administrators name tables that are cached, and that are not")
+TEST_CASE("The lists of safe and unsafe tables decide whether a result is cached")
 {
     const auto listed = tables("t");
     const auto with_schema = tables("public.t");
@@ -111,7 +111,7 @@ TEST_CASE("Administrators name tables that are cached, and that are not")
     CHECK(judged("SELECT * FROM t", one_table, {.unsafe = &other}) == cache_refusal::none);
 }
 
-TEST_CASE("A moment is named only by a whole word")
+TEST_CASE("Special time values such as now are matched only as whole words")
 {
     for (const char* text : {"'unknown'", "snow", "nowhere", "'todays'", ""})
         CHECK_FALSE(may_name_moment(text));

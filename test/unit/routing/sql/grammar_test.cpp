@@ -12,7 +12,7 @@ using namespace pgtorii::routing;
 using names = std::vector<std::string>;
 
 #if PG_VERSION_NUM >= 170000
-TEST_CASE("Reads in the syntax of PostgreSQL 16 and 17 are read")
+TEST_CASE("Reads in the syntax of PostgreSQL 16 and 17 are recognized")
 {
     for (const char* sql :
          {"SELECT * FROM (SELECT a FROM t)",
@@ -28,7 +28,7 @@ TEST_CASE("Reads in the syntax of PostgreSQL 16 and 17 are read")
         CHECK(facts->first().is_read);
         CHECK(facts->first().relations.back() == "t");
     }
-    SECTION("and writes as writes")
+    SECTION("row locks and function calls are recognized too")
     {
         const auto facts = analyze("SELECT * FROM (SELECT a FROM t FOR UPDATE)", {});
         CHECK(facts->first().has_row_lock);
@@ -37,7 +37,7 @@ TEST_CASE("Reads in the syntax of PostgreSQL 16 and 17 are read")
     }
 }
 
-TEST_CASE("The type behind RETURNING, and of a table function's column, is a cast")
+TEST_CASE("The type after RETURNING, and that of a table function's column, counts as a cast")
 {
     CHECK(analyze("SELECT json_value(a, '$' RETURNING d)", {})->first().cast_types == names{"d"});
     CHECK(analyze("SELECT * FROM json_table(a, '$' COLUMNS (x s.d)) j", {})->first().cast_types ==
@@ -45,7 +45,7 @@ TEST_CASE("The type behind RETURNING, and of a table function's column, is a cas
 }
 #endif
 
-TEST_CASE("What is syntax to a newer server is a name to an older one")
+TEST_CASE("A keyword of a newer server is also treated as a name, as on an older one")
 {
     for (const std::string name : {"json_array", "json_object", "json_scalar", "json_arrayagg"}) {
         const auto facts = analyze("SELECT " + name + "(a)", {});
@@ -77,7 +77,7 @@ TEST_CASE("A function whose search_path names pg_temp is no temporary object")
     }
 }
 
-TEST_CASE("What is no SQL stays unparsed")
+TEST_CASE("Invalid SQL stays unparsed")
 {
     for (const char* sql :
          {"SELECT * FROM (SELECT 1", "SELECT * FROM (SELECT 1) (", "SELECT 1 +",

@@ -74,7 +74,8 @@ TEST_CASE("A fingerprint ignores literals, comments and the length of lists")
     CHECK(reader.fingerprint(rows) == reader.fingerprint("INSERT INTO t VALUES ($1, $2)"));
 }
 
-TEST_CASE("Texts beyond the parser's limits have no fingerprint, and those near them end")
+TEST_CASE(
+    "Fingerprinting rejects texts beyond the parser's limits, and finishes for those near them")
 {
     analyzer reader{{}};
     const auto nested = [](int depth, std::string_view open, std::string_view close) {

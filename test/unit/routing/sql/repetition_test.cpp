@@ -18,7 +18,7 @@ using pgtorii::test::repeated;
 
 namespace {
 
-/// Without blanks at the ends of what is left.
+/// Blanks out the repetitions, and collapses each run of spaces.
 std::string shortened(std::string sql)
 {
     const auto size = sql.size();
@@ -31,8 +31,8 @@ std::string shortened(std::string sql)
     return left;
 }
 
-/// Facts by which a text is judged: each name once.
-std::string judged(query_facts facts)
+/// Returns a dump of the facts, with duplicate names removed.
+std::string unique_facts(query_facts facts)
 {
     for (auto& each : facts.statements) {
         for (auto* const names : {&each.relations, &each.functions, &each.operators,
@@ -47,7 +47,7 @@ std::string judged(query_facts facts)
 
 }  // namespace
 
-TEST_CASE("A long text is parsed without what it repeats")
+TEST_CASE("A long text is parsed without its repetitions")
 {
     for (const auto* unit : {", 7", ", 'it''s'", ", -7.5", ", $1", ", NULL", ", E'\\n'"}) {
         INFO(unit);
@@ -72,7 +72,7 @@ TEST_CASE("A long text is parsed without what it repeats")
     CHECK(analyze(update, {})->first().functions == std::vector<std::string>{"g"});
 }
 
-TEST_CASE("Nothing is lost that differs in more than constants")
+TEST_CASE("List items that differ in more than constants are kept")
 {
     const auto many = repeated("1, ", 3'000);
     for (const std::string last : {"f()", "(SELECT a FROM u)", "nextval('s')", "a @+@ b"}) {
@@ -81,13 +81,13 @@ TEST_CASE("Nothing is lost that differs in more than constants")
             CHECK(shortened(text).find(last) != std::string::npos);
         }
     }
-    SECTION("nor what another statement has named")
+    SECTION("names that an earlier statement has used are kept")
     {
         const auto facts = analyze(repeated("SELECT 1 FROM a, b, c; ", 300), {});
         REQUIRE(facts->statements.size() == 300);
         for (const auto& each : facts->statements) CHECK(each.relations.size() == 3);
     }
-    SECTION("short lists stay, since functions take their arguments by number")
+    SECTION("short lists are kept, because function arguments are positional")
     {
         const auto call = "set_config('a.b', 'c', false)";
         CHECK(shortened(std::string{"SELECT "} + call) == std::string{"SELECT "} + call);
@@ -96,9 +96,9 @@ TEST_CASE("Nothing is lost that differs in more than constants")
     }
 }
 
-TEST_CASE("The facts of a long text are those of the whole")
+TEST_CASE("A shortened text has the same facts as the full text")
 {
-    // The twin parses everything.
+    // The reference analyzer parses the full text.
     analyze_limits all;
     all.tokens_max = all.tokens_whole = 1'000'000;
     analyzer whole(all);
@@ -144,6 +144,6 @@ TEST_CASE("The facts of a long text are those of the whole")
         INFO("round " << round << ": " << text.substr(0, 300));
         const auto expected = whole.analyze(text);
         REQUIRE(expected.is_parsed);
-        REQUIRE(judged(shorter.analyze(text)) == judged(expected));
+        REQUIRE(unique_facts(shorter.analyze(text)) == unique_facts(expected));
     }
 }

@@ -27,7 +27,7 @@ const std::vector<std::string> scan_pieces{
 
 }  // namespace
 
-TEST_CASE("A long text is read in parts for where its statement ends")
+TEST_CASE("The incremental scanner finds the end of a statement")
 {
     CHECK(scan_of("INSERT INTO t VALUES ('a;b', E'\\';', $$;$$, \";\") -- ;\n /* ; */ ;\n")
               .is_single());
@@ -38,7 +38,7 @@ TEST_CASE("A long text is read in parts for where its statement ends")
     CHECK(scan_of({"INSERT 1;\0 SET x = 1", 20}).is_single());
 }
 
-TEST_CASE("Read in parts, a text is what its outline says")
+TEST_CASE("The incremental scanner agrees with outline() however the text is split")
 {
     std::mt19937 random(5);
     int single = 0;
@@ -46,7 +46,7 @@ TEST_CASE("Read in parts, a text is what its outline says")
         std::string text;
         for (auto left = random() % 12; left > 0; --left) {
             const auto& next = scan_pieces[random() % scan_pieces.size()];
-            // No SQL has a letter right behind a number, but for exponents.
+            // In valid SQL no letter directly follows a number, except in an exponent.
             if (!text.empty() && text.back() == '1') text += ' ';
             text += next;
         }

@@ -1,4 +1,4 @@
-// The height that is estimated from tokens, beside that of the tree which libpg_query makes.
+// Compares the tree height that is estimated from tokens with that of libpg_query's parse tree.
 #include "routing/sql/text_outline.hpp"
 
 #include "test/unit/rounds.hpp"
@@ -99,7 +99,7 @@ const std::vector<std::string> queries{
     "SELECT # AS end, # AS where FROM t",
 };
 
-/// Fills the places of a text until it has grown enough; then with what is shortest.
+/// Expands placeholders at random until the text reaches `size`, and then with the shortest rules.
 std::string grown(std::mt19937& random, std::size_t size)
 {
     // Few rules for each text, so that some of them make chains.
@@ -129,9 +129,9 @@ std::string grown(std::mt19937& random, std::size_t size)
 
 }  // namespace
 
-TEST_CASE("No tree is higher than its text is estimated")
+TEST_CASE("No parse tree is higher than the estimate from its text")
 {
-    // A level of the tree is up to so many brackets.
+    // One level of the tree opens at most this many brackets.
     constexpr std::size_t brackets_of_level = 4;
     constexpr std::size_t brackets_of_all = 20;
     std::mt19937 random(11);

@@ -213,7 +213,7 @@ TEST_CASE("A comment or list that takes a text over a bound leaves it unparsed")
     check({}, list_of(1), list_of(11'000));
 }
 
-TEST_CASE("Comments do not move a text among the recent shapes")
+TEST_CASE("Comments do not change a text's slot in the cache of recent statements")
 {
     CHECK(shape_place("BEGIN /* 1 */") == shape_place("BEGIN /* 234 */"));
     CHECK(shape_place("ROLLBACK -- 1") == shape_place("ROLLBACK -- 234"));

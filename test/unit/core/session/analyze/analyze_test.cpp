@@ -6,7 +6,7 @@
 
 namespace pgtorii::core::stage_test {
 
-TEST_CASE_METHOD(stage_fixture, "The analysis of a Query tells a read from a write")
+TEST_CASE_METHOD(stage_fixture, "The analysis of a Query distinguishes a read from a write")
 {
     const auto sql = GENERATE(as<std::string_view>{}, a_read, a_write);
     const auto analyzed = analyze(query(sql));

@@ -38,19 +38,19 @@ TEST_CASE_METHOD(stage_fixture, "A standby gets the session's settings before it
     int node = primary_node;
     SECTION("it accepts them")
     {
-        say(standby, completed("SET"));
-        say(standby, one_row("read committed"));
+        send_from(standby, completed("SET"));
+        send_from(standby, one_row("read committed"));
         node = standby_node;
     }
     SECTION("the primary serves if it refuses them")
     {
-        say(standby, failed("22023"));
-        say(standby, one_row("read committed"));
+        send_from(standby, failed("22023"));
+        send_from(standby, one_row("read committed"));
         // The second attempt starts from the defaults.
         for (const auto* const tag : {"DISCARD PLANS", "RESET", "RESET", "RESET"})
-            say(standby, completed(tag));
+            send_from(standby, completed(tag));
         CHECK_THAT(standby.received(), Catch::Contains("8MB"));
-        say(standby, failed("22023"));
+        send_from(standby, failed("22023"));
     }
     SECTION("the primary serves if it is lost")
     {
@@ -68,7 +68,7 @@ TEST_CASE_METHOD(stage_fixture,
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
     CHECK_THAT(standby.received(), Catch::StartsWith("Q(BEGIN"));
-    say(standby, completed("BEGIN", 'T'));
+    send_from(standby, completed("BEGIN", 'T'));
     const auto* const link = result_of(checkout);
     REQUIRE(link);
     CHECK(link->node() == standby_node);

@@ -39,10 +39,9 @@ TEST_CASE_METHOD(stage_fixture, "A request counts as a query only if it was answ
     CHECK(std::cmp_equal(counted.transactions.get(), is_in_transaction ? 0 : count));
 }
 
-TEST_CASE_METHOD(stage_fixture,
-                 "A client whose primary is lost is told what became of its statement")
+TEST_CASE_METHOD(stage_fixture, "A client whose primary is lost gets the outcome of its statement")
 {
-    const auto [is_in_transaction, sql, told] =
+    const auto [is_in_transaction, sql, expected] =
         GENERATE(table<bool, std::string_view, std::string>({
             {false, a_write, "E(08007) Z(I)"},
             {true, a_write, "E(40001) Z(E)"},
@@ -55,8 +54,8 @@ TEST_CASE_METHOD(stage_fixture,
     relay(query(sql));
     disconnect(primary);
     CHECK(run(end_request()) == request_outcome::connection_lost);
-    CHECK(client.received() == told);
-    CHECK(session.client.last_sqlstate() == (told.front() == 'E' ? told.substr(2, 5) : ""));
+    CHECK(client.received() == expected);
+    CHECK(session.client.last_sqlstate() == (expected.front() == 'E' ? expected.substr(2, 5) : ""));
     CHECK(session.lease.links.empty());
 }
 
@@ -64,7 +63,7 @@ TEST_CASE_METHOD(stage_fixture,
                  "A session ends if its connection is lost in the middle of a long row")
 {
     relay(query("DELETE FROM t RETURNING *"));
-    say(primary, messages{}.raw(row(std::string(10'000, 'x')).bytes().first(5'000)));
+    send_from(primary, messages{}.raw(row(std::string(10'000, 'x')).bytes().first(5'000)));
     disconnect(primary);
     CHECK(run(end_request()) == request_outcome::session_ended);
     CHECK(session.client.last_sqlstate().empty());  // an error would become a part of the row
@@ -77,7 +76,7 @@ TEST_CASE_METHOD(
     begin_transaction();
     route(query(a_read));
     auto checkout = start(core::check_out(session, request, chosen));
-    say(standby, completed("BEGIN", 'T'));
+    send_from(standby, completed("BEGIN", 'T'));
     auto* const link = result_of(checkout);
     REQUIRE(link);
     send_request(session, *link, request);
@@ -87,12 +86,12 @@ TEST_CASE_METHOD(
     if (is_lost)
         disconnect(standby);
     else
-        say(standby, failed("22012", 'E'));
+        send_from(standby, failed("22012", 'E'));
 
     auto end = start(end_request());
     CHECK(client.received() == (is_lost ? "E(40001)" : "E(22012)"));
     CHECK_THAT(primary.received(), Catch::StartsWith("Q(ROLLBACK TO SAVEPOINT"));
-    say(primary, failed("3B001", 'E'));
+    send_from(primary, failed("3B001", 'E'));
     CHECK(result_of(end) ==
           (is_lost ? request_outcome::connection_lost : request_outcome::answered));
     CHECK(client.received() == "Z(E)");
@@ -107,10 +106,10 @@ TEST_CASE("At debug3 the end of each request is logged with its own outcome and 
     const auto log_of = [&](const messages& request, const messages& answer) {
         std::filesystem::remove(directory / "log");
         const test::stderr_to_file redirected{directory / "log"};
-        fixture.say(fixture.client, request);
+        fixture.send_from(fixture.client, request);
         bool is_over = false;
         auto served = fixture.start(begin_work(fixture.session, is_over));
-        fixture.say(fixture.standby, answer);
+        fixture.send_from(fixture.standby, answer);
         CHECK(stage_fixture::result_of(served));
         return test::read_file(directory / "log");
     };

@@ -37,14 +37,14 @@ TEST_CASE_METHOD(stage_fixture, "A command of pgtorii in a failed transaction ge
     CHECK(primary.received().empty());
 }
 
-TEST_CASE_METHOD(stage_fixture, "A canceled list of sessions aborts its transaction")
+TEST_CASE_METHOD(stage_fixture, "A canceled SHOW POOL_PROCESSES aborts its transaction")
 {
     begin_transaction();
     route(query("SHOW POOL_PROCESSES"));
     session.client.wants_cancel = true;
     auto answer = start(answer_command(session, request));
     REQUIRE_THAT(primary.received(), Catch::StartsWith("Q(ROLLBACK TO"));
-    say(primary, failed("3B001", 'E'));
+    send_from(primary, failed("3B001", 'E'));
     CHECK(result_of(answer) == request_outcome::refused);
     CHECK(client.received() == "E(57014) Z(E)");
 }

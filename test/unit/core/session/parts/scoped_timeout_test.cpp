@@ -12,9 +12,9 @@ TEST_CASE_METHOD(stage_fixture, "A timeout is reported from its expiry to the en
 {
     {
         const scoped_timeout timeout{session.client, std::chrono::seconds{2}};
-        let_pass(std::chrono::seconds{1});
+        advance_time(std::chrono::seconds{1});
         CHECK_FALSE(session.client.is_timed_out());
-        let_pass(std::chrono::seconds{2});
+        advance_time(std::chrono::seconds{2});
         CHECK(session.client.is_timed_out());
     }
     CHECK_FALSE(session.client.is_timed_out());
@@ -36,7 +36,7 @@ TEST_CASE_METHOD(stage_fixture,
                  "A limited wait succeeds only by its own event, and leaves no timer behind")
 {
     auto wait = start(wait_for_event(session.client, event_catalog, std::chrono::seconds{1}));
-    say(client, query(a_read));
+    send_from(client, query(a_read));
     REQUIRE_FALSE(wait.is_done());
     bool has_come = false;
     SECTION("the event comes")
@@ -47,7 +47,7 @@ TEST_CASE_METHOD(stage_fixture,
     }
     SECTION("the time passes")
     {
-        let_pass(std::chrono::seconds{1});
+        advance_time(std::chrono::seconds{1});
     }
     SECTION("the client leaves")
     {

@@ -4,7 +4,7 @@
 
 using pgtorii::core::transaction;
 
-TEST_CASE("A lost transaction looks as its client believes it to be")
+TEST_CASE("A lost transaction has the status that its client last saw")
 {
     pgtorii::routing::session_tracker tracker;
     transaction lost{tracker};
@@ -13,7 +13,7 @@ TEST_CASE("A lost transaction looks as its client believes it to be")
     REQUIRE(lost.status() == 'T');
     REQUIRE(lost.node() == 2);
 
-    SECTION("The client has an error for it")
+    SECTION("the client has received an error")
     {
         lost.lose({});
         tracker.lost_transaction();
@@ -21,7 +21,7 @@ TEST_CASE("A lost transaction looks as its client believes it to be")
         CHECK(lost.status() == 'E');
         CHECK_FALSE(lost.has_unreported_loss());
     }
-    SECTION("The client has still to hear of it")
+    SECTION("the loss has not been reported yet")
     {
         lost.lose(2);
         tracker.lost_transaction();
@@ -30,7 +30,7 @@ TEST_CASE("A lost transaction looks as its client believes it to be")
         CHECK(lost.status() == 'E');
         CHECK_FALSE(lost.take_unreported_loss());
     }
-    SECTION("One that had failed tells of nothing new")
+    SECTION("the loss of a failed transaction needs no report")
     {
         tracker.ready('E');
         lost.lose(2);
@@ -43,7 +43,7 @@ TEST_CASE("A lost transaction looks as its client believes it to be")
     CHECK(lost.status() == 'I');
 }
 
-TEST_CASE("A lost transaction is made again on another server, or not")
+TEST_CASE("A lost transaction stays lost unless it is replaced on another server")
 {
     pgtorii::routing::session_tracker tracker;
     transaction lost{tracker};
@@ -59,7 +59,7 @@ TEST_CASE("A lost transaction is made again on another server, or not")
     const auto unreported = lost.begin_replacement();
     CHECK(unreported == 0);
     CHECK(lost.status() == 'I');
-    SECTION("It is")
+    SECTION("the replacement succeeds")
     {
         tracker.ready('E');
         lost.end_replacement(1, unreported);
@@ -67,7 +67,7 @@ TEST_CASE("A lost transaction is made again on another server, or not")
         CHECK(lost.node() == 1);
         CHECK(lost.take_unreported_loss() == 0);
     }
-    SECTION("It couldn't be, and the client has been told")
+    SECTION("the replacement fails, and the loss has been reported")
     {
         lost.end_replacement({}, {});
         CHECK(lost.is_lost());
@@ -76,7 +76,7 @@ TEST_CASE("A lost transaction is made again on another server, or not")
     }
 }
 
-TEST_CASE("What went with a lost transaction is missed until the client ends it")
+TEST_CASE("The loss of a transaction is reported until the client ends the transaction")
 {
     pgtorii::routing::session_tracker tracker;
     transaction lost{tracker};
@@ -95,38 +95,38 @@ TEST_CASE("What went with a lost transaction is missed until the client ends it"
     CHECK_FALSE(lost.report_loss());
 }
 
-TEST_CASE("A unit and a transaction keep the node that they began at")
+TEST_CASE("A request and a transaction stay on the node where they began")
 {
     pgtorii::routing::session_tracker tracker;
-    transaction at_hand{tracker};
-    CHECK(at_hand.main_node(0) == 0);
-    at_hand.begin_unit(0);
-    CHECK(at_hand.main_node(1) == 0);
+    transaction current{tracker};
+    CHECK(current.main_node(0) == 0);
+    current.begin_unit(0);
+    CHECK(current.main_node(1) == 0);
     tracker.ready('T');
-    at_hand.set_node(0);
-    at_hand.end_unit();
-    CHECK(at_hand.main_node(1) == 0);
-    SECTION("until it ends")
+    current.set_node(0);
+    current.end_unit();
+    CHECK(current.main_node(1) == 0);
+    SECTION("the transaction ends")
     {
         tracker.ready('I');
-        CHECK(at_hand.main_node(1) == 1);
-        CHECK(at_hand.unit_node() == 0);
+        CHECK(current.main_node(1) == 1);
+        CHECK(current.unit_node() == 0);
     }
-    SECTION("or has gone with its server")
+    SECTION("the transaction is lost with its server")
     {
-        at_hand.lose(0);
+        current.lose(0);
         tracker.lost_transaction();
-        CHECK(at_hand.main_node(1) == -1);
+        CHECK(current.main_node(1) == -1);
     }
 }
 
-TEST_CASE("A unit of which nothing is anywhere may go to another node")
+TEST_CASE("A request that has reached no server may move to another node")
 {
     pgtorii::routing::session_tracker tracker;
-    transaction at_hand{tracker};
-    at_hand.begin_unit(0);
-    at_hand.move_unit(-1);
-    CHECK(at_hand.main_node(1) == 1);
-    at_hand.move_unit(1);
-    CHECK(at_hand.main_node(2) == 1);
+    transaction current{tracker};
+    current.begin_unit(0);
+    current.move_unit(-1);
+    CHECK(current.main_node(1) == 1);
+    current.move_unit(1);
+    CHECK(current.main_node(2) == 1);
 }

@@ -14,7 +14,7 @@ TEST_CASE_METHOD(stage_fixture, "A Query is read only when all of it has arrived
     CHECK(request.bytes == whole.size());
 }
 
-TEST_CASE_METHOD(stage_fixture, "Of pipelined requests the first is read, up to its Sync")
+TEST_CASE_METHOD(stage_fixture, "Only the first pipelined request is read, up to its Sync")
 {
     const auto first = execution(a_read).sync();
     CHECK(read(messages{first}.query(a_write)).type == unit::kind::extended);

@@ -10,9 +10,9 @@ TEST_CASE_METHOD(stage_fixture,
                  "The relay passes a standby's answer to the client, and ends at ReadyForQuery")
 {
     relay(query(a_read));
-    say(standby, row("1").command_complete("SELECT 1"));
+    send_from(standby, row("1").command_complete("SELECT 1"));
     CHECK(relayed.is_running());
-    say(standby, messages{}.ready_for_query('I'));
+    send_from(standby, messages{}.ready_for_query('I'));
     CHECK(relayed.now == relay_state::status::done);
     CHECK(client.received() == "T D(1) C Z(I)");
 }
@@ -24,7 +24,7 @@ TEST_CASE_METHOD(
     relay(query(a_read));
     SECTION("the standby refuses it with 25006")
     {
-        say(standby, messages{}.row_description({"column"}).raw(failed("25006").bytes()));
+        send_from(standby, messages{}.row_description({"column"}).raw(failed("25006").bytes()));
     }
     SECTION("the standby goes down before any reply")
     {
@@ -32,7 +32,7 @@ TEST_CASE_METHOD(
         mark_standby_down();
     }
     CHECK(primary.received() == "Q(SELECT 1)");
-    say(primary, one_row("from the primary"));
+    send_from(primary, one_row("from the primary"));
     CHECK(run(end_request()) == request_outcome::answered);
     CHECK(client.received() == "T D(from the primary) C Z(I)");
     CHECK(session.client.last_sqlstate().empty());
@@ -41,7 +41,7 @@ TEST_CASE_METHOD(
 TEST_CASE_METHOD(stage_fixture, "Another error of a standby reaches the client, and is not retried")
 {
     relay(query(a_read));
-    say(standby, failed("22012"));
+    send_from(standby, failed("22012"));
     CHECK(run(end_request()) == request_outcome::answered);
     CHECK(client.received() == "E(22012) Z(I)");
     CHECK(session.client.last_sqlstate() == "22012");
@@ -54,7 +54,7 @@ TEST_CASE_METHOD(stage_fixture, "A read gets 08006 if its standby is lost after 
     auto rows = row("1");
     const std::string value(1'000, 'x');
     for (int i = 0; i < 70; ++i) rows.data_row(std::span{&value, 1});  // more than is held back
-    say(standby, rows);
+    send_from(standby, rows);
     REQUIRE_THAT(client.received(), Catch::StartsWith("T D(1)"));
     disconnect(standby);
     CHECK(relayed.now == relay_state::status::link_lost);
@@ -71,14 +71,14 @@ TEST_CASE_METHOD(
     const auto bound = messages{}.parse_complete().bind_complete();
     relay(execution(a_read).flush());
     CHECK(standby.received() == "P B E H");
-    say(standby, messages{bound}.data_row(std::span{&value, 1}).command_complete("SELECT 1"));
+    send_from(standby, messages{bound}.data_row(std::span{&value, 1}).command_complete("SELECT 1"));
     CHECK(client.received() == "1 2 D(1) C");
 
-    say(client, execution(a_write).sync());
+    send_from(client, execution(a_write).sync());
     CHECK(primary.received() == "P B E S");
-    say(primary, messages{bound}.command_complete("DELETE 1").ready_for_query('I'));
+    send_from(primary, messages{bound}.command_complete("DELETE 1").ready_for_query('I'));
     CHECK(standby.received() == "S");
-    say(standby, messages{}.ready_for_query('I'));
+    send_from(standby, messages{}.ready_for_query('I'));
     CHECK(run(end_request()) == request_outcome::answered);
     CHECK(client.received() == "1 2 C Z(I)");
 }

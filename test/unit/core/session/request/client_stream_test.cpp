@@ -22,14 +22,14 @@ using step = client_stream::step::kind;
 
 namespace {
 
-using found_unit = std::tuple<unit::kind, std::size_t, bool, bool>;
+using found_request = std::tuple<unit::kind, std::size_t, bool, bool>;
 
 /// Returns the requests of a stream that arrives in pieces of up to `piece_max` bytes.
-std::vector<found_unit> units_of(std::span<const std::byte> all, const settings& limits,
-                                 std::mt19937& random, std::size_t piece_max)
+std::vector<found_request> requests_of(std::span<const std::byte> all, const settings& limits,
+                                       std::mt19937& random, std::size_t piece_max)
 {
     client_stream stream;
-    std::vector<found_unit> units;
+    std::vector<found_request> requests;
     std::size_t begin = 0;
     std::size_t end = 0;
     bool is_in_unit = false;
@@ -37,13 +37,13 @@ std::vector<found_unit> units_of(std::span<const std::byte> all, const settings&
         const auto next = stream.next(all.subspan(begin, end - begin), limits, is_in_unit);
         if (next.what == step::wait) {
             REQUIRE(next.bytes > end - begin);
-            if (end == all.size()) return units;
+            if (end == all.size()) return requests;
             const std::size_t piece = 1 + random() % piece_max;
             end = std::min(end + piece, all.size());
         } else if (next.what == step::serve) {
-            units.emplace_back(next.found.type, next.found.bytes, next.found.is_whole,
-                               next.found.has_end);
-            if (next.found.type == unit::kind::terminate) return units;
+            requests.emplace_back(next.found.type, next.found.bytes, next.found.is_whole,
+                                  next.found.has_end);
+            if (next.found.type == unit::kind::terminate) return requests;
             begin += next.found.bytes;
             is_in_unit = !next.found.has_end;
         } else {
@@ -54,7 +54,7 @@ std::vector<found_unit> units_of(std::span<const std::byte> all, const settings&
     }
 }
 
-void add_some_unit(message_buffer& out, std::mt19937& random)
+void add_random_request(message_buffer& out, std::mt19937& random)
 {
     const std::string text(random() % 300, 'x');
     switch (random() % 6) {
@@ -69,23 +69,23 @@ void add_some_unit(message_buffer& out, std::mt19937& random)
 
 }  // namespace
 
-TEST_CASE("In whatever pieces a client's bytes come, its units are the same")
+TEST_CASE("A client's stream yields the same requests however it is split")
 {
     const auto limits = pgtorii::config::load_text("pgpool.conf", {}).values;
     for (unsigned seed = 1; seed <= pgtorii::test::rounds(300U); ++seed) {
         INFO("seed " << seed);
         std::mt19937 random{seed};
         message_buffer sent;
-        for (int i = 0; i < 20; ++i) add_some_unit(sent, random);
+        for (int i = 0; i < 20; ++i) add_random_request(sent, random);
         sent.terminate();
-        const auto whole = units_of(sent.bytes(), limits, random, sent.size());
+        const auto whole = requests_of(sent.bytes(), limits, random, sent.size());
         CHECK(std::get<0>(whole.back()) == unit::kind::terminate);
         for (const std::size_t piece_max : {1U, 7U, 200U})
-            REQUIRE(units_of(sent.bytes(), limits, random, piece_max) == whole);
+            REQUIRE(requests_of(sent.bytes(), limits, random, piece_max) == whole);
     }
 }
 
-TEST_CASE("A text that is too long to be kept is served as it comes")
+TEST_CASE("A query that is too long to be buffered is streamed")
 {
     const auto limits = pgtorii::config::load_text("pgpool.conf", {}).values;
     message_buffer sent;
@@ -101,12 +101,12 @@ TEST_CASE("A text that is too long to be kept is served as it comes")
     CHECK(next.found.bytes == early.bytes);
 
     stream.begin_passing(all.size() - early.bytes);
-    SECTION("to its end")
+    SECTION("it is forwarded to its end")
     {
         stream.note_passed(all.size() - early.bytes);
         CHECK(stream.next({}, limits, false).what == step::wait);
     }
-    SECTION("or until its server is lost")
+    SECTION("the rest is dropped if the server is lost")
     {
         stream.note_passed(10);
         stream.drop_rest();
@@ -118,7 +118,7 @@ TEST_CASE("A text that is too long to be kept is served as it comes")
     }
 }
 
-TEST_CASE("Behind a refused part of a unit everything is dropped up to its Sync")
+TEST_CASE("After a refused part of a request, all messages up to the Sync are dropped")
 {
     const auto limits = pgtorii::config::load_text("pgpool.conf", {}).values;
     message_buffer sent;
@@ -136,7 +136,7 @@ TEST_CASE("Behind a refused part of a unit everything is dropped up to its Sync"
     CHECK(stream.next(rest, limits, false).found.type == unit::kind::query);
 }
 
-TEST_CASE("A client that pauses within a unit gets served what is there")
+TEST_CASE("If a client pauses within a request, the messages received so far are served")
 {
     const auto limits = pgtorii::config::load_text("pgpool.conf", {}).values;
     message_buffer sent;
@@ -151,13 +151,13 @@ TEST_CASE("A client that pauses within a unit gets served what is there")
     CHECK_FALSE(next.found.has_end);
 }
 
-TEST_CASE("What no client may send is refused where it stands")
+TEST_CASE("An invalid client message is refused at its position in the stream")
 {
     const auto limits = pgtorii::config::load_text("pgpool.conf", {}).values;
     client_stream stream;
     const std::vector<std::byte> unknown{std::byte{'!'}, {}, {}, {}, std::byte{4}};
     CHECK(stream.next(unknown, limits, false).what == step::refuse);
-    // The valid messages before an invalid one are served first.
+    // Valid messages before the invalid one are served first.
     message_buffer sent;
     sent.parse("", "SELECT 1").raw(unknown);
     const auto next = stream.next(sent.bytes(), limits, false);

@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-TEST_CASE("A lost pipeline repeats only the requests behind its last possible write")
+TEST_CASE("A lost pipeline repeats only the requests after its last possible write")
 {
     constexpr std::string_view letters = "ruwbca";  // in the order of request_effect
     for (unsigned seed = 0; seed < 300; ++seed) {

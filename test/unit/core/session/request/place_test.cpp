@@ -10,27 +10,27 @@ namespace {
 
 using enum place::kind;
 
-/// Returns true if a node satisfies this routing constraint. Node 0 is the primary.
-bool may_serve(int node, const place& wish)
+/// Returns whether a node can serve a message with this requirement. Node 0 is the primary.
+bool may_serve(int node, const place& requirement)
 {
-    switch (wish.what) {
+    switch (requirement.what) {
     case main: return node == 0;
-    case at_node: return node == wish.node;
+    case at_node: return node == requirement.node;
     default: return true;
     }
 }
 
-const std::vector<place> all_wishes{{.what = anywhere},
-                                    {.what = balanced},
-                                    {.what = main},
-                                    {.what = at_node, .node = 1},
-                                    {.what = at_node, .node = 2}};
+const std::vector<place> all_requirements{{.what = anywhere},
+                                          {.what = balanced},
+                                          {.what = main},
+                                          {.what = at_node, .node = 1},
+                                          {.what = at_node, .node = 2}};
 
-bool has_common_server(const std::vector<place>& wishes)
+bool has_common_server(const std::vector<place>& requirements)
 {
     for (int node = 0; node < 3; ++node) {
         bool serves_all = true;
-        for (const auto& each : wishes) serves_all = serves_all && may_serve(node, each);
+        for (const auto& each : requirements) serves_all = serves_all && may_serve(node, each);
         if (serves_all) return true;
     }
     return false;
@@ -38,18 +38,18 @@ bool has_common_server(const std::vector<place>& wishes)
 
 }  // namespace
 
-TEST_CASE("A segment takes in just those messages that one server can serve")
+TEST_CASE("Messages are grouped only while one server can serve all of them")
 {
-    for (const auto& first : all_wishes) {
-        for (const auto& second : all_wishes) {
-            for (const auto& third : all_wishes) {
+    for (const auto& first : all_requirements) {
+        for (const auto& second : all_requirements) {
+            for (const auto& third : all_requirements) {
                 place segment;
                 std::vector<place> taken;
-                for (const auto& wish : {first, second, third}) {
+                for (const auto& requirement : {first, second, third}) {
                     auto with = taken;
-                    with.push_back(wish);
-                    const bool fits = segment.narrow(wish);
-                    INFO(static_cast<int>(wish.what) << " behind " << taken.size());
+                    with.push_back(requirement);
+                    const bool fits = segment.narrow(requirement);
+                    INFO(static_cast<int>(requirement.what) << " behind " << taken.size());
                     REQUIRE(fits == has_common_server(with));
                     if (!fits) break;
                     taken = with;

@@ -15,89 +15,89 @@ std::span<const std::byte> bytes(std::string_view text)
     return std::as_bytes(std::span{text});
 }
 
-/// Collects the replies that a client receives, directly or after they were held.
-struct listener {
-    std::string heard;
-    void pass(repair& of, std::string_view reply)
+/// Collects the replies that reach the client, directly or after being held back.
+struct reply_collector {
+    std::string received;
+    void pass(repair& retry_state, std::string_view reply)
     {
-        if (!of.takes(bytes(reply))) heard += reply;
+        if (!retry_state.takes(bytes(reply))) received += reply;
     }
-    void release(repair& of)
+    void release(repair& retry_state)
     {
-        of.release([this](std::span<const std::byte> held) {
-            heard.append(reinterpret_cast<const char*>(held.data()), held.size());
+        retry_state.release([this](std::span<const std::byte> held) {
+            received.append(reinterpret_cast<const char*>(held.data()), held.size());
         });
     }
 };
 
 }  // namespace
 
-TEST_CASE("A unit that may be run again has told its client nothing")
+TEST_CASE("Replies are held back while a request may still be retried")
 {
-    repair at_hand;
-    listener client;
-    at_hand.offer(bytes("SELECT"), false);
-    client.pass(at_hand, "notice,");
-    CHECK(client.heard.empty());
-    SECTION("its server serves it: all goes out, in order and once")
+    repair under_test;
+    reply_collector client;
+    under_test.offer(bytes("SELECT"), false);
+    client.pass(under_test, "notice,");
+    CHECK(client.received.empty());
+    SECTION("the server succeeds: all replies are sent once and in order")
     {
-        client.release(at_hand);
-        client.pass(at_hand, "row");
-        CHECK(client.heard == "notice,row");
-        CHECK_FALSE(at_hand.may_run_again());
-        CHECK_FALSE(at_hand.is_due_by("25006"));
+        client.release(under_test);
+        client.pass(under_test, "row");
+        CHECK(client.received == "notice,row");
+        CHECK_FALSE(under_test.may_run_again());
+        CHECK_FALSE(under_test.is_due_by("25006"));
     }
-    SECTION("a standby refuses it: what it said is forgotten")
+    SECTION("the standby refuses the request: its replies are discarded")
     {
-        REQUIRE(at_hand.is_due_by("25006"));
-        client.pass(at_hand, "ready");
-        const auto again = at_hand.begin_again();
+        REQUIRE(under_test.is_due_by("25006"));
+        client.pass(under_test, "ready");
+        const auto again = under_test.begin_again();
         CHECK(std::string_view{reinterpret_cast<const char*>(again.data()), again.size()} ==
               "SELECT");
-        client.pass(at_hand, "row");
-        CHECK(client.heard == "row");
-        CHECK(at_hand.has_shown_write());
+        client.pass(under_test, "row");
+        CHECK(client.received == "row");
+        CHECK(under_test.has_shown_write());
     }
-    SECTION("recovery was in the way: that is no write")
+    SECTION("a recovery conflict does not mark the request as a write")
     {
-        REQUIRE(at_hand.is_due_by("40001"));
-        (void)at_hand.begin_again();
-        CHECK_FALSE(at_hand.has_shown_write());
+        REQUIRE(under_test.is_due_by("40001"));
+        (void)under_test.begin_again();
+        CHECK_FALSE(under_test.has_shown_write());
     }
-    SECTION("an error of its own is its client's")
+    SECTION("an ordinary error causes no retry")
     {
-        CHECK_FALSE(at_hand.is_due_by("42P01"));
-        CHECK(at_hand.may_run_again());
+        CHECK_FALSE(under_test.is_due_by("42P01"));
+        CHECK(under_test.may_run_again());
     }
-    at_hand.forget();
-    CHECK_FALSE(at_hand.may_run_again());
-    CHECK(at_hand.messages().empty());
+    under_test.forget();
+    CHECK_FALSE(under_test.may_run_again());
+    CHECK(under_test.messages().empty());
 }
 
-TEST_CASE("The primary's errors are final, its loss is not")
+TEST_CASE("A read on the primary is retried after a lost connection, but not after an error")
 {
-    repair at_hand;
-    at_hand.offer(bytes("SELECT"), true);
-    CHECK_FALSE(at_hand.is_due_by("25006"));
-    SECTION("the unit has turned out to do more than read")
+    repair under_test;
+    under_test.offer(bytes("SELECT"), true);
+    CHECK_FALSE(under_test.is_due_by("25006"));
+    SECTION("the request turns out to do more than read")
     {
-        at_hand.forbid_repetition();
-        CHECK_FALSE(at_hand.may_run_again());
+        under_test.forbid_repetition();
+        CHECK_FALSE(under_test.may_run_again());
     }
-    SECTION("it only reads")
+    SECTION("the request only reads")
     {
-        at_hand.be_due();
-        CHECK(at_hand.is_due());
-        (void)at_hand.begin_again();
-        CHECK(at_hand.runs_again());
-        CHECK_FALSE(at_hand.may_run_again());
+        under_test.be_due();
+        CHECK(under_test.is_due());
+        (void)under_test.begin_again();
+        CHECK(under_test.runs_again());
+        CHECK_FALSE(under_test.may_run_again());
     }
 }
 
-TEST_CASE("On a standby a unit stays repairable whatever is known of it")
+TEST_CASE("A request on a standby can be retried whatever its effects are")
 {
-    repair at_hand;
-    at_hand.offer(bytes("SELECT"), false);
-    at_hand.forbid_repetition();
-    CHECK(at_hand.may_run_again());
+    repair under_test;
+    under_test.offer(bytes("SELECT"), false);
+    under_test.forbid_repetition();
+    CHECK(under_test.may_run_again());
 }

@@ -11,25 +11,25 @@
 using namespace pgtorii::core;
 using pgtorii::runtime::frame_store;
 
-TEST_CASE("What an idle session has left is known until it wakes up or ends")
+TEST_CASE("An idle session's request state can be reclaimed until the session wakes up or ends")
 {
     std::unique_ptr<unit_at_work>* place = nullptr;
     auto owner = std::make_unique<unit_at_work>();
     auto* const work = owner.get();
     work->rest_at(place, owner);
     REQUIRE(place == &owner);
-    SECTION("it wakes up")
+    SECTION("the session wakes up")
     {
         work->stop_resting();
         CHECK(place == nullptr);
         CHECK(owner.get() == work);
     }
-    SECTION("it ends")
+    SECTION("the session ends")
     {
         owner = nullptr;
         CHECK(place == nullptr);
     }
-    SECTION("others take it away")
+    SECTION("the state is reclaimed")
     {
         const auto taken = std::move(*place);
         taken->stop_resting();
@@ -38,7 +38,7 @@ TEST_CASE("What an idle session has left is known until it wakes up or ends")
     }
 }
 
-TEST_CASE("Frames of all sizes can be written to their end, again and again")
+TEST_CASE("Recycled coroutine frames of all sizes are writable to their end")
 {
     for (int round = 0; round < 3; ++round) {
         std::vector<std::pair<unsigned char*, std::size_t>> frames;

@@ -12,7 +12,7 @@
 
 using pgtorii::core::sent_notes;
 
-TEST_CASE("A note is found by its number until it is answered")
+TEST_CASE("The record of a sent message is found by its number until the message is answered")
 {
     sent_notes<std::string> notes;
     const auto first = notes.add("first");
@@ -33,7 +33,7 @@ TEST_CASE("A note is found by its number until it is answered")
     CHECK(*notes.find(third) == "third");
 }
 
-TEST_CASE("Numbers that no note has, and tags of the session's own, find nothing")
+TEST_CASE("Unused numbers and the tags of internal messages match no sent message")
 {
     sent_notes<std::string> notes;
     notes.add("only");
@@ -45,9 +45,9 @@ TEST_CASE("Numbers that no note has, and tags of the session's own, find nothing
     CHECK(notes.size() == 1);
 }
 
-TEST_CASE("Notes agree with a list of all that was ever sent")
+TEST_CASE("The records of sent messages agree with a plain queue")
 {
-    std::mt19937 random{7};  // NOLINT: a failure must be reproducible
+    std::mt19937 random{7};  // NOLINT: a fixed seed makes failures reproducible
     for (int round = 0; round < pgtorii::test::rounds(200); ++round) {
         sent_notes<int> notes;
         std::deque<std::pair<std::uint32_t, int>> wanted;
@@ -72,14 +72,14 @@ TEST_CASE("Notes agree with a list of all that was ever sent")
     }
 }
 
-TEST_CASE("A client that never pauses costs no more than what is under way")
+TEST_CASE("An endless pipeline needs memory only for the messages in flight")
 {
     sent_notes<int> notes;
-    constexpr std::uint32_t behind = 5000;
+    constexpr std::uint32_t in_flight = 5000;
     for (std::uint32_t count = 1; count <= 3'000'000; ++count) {
         const auto number = notes.add(1);
-        if (number > behind) notes.answered(number - behind);
+        if (number > in_flight) notes.answered(number - in_flight);
     }
-    CHECK(notes.size() == behind);
-    CHECK(notes.capacity() < 8 * behind);
+    CHECK(notes.size() == in_flight);
+    CHECK(notes.capacity() < 8 * in_flight);
 }

@@ -4,7 +4,7 @@
 
 namespace pgtorii::core {
 
-TEST_CASE("Errors of recovery are told from others of the same SQLSTATE")
+TEST_CASE("Errors caused by recovery are distinguished from others with the same SQLSTATE")
 {
     for (const auto* const sqlstate : {"40001", "40P01", "57P04"})
         CHECK(classify_standby_error(sqlstate) == standby_error::conflict);
