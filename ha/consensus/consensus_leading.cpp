@@ -169,7 +169,7 @@ void consensus::on(const member_message& message, const member_message::heartbea
     peer.replied_at = std::max(peer.replied_at, body.sent_at);
     if (body.counts) {
         peer.acknowledged_at =
-            std::max(peer.answered, rules_.leases_from_sending ? body.sent_at : now_);
+            std::max(peer.acknowledged_at, rules_.leases_from_sending ? body.sent_at : now_);
         peer.confirmed = std::max(peer.confirmed, body.on_disk);
     }
     // The peer has no grant, and ignores one that arrives late in an older heartbeat.
