@@ -87,7 +87,7 @@ class Gate:
         return self._settings["rest_port"]
 
     def __exit__(self, failure, *_):
-        if failure in (None, harness.Skip):
+        if failure in (None, harness.Skip, harness.NotApplicable):
             self.stop()
             return
         self.print_log()
