@@ -5,6 +5,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <charconv>
 #include <utility>
 
@@ -105,8 +106,11 @@ void pgbouncer_conversion::take(std::vector<diagnostic> remarks)
 void pgbouncer_conversion::report(severity level, const ini_entry& where, std::string message,
                                   std::string hint)
 {
-    if (remarks_.size() > remarks_max) return;
-    if (remarks_.size() == remarks_max) {
+    // Errors have their own limit, so that many warnings cannot hide one.
+    const auto count =
+        static_cast<std::size_t>(std::ranges::count(remarks_, level, &diagnostic::level));
+    if (count > remarks_max) return;
+    if (count == remarks_max) {
         message = "too many diagnostics: the rest are omitted";
         hint.clear();
     }

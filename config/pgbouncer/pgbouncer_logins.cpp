@@ -58,6 +58,11 @@ private:
                        failure == EACCES ? "Run the import as a user that can read the file." : "");
             return false;
         }
+        if (bytes.size() > file_bytes_max) {
+            made_.fail(*entry, fmt::format("{} {} is larger than {} MB", setting, in_quotes(path),
+                                           file_bytes_max >> 20));
+            return false;
+        }
         return true;
     }
 

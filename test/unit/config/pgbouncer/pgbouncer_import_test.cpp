@@ -445,3 +445,19 @@ TEST_CASE("Damaged files give a pgpool.conf that loads, or an error")
     }
     CHECK(count > pgtorii::test::rounds(200));
 }
+
+TEST_CASE("An error fails the import however many warnings precede it")
+{
+    std::string databases;
+    for (int i = 0; i < 300; ++i) databases += "db" + std::to_string(i) + " = connect_query=x\n";
+    CHECK(has(imported(ini_with(databases)).remarks, "too many diagnostics"));
+    CHECK(import_text(ini_with(databases, "auth_type = any\n")).has_errors());
+}
+
+TEST_CASE("An auth_file that is too large is not imported in part")
+{
+    const auto made =
+        import_text(ini_with("app =\n"), {}, {{"/etc/users", users + std::string(4 << 20, '\n')}});
+    REQUIRE(made.has_errors());
+    CHECK(has(made.diagnostics.front().message, "is larger than 4 MB"));
+}
