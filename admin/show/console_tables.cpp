@@ -225,6 +225,8 @@ result_table databases_table(const console_source& source)
     const auto& view = *source.gate.cluster()->view();
     const auto& settings = *source.gate.settings();
     const auto main = static_cast<std::size_t>(std::max(view.primary, 0));
+    const auto host = view.nodes.empty() ? "" : view.nodes[main].hostname;
+    const auto port = view.nodes.empty() ? "0" : to_string(view.nodes[main].port);
     std::map<std::string, std::uint64_t> counts;
     for (const auto& each : source.gate.cluster()->figures().databases()) counts[each.name] = 0;
     for (const auto& each : source.everybody->sessions) counts[each.database] += each.links.size();
@@ -240,8 +242,7 @@ result_table databases_table(const console_source& source)
         const auto database = config::server_database_of(settings, name);
         const auto count = counts[database];
         table.rows.push_back(
-            {name, view.nodes[main].hostname, to_string(view.nodes[main].port), database,
-             config::server_user_of(settings, name).value_or(""),
+            {name, host, port, database, config::server_user_of(settings, name).value_or(""),
              to_string(settings.num_init_children), to_string(settings.min_pool_size), "0",
              std::string{name_of_mode(config::pool_mode_of(settings, "", name))}, "0",
              to_string(count), is_paused(source.gate, database) ? "1" : "0", "0"});

@@ -267,3 +267,12 @@ def test_answers_without_a_server_are_counted():
         assert int(own.rows("SHOW POOL_CACHE")[0][0]) > 0
         row = next(each for each in Console(gate).ask("SHOW STATS") if each["database"] == "postgres")
         assert (row["total_query_count"], row["total_xact_count"]) == (21, 21), row
+
+
+def test_the_console_answers_without_any_backend():
+    with served(waits=False, backend_hostname0=None, backend_port0=None, backend_weight0=None,
+                backend_application_name0=None, database_alias_list="shop:postgres") as (_, gate):
+        harness.wait_for_port(gate.port)
+        console = Console(gate)
+        assert [(row["name"], row["port"]) for row in console.ask("SHOW DATABASES")] == [("shop", 0)]
+        assert console.ask("SHOW SERVERS") == []
