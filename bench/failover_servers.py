@@ -57,7 +57,7 @@ class Server(harness.Server):
         return self.process.pid
 
     def kill(self) -> None:
-        """It stays down: Patroni cannot restart it, either."""
+        """Kills the server permanently: even Patroni cannot restart it."""
         self.postmaster()
         self.killed_marker.touch()
         self.stop(signal.SIGKILL)

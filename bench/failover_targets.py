@@ -13,7 +13,7 @@ import harness
 from failover_servers import DETECTION, Cluster, Server
 from gate import Gate
 
-# Of the tests, which have no type annotations.
+# Test modules are imported dynamically, because they have no type annotations.
 pcp: Any = importlib.import_module("pcp")
 pgpool: Any = importlib.import_module("pgpool")
 sample_scripts: Any = importlib.import_module("sample_scripts")
@@ -172,9 +172,9 @@ def _patroni_configuration(cluster: Cluster, server: Server, api_port: int, etcd
 
 class Target(NamedTuple):
     title: str
-    start: Callable[[Cluster, int], Running]  # for so many client connections
+    start: Callable[[Cluster, int], Running]  # takes the number of client connections
     programs: tuple[str, ...] = ()
-    peers: tuple[str, ...] = ()  # It must recover without loss wherever these do.
+    peers: tuple[str, ...] = ()  # This target must recover without loss wherever these targets do.
 
 
 TARGETS = {

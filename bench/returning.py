@@ -1,4 +1,4 @@
-"""Clients that come back all at once, as after a restart of what they were connected to."""
+"""Clients that all reconnect at once, as after a restart of the proxy."""
 
 import selectors
 import socket
@@ -13,7 +13,7 @@ QUESTION = wire.query("SELECT 1")
 
 @dataclass
 class Returning:
-    """One of them. It has its answer when the second ReadyForQuery is there."""
+    """One client. Its query is complete at the second ReadyForQuery."""
 
     socket: socket.socket
     began: float
@@ -22,7 +22,7 @@ class Returning:
 
 
 def come_back(port: int, database: str, count: int, limit: float, user: str = "postgres") -> list[float]:
-    """Seconds until each of `count` clients, who all connect at once, has its first answer."""
+    """Connects `count` clients at once, and returns the seconds until each one's first result."""
     took: list[float] = []
     waiting = selectors.DefaultSelector()
     clients = []
@@ -54,7 +54,7 @@ def come_back(port: int, database: str, count: int, limit: float, user: str = "p
 
 
 def _is_served(client: Returning) -> bool:
-    """Takes what has come, and asks once the client is let in."""
+    """Reads the available data, and sends the query after the login. Returns whether the result has arrived."""
     got = client.socket.recv(8192)
     if not got or b"SERROR\0" in got:
         raise RuntimeError(f"a client was turned away: {(client.received + got)[:200]!r}")

@@ -53,7 +53,7 @@ class Scripts:
 
     @contextmanager
     def client(self, port: int, scale: Scale, can_prepare: bool) -> Iterator[Run]:
-        """Each run connects anew."""
+        """Yields a function that runs pgbench. Each run opens new connections."""
         command = ["pgbench", "-n", "-h", "127.0.0.1", "-p", str(port), "-U", "postgres", "-c", str(self.clients),
                    "-D", f"tenants={scale.tenants}", *([] if self.weights else ["-S"])]
         if self.prepares:

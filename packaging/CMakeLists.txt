@@ -24,7 +24,7 @@ if(NOT PGTORII_SANITIZE AND NOT PGTORII_PROFILE STREQUAL "make"
   add_custom_target(manual ALL DEPENDS ${manual})
 endif()
 
-# Which names of Pgpool-II's programs it answers to: packaging/setup makes links of them.
+# The names of the Pgpool-II programs that pgtorii implements. packaging/setup creates links with these names.
 list(JOIN PGTORII_PROGRAMS "\n" programs)
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/programs "${programs}\n")
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/programs DESTINATION ${CMAKE_INSTALL_DATADIR}/pgtorii)

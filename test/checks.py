@@ -1,10 +1,10 @@
 #!/usr/bin/python3
-"""Checks on the code itself: one tool on all files that it knows.
+"""Static checks. Each runs one tool on all files that it applies to.
 
     test/checks.py format | shell | python | types | tidy [--all] [--build DIRECTORY]
 
-`tidy` looks at the files that differ from the commit in test/tidy_base; with --all, or without that commit, at all.
-New files count before git knows them. Exit code 0: the tool has looked at some files and is content.
+`tidy` checks the files that differ from the commit in test/tidy_base; with --all, or without that commit, every file.
+Untracked files are included. The exit status is 0 if the tool has checked some files and found no problem.
 """
 
 import argparse
@@ -40,7 +40,7 @@ def is_clone() -> bool:
 
 
 def some(names: list[str]) -> list[str]:
-    """Fails the check if there are none: a tool that is given no file is content."""
+    """Fails the check if the list is empty, because a tool that gets no files would succeed."""
     if not names:
         sys.exit(f"This check found no file to look at in {ROOT}.")
     return names
@@ -70,7 +70,7 @@ def scripts(interpreter: str, suffix: str) -> list[str]:
 
 
 def run(*command: str) -> bool:
-    """Whether a tool is content; what it says is shown."""
+    """Runs a tool, shows its output, and returns whether it succeeded."""
     return subprocess.run(command, cwd=ROOT).returncode == 0
 
 
@@ -109,23 +109,23 @@ def changed_sources() -> list[str] | None:
 
 
 class Tidy:
-    """clang-tidy on many files. Nearly all of its time goes to the headers that they share, so that the files of a
-    library are read together, as one text. Those that don't compile behind others, by equal names, are read again."""
+    """Runs clang-tidy on many files. Shared headers take nearly all of its time, so the files of a library are checked
+    as one translation unit. Files that fail to compile there because of name clashes are checked again."""
 
     def __init__(self, build: Path):
         commands = json.loads((build / "compile_commands.json").read_text())
-        # The longest ones last: some files of a folder have definitions of their own.
+        # The longest command of a folder wins, because some files have additional definitions.
         self._flags = {str(Path(each["file"]).relative_to(ROOT).parent): self._flags_of(each["command"])
                        for each in sorted(commands, key=lambda each: len(each["command"]) - 2 * len(each["file"]))
                        if Path(each["file"]).is_relative_to(ROOT)}
 
     @staticmethod
     def _flags_of(command: str) -> list[str]:
-        """What follows the compiler's name, without the precompiled header, which may not have been built."""
+        """Returns the compiler's flags, without the precompiled header, which may not have been built."""
         return shlex.split(re.sub(r"^.*?\+\+\S* |-Xclang -include(-pch)? -Xclang \S+|-o \S+ -c \S+", "", command))
 
     def check(self, names: list[str]) -> list[str]:
-        """What is found in these files of one library, and in the headers that they include."""
+        """Returns the findings in these files of one library, and in the headers that they include."""
         # Folders of a unity build have no commands of their own. Catch2 3 needs our replacement for catch.hpp.
         default = [*self._flags["core"], f"-idirafter{ROOT}/test/unit/catch2_v3"]
         if names[0].startswith("routing/"):  # needs the headers of libpg_query
@@ -153,7 +153,7 @@ class Tidy:
 
 
 def library_of(source: Path) -> tuple[str, ...]:
-    """Sources with the same result can be read as one text."""
+    """Returns a key that is equal for sources that can share a translation unit."""
     if source.parts[0] == "test":
         return source.parts[:-1]
     return source.parts[:2 if source.parts[1] in ("base", "runtime", "session") else 1]
@@ -167,7 +167,7 @@ def check_tidy(options: argparse.Namespace) -> bool:
     for _, folder in itertools.groupby(sorted(sources, key=library_of), library_of):
         names = [str(path) for path in folder]
         batches += [names[begin:begin + BATCH] for begin in range(0, len(names), BATCH)]
-    told: set[str] = set()  # a finding in a header comes with each text that includes it
+    told: set[str] = set()  # a finding in a header recurs in every batch that includes it
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         for found in pool.map(tidy.check, batches):
             print("".join(dict.fromkeys(each for each in found if each not in told)), end="", flush=True)

@@ -1,16 +1,16 @@
 #!/usr/bin/python3
-"""Checks that the code reads each parameter, unless its row says that it has no effect; and then that it does not."""
+"""Checks that the code reads every parameter, and none that is marked .without_effect()."""
 
 import pathlib
 import re
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parent.parent
-# What config/ does with a value is no effect, but for these functions, which the program calls.
+# A read in config/ does not count as an effect, except in these files, whose functions the program calls.
 READERS_IN_CONFIG = ("parameters/settings.cpp", "parameters/database_names.cpp")
-# Parameters whose effect is in the loading of the file.
+# Parameters that take effect while the configuration is loaded.
 READ_AT_LOAD = {"replication_mode": "load/cross_checks.cpp", "heartbeat_port": "load/load.cpp"}
-# They tell of parameters, and act on none.
+# These files only display parameters, so their reads do not count.
 REPORTERS = re.compile(r"admin/(check/|init/|show/pool_status)")
 ROW = re.compile(r"^    (?:row|slot)<[^>]*?(\w+)>\((.*?)(?=^    (?:row|slot)<|^};)", re.MULTILINE | re.DOTALL)
 

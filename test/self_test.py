@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Tests of checks.py, release.py and cluster/run.py: none reports success for what it has not looked at."""
+"""Tests that checks.py, release.py and cluster/run.py never report success for something they have not checked."""
 
 import json
 import os

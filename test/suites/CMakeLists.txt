@@ -1,4 +1,4 @@
-# Foreign test suites: one test for each module, in `test/run long`. A module whose sources can't be had counts as skipped.
+# Third-party test suites in `test/run long`, one test per module. A module is skipped if its sources are unavailable.
 if(NOT PGTORII_SANITIZE)
   file(GLOB modules CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} test_*.py)
   foreach(file IN LISTS modules)

@@ -79,7 +79,7 @@ class Suite:
         assert reads or SELECTED, "the standby was not used"
 
     def _direct_results(self) -> Results:
-        """They are saved, and used again while the tests, their programs and the server stay the same."""
+        """Returns the results without pgtorii. They are cached until the tests, runners or server change."""
         files = [*sorted(RUNNERS.glob("*.*")), Path(self.command.__code__.co_filename),
                  harness.find_server_programs() / "postgres"]
         key = hashlib.sha256(b"".join(map(Path.read_bytes, files)) + repr(SELECTED).encode()).hexdigest()[:16]

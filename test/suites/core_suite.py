@@ -14,7 +14,7 @@ _OUTCOME = re.compile(r"^(?:test |\s{5})(\S+)\s+\.\.\. (ok|FAILED)", re.MULTILIN
 
 @dataclass(frozen=True)
 class Outcome:
-    """What one run has brought. `differences`: for each test that failed, a unified diff."""
+    """The results of one run. `differences` has a unified diff for each failed test."""
     passed: list[str]
     differences: dict[str, list[str]]
 
@@ -37,7 +37,7 @@ class CoreSuite:
                             "-o", unfinished / "regress.so", self._tests / "regress.c"], check=True)
 
     def run(self, port: int) -> Outcome:
-        """Runs all tests, those of a group (20 at most) at once."""
+        """Runs all tests. The tests of a group, at most 20, run in parallel."""
         place = harness.make_directory()
         log = place / "log"
         process = harness.start_process(
@@ -52,7 +52,7 @@ class CoreSuite:
                        {name: self._difference(place, name) for name, outcome in outcomes if outcome != "ok"})
 
     def _difference(self, place: Path, test: str) -> list[str]:
-        """The lines in which a result differs from the expected one that is nearest to it."""
+        """Returns the shortest diff between a test's result and any of its expected files."""
         result = place / "results" / f"{test}.out"
         found = [subprocess.run(["diff", "-U4", expected, result], capture_output=True, text=True, check=False,
                                 errors="replace").stdout.splitlines()[2:]

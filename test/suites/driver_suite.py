@@ -1,4 +1,4 @@
-"""The tests of Python drivers, which pytest runs: with a server itself, then through pgtorii."""
+"""Runs the pytest suites of Python drivers, first on a direct connection and then through pgtorii."""
 
 import functools
 import re
@@ -14,7 +14,7 @@ _REASON = re.compile(r"^(?:FAILED|ERROR) (tests/.*?) - (.*)", re.MULTILINE)
 
 
 class DriverRun:
-    """What one run has brought: the tests that passed, and the reasons of those that failed, by their names."""
+    """The results of one run: the names of passed and failed tests, and the reason for each failure."""
 
     def __init__(self, output: str):
         found = _OUTCOME.findall(output)
@@ -46,7 +46,7 @@ def run_directly(source: str, *options: str) -> DriverRun:
 
 
 def check(source: str, *options: str, **settings) -> None:
-    """Fails when a test passes with the server itself and not through pgtorii, and is not known for it."""
+    """Fails if a test passes directly but not through pgtorii, unless known.py lists it."""
     direct = run_directly(source, *options)
     with harness.Cluster(0) as cluster, Gate(cluster, num_init_children=40, max_pool=2, **settings) as gate:
         through = run(source, gate.port, *options)

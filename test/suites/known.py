@@ -1,12 +1,12 @@
-"""Tests of foreign suites that end otherwise through pgtorii than on a direct connection, and are meant to.
+"""Third-party tests whose results are expected to differ between pgtorii and a direct connection.
 
 docs/differences.md gives the reason for each.
 """
 
 import differences
 
-# Of PostgreSQL's core suite: the lines in which the result may differ, as diff shows them. Which of them do depends on
-# the connection that a session gets.
+# For PostgreSQL's regression suite: the diff lines that are allowed. Which of them appear depends on the server
+# connection that a session gets.
 CORE = {
     "stats": ("- t", "+ f", "- t        | t", "+ f        | f", "- t        | t        | t        | t",
               "+ t        | t        | f        | f", "+ f        | f        | f        | f"),
@@ -45,7 +45,7 @@ CORE = {
     "temp": ("-ERROR:  cannot PREPARE a transaction that has operated on temporary objects",),
 }
 
-# Of the drivers' suites: names of test functions.
+# For the drivers' suites: the names of test functions.
 DRIVERS = {
     "psycopg3": (),
     "asyncpg": ("test_listen_02", "test_listen_notletters", "test_executemany_server_failure_during_writes"),
@@ -53,7 +53,7 @@ DRIVERS = {
     "libpgjava": (),
 }
 
-# The phrase of the page that explains each test.
+# The phrase in docs/differences.md that explains each test.
 REASONS = {
     "stats": "does not increase the server's session count",
     "create_index": "keep a concurrent VACUUM from marking pages all-visible",
@@ -66,7 +66,7 @@ REASONS = {
 
 
 def check_page() -> None:
-    """Asserts that the page explains all of them."""
+    """Asserts that docs/differences.md explains every listed test."""
     explained = differences.documented(REASONS)
     missing = [name for names in (CORE, *DRIVERS.values()) for name in names if name not in explained]
     assert not missing, f"REASONS doesn't say why {missing} differ"

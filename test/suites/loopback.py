@@ -1,4 +1,4 @@
-"""Keeps foreign tests to this machine: they run where there is no network but loopback."""
+"""Isolates third-party tests in a network namespace that has only a loopback interface."""
 
 import ctypes
 import fcntl

@@ -1,8 +1,7 @@
-"""Foreign test suites, as Debian's source packages have them.
+"""Fetches third-party test suites from Debian's source packages.
 
-They stand in a directory outside the repository, which servers can read and which is kept from run to run. Where apt
-can't get one, the environment variable PGTORII_SUITE_SOURCES may name a directory with folders called like the source
-packages: psycopg3, asyncpg.
+They are kept between runs in a directory outside the repository, which the servers can read. If apt cannot fetch one,
+PGTORII_SUITE_SOURCES may name a directory with folders named after the source packages: psycopg3, asyncpg.
 """
 
 import contextlib
@@ -21,7 +20,7 @@ SOURCE_LISTS = Path("/etc/apt/sources.list.d")
 
 SERVER = f"postgresql-{harness.find_server_programs().parent.name}"
 HEADERS = SERVER.replace("postgresql", "postgresql-server-dev")
-DRIVERS = {"psycopg3": "python3-psycopg", "asyncpg": "python3-asyncpg"}  # source package, and what is installed of it
+DRIVERS = {"psycopg3": "python3-psycopg", "asyncpg": "python3-asyncpg"}  # source package: installed binary package
 # Django and pgjdbc are unpacked, not installed, and are those of one release: their tests are selected by name.
 RELEASE = "trixie"
 
@@ -40,7 +39,7 @@ def get_all() -> None:
 
 
 def tree_of(name: str) -> Path:
-    """The directory of a source package, or of a binary one's files. Skips the test if it couldn't be had."""
+    """Returns the directory of an unpacked package. Skips the test if the package could not be fetched."""
     if name not in _trees:
         raise Skip(f"no sources of {name}: {_refusals[name]}")
     return _trees[name]
@@ -99,7 +98,7 @@ def _unpack_source(wanted: str, place: Path, *options: str) -> None:
 
 
 def _unpack_package(wanted: str, place: Path, *options: str) -> None:
-    """Its files alone, not installed: nothing that it depends on comes with it."""
+    """Extracts a binary package, without installing it or its dependencies."""
     _call("apt-get", *options, "-qq", "download", wanted, where=place)
     (archive,) = place.glob("*.deb")
     _call("dpkg-deb", "-x", archive, place / "tree")
@@ -107,7 +106,7 @@ def _unpack_package(wanted: str, place: Path, *options: str) -> None:
 
 @contextlib.contextmanager
 def filled(place: Path):
-    """A directory that gets its name when it is full, so that a run that was ended leaves no half of it."""
+    """Yields a temporary directory and renames it on success, so an interrupted run leaves no partial result."""
     HOME.mkdir(exist_ok=True)
     unfinished = place.with_name(f"{place.name}.new")
     shutil.rmtree(unfinished, ignore_errors=True)
@@ -120,7 +119,7 @@ def filled(place: Path):
 
 
 def _add_source_lists() -> None:
-    """Tells apt of source packages, from where it gets Debian's binary ones; both kinds of list have the same form."""
+    """Adds deb-src entries for apt's Debian mirrors, unless it has some."""
     if _call("apt-get", "indextargets", "--format", "$(URI)", "Created-By: Sources", "Origin: Debian"):
         return
     entries = _call("apt-get", "indextargets", "--format", "$(SOURCESENTRY)", "Created-By: Packages", "Origin: Debian")
@@ -132,7 +131,7 @@ def _add_source_lists() -> None:
 
 
 def _call(*command, where: Path = Path("/")) -> str:
-    """What a program prints; RuntimeError with its last words if it fails."""
+    """Returns a program's output. On failure, raises RuntimeError with the end of its error output."""
     done = subprocess.run(command, cwd=where, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True, check=False)
     if done.returncode != 0:
         raise RuntimeError(f"{command[0]}: {done.stderr.strip()[-300:]}")

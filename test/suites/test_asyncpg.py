@@ -3,7 +3,7 @@
 from driver_suite import check
 
 TEST_LIMIT = 2400
-LEFT_OUT = ("test__sourcecode.py", "test__environment.py")  # about its own sources
+LEFT_OUT = ("test__sourcecode.py", "test__environment.py")  # these check asyncpg's source tree
 OPTIONS = [f"--ignore=tests/{name}" for name in LEFT_OUT]
 
 

@@ -1,4 +1,4 @@
-"""PostgreSQL's core regression suite: all that passes on a direct connection passes through pgtorii, or is known."""
+"""PostgreSQL's regression suite. A test that passes directly must pass through pgtorii, unless known.py lists it."""
 
 import functools
 
@@ -17,11 +17,11 @@ def run_directly() -> Outcome:
 
 
 def check(standbys: int = 0, expected: dict = known.CORE, **settings) -> None:
-    """Runs the suite; fails on a difference in a line that is not known."""
+    """Runs the suite, and fails on any differing line that `expected` does not list."""
     suite = CoreSuite()
     with harness.Cluster(standbys) as cluster:
         for standby in cluster.standbys:
-            # Or VACUUM spares rows for its sake and the planner finds other plans, on a direct connection, too.
+            # With feedback, VACUUM keeps dead rows, which changes plans even on a direct connection.
             standby.set("hot_standby_feedback", "off")
         with Gate(cluster, num_init_children=40, max_pool=2, **settings) as gate:
             outcome = suite.run(gate.port)

@@ -1,5 +1,5 @@
-// Has the virtual address of a pgpool.conf, for tests: as a leader does whose lease of three
-// seconds is renewed twice a second. At SIGTERM it gives the lease up, and ends.
+// A test program that holds the virtual IP of a pgpool.conf, like a leader whose three-second lease
+// is renewed twice a second. On SIGTERM it releases the address and exits.
 
 #include "config/load/load.hpp"
 #include "core/runtime/log.hpp"

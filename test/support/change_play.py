@@ -29,7 +29,7 @@ class Mismatch(Exception):
 
 
 class NoSession(Exception):
-    """The client's login was refused, or its session has ended, and rightly so."""
+    """The client's login was refused or its session was terminated, as expected."""
 
 
 @dataclass(frozen=True)
@@ -74,7 +74,7 @@ def _is_ready(answer: wire.Answer) -> bool:
 
 
 class Player:
-    """`port` is that of a pgtorii in front of `cluster`. `counts` tells what the scripts have done."""
+    """`port` belongs to a pgtorii in front of `cluster`. `counts` collects statistics on the scripts' steps."""
 
     def __init__(self, oracle: harness.Cluster, cluster: harness.Cluster, port: int, counts: collections.Counter):
         self._servers = (oracle.primary, cluster.primary)
@@ -139,7 +139,7 @@ class Player:
         session = self._session(client)
         got = _ask(session.tested, request)
         is_ended = session.may_end and got.kinds.endswith("E") and got.messages[-1].fields()["S"] == "FATAL"
-        # No other connection can take a role that has been revoked. The session is told so, and runs nothing.
+        # A revoked role cannot be set on another server connection, so the client gets an error and nothing runs.
         lacks_role = session.may_lack_role and got.kinds == "EZ" and "no longer use this role" in got.error.get("H", "")
         if is_ended or lacks_role:
             self._transcript.append(f"    {client}: {shown}    -- pgtorii ends the session: {Outcome.of(got)}")

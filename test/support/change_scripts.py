@@ -26,7 +26,7 @@ SCHEMA = """
     CREATE TABLE {table} (v int, place text DEFAULT '{table}', is_new bool DEFAULT true);
     INSERT INTO {table} (v, is_new) VALUES (1, false), (2, false); GRANT ALL ON {table} TO PUBLIC;
 """ for table in TABLES)
-# It waits for a commit of a session that has ended, and does not tell the number of rows.
+# The lock waits for a pending commit of a terminated session. DO hides the row count, which may differ.
 RESTORE_ROWS = "".join(f"DO $$BEGIN LOCK {table} IN SHARE MODE; DELETE FROM {table} WHERE is_new; END$$;"
                        for table in TABLES)
 
@@ -92,12 +92,12 @@ class Execute(Step):
 class Change(Step):
     sql: str
     may_end: tuple[str, ...] = ()  # the users whose open sessions may get a FATAL afterwards
-    password: str | None = None  # the new one of those users
+    password: str | None = None  # the new password of the users in may_end
     may_revoke_role: bool = False  # a session that has run SET ROLE may get errors until RESET ROLE
     # The users who get a default for app.tenant. A session that logged in without one may get a FATAL, because a new
     # server connection cannot make a custom setting undefined.
     defines_tenant_of: tuple[str, ...] = ()
-    # Otherwise open ones are committed first: the change would wait for a lock, or reach them at no certain time.
+    # If false, open transactions commit first: the change would wait for their locks, or reach them unpredictably.
     allows_transactions: bool = False
     bypasses_pgtorii: bool = False
 
@@ -148,7 +148,7 @@ class Generator:
 
     def _execute(self, client: str) -> Step:
         sql = self._pick(self._statements)
-        # pgtorii reports a changed result type only to a client that was told the old one.
+        # pgtorii reports a changed result type only to a client that has received the old description.
         preparation = "Describe" if sql == RETURNS_COLUMN else self._pick(("Describe", "Describe", "Parse", "PREPARE"))
         return Execute(client, sql, preparation, self._pick((1, 2, 1999)), self._chance(0.8))
 

@@ -30,7 +30,7 @@ OPTIONS = {
 
 @functools.cache
 def environment() -> dict[str, str]:
-    """Has Helm in its path, and nothing of the user's clusters."""
+    """Returns an environment with Helm in PATH, and without the user's Kubernetes configuration."""
     programs = conda_forge.home(f"helm-{HELM_VERSION}", f"kubernetes-helm={HELM_VERSION}") / "bin"
     return {"PATH": f"{programs}:{os.environ['PATH']}", "HOME": str(harness.make_directory())}
 
@@ -55,7 +55,7 @@ def refusal(function, *arguments, **named) -> str:
 
 
 def objects_in(text: str) -> dict[str, dict]:
-    """By KIND/NAME."""
+    """Parses YAML manifests into a dict whose keys are KIND/NAME."""
     return {f"{each['kind']}/{each['metadata']['name']}": each for each in yaml.safe_load_all(text) if each}
 
 

@@ -12,10 +12,10 @@ FETCH_LIMIT = 300  # seconds, for 150 MB
 
 
 def home(name: str, *packages: str) -> Path:
-    """The parent of `bin` and `lib`. Fetched once for a build; skips the test if that fails."""
+    """Returns the packages' installation prefix. Fetches them once per build, and skips the test if that fails."""
     kept = (harness.template_home or harness.make_directory()) / name
     kept.mkdir(exist_ok=True)
-    with (kept / "lock").open("w") as lock:  # others may fetch it at the same time
+    with (kept / "lock").open("w") as lock:  # other tests may fetch the same packages concurrently
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (kept / "is_complete").exists():
             _fetch(packages, kept / "programs")

@@ -1,7 +1,7 @@
-// A resolver that hangs, for tests: preloaded, it never answers about names that end in ".hangs",
-// nor about the name of 127.0.0.2. Names that end in ".fades" are this machine's, and it answers
-// about them once. A name that ends in ".moves" has the address that the file of that name in the
-// directory PGTORII_NAMES holds. All else is the system's.
+// A preloaded resolver for tests. It hangs on names that end in ".hangs", and on the reverse lookup
+// of 127.0.0.2. The first lookup of a name that ends in ".fades" returns 127.0.0.1, and later ones
+// hang. A name that ends in ".moves" resolves to the address in the file of that name in the
+// directory PGTORII_NAMES. All other lookups go to the system's resolver.
 
 #include <atomic>
 #include <cstdlib>

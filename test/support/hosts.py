@@ -1,7 +1,7 @@
-"""Hosts on a network of the test's own, with real PostgreSQL servers and pgtorii on them. Lines can be cut and slowed.
+"""Hosts on a private network that run real PostgreSQL servers and pgtorii. Network links can be cut or delayed.
 
-A host is a network namespace. It stays as long as this process has it open, or another one runs there: nothing is left
-behind, in whatever way the tests end.
+A host is a network namespace. It exists only while this process has it open or another process runs in it, so nothing
+is left behind, however the tests end.
 """
 
 import contextlib
@@ -33,7 +33,7 @@ def _open_own() -> int:
 
 
 class Host:
-    """A machine with a loopback interface, and what connects it."""
+    """A network namespace. It has only a loopback interface until a Lan connects it."""
 
     def __init__(self, name: str = "host"):
         self.name = name
@@ -57,7 +57,7 @@ class Host:
 
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
-        """This thread is on the host: sockets that it makes and programs that it starts stay there."""
+        """Moves this thread to the host for the block. Sockets and processes that it creates stay on the host."""
         home = _open_own()
         _call(_libc.setns, self._namespace, _CLONE_NEWNET)
         try:
@@ -67,7 +67,7 @@ class Host:
             os.close(home)
 
     def enter(self) -> None:
-        """This thread is there for good."""
+        """Moves this thread to the host permanently."""
         _call(_libc.setns, self._namespace, _CLONE_NEWNET)
 
     @property
@@ -76,14 +76,14 @@ class Host:
         return f"/proc/{os.getpid()}/fd/{self._namespace}"
 
     def run(self, *command: str | Path, text: str | None = None) -> str:
-        """Runs a program there, which must succeed, with `text` as its input; returns what it prints."""
+        """Runs a program on the host with `text` as its input, asserts success, and returns the output."""
         with self.entered():
             done = subprocess.run(command, capture_output=True, text=True, input=text)
         assert done.returncode == 0, f"{' '.join(map(str, command))}: {done.stderr}"
         return done.stdout
 
     def ip(self, *arguments: str) -> list:
-        """Runs `ip`; returns what it shows."""
+        """Runs `ip`, and returns its parsed JSON output."""
         return json.loads(self.run("ip", "-json", *arguments) or "[]")
 
     def ip_each(self, commands: list[str]) -> None:
@@ -98,18 +98,18 @@ class Host:
         return self.ip("link", "show", "dev", "eth0")[0]["address"]
 
     def believes_in(self, address: str) -> str:
-        """The hardware address to which it sends what is for this one."""
+        """Returns the MAC address that this host's neighbor cache has for an IP address."""
         return next(each.get("lladdr") for each in self.ip("neighbour", "show", "dev", "eth0")
                     if each["dst"] == address)
 
 
 class Lan:
-    """A switch with hosts, by their names. Each has the interface eth0; the switch sees everything that is sent."""
+    """A bridge with named hosts. Each host has the interface eth0, and the host `switch` sees all traffic."""
 
     def __init__(self, *names: str):
         self.switch = Host("switch")
         self.hosts: dict[str, Host] = {}
-        self._slowed: dict[str, list[subprocess.Popen]] = {}  # the programs in the cable of a host
+        self._slowed: dict[str, list[subprocess.Popen]] = {}  # the processes that delay each host's packets
         self._input: tuple[int, ...] = ()  # both ends of a pipe
         try:
             self.switch.ip("link", "add", "name", "lan", "type", "bridge")
@@ -144,13 +144,13 @@ class Lan:
         return self.hosts[name]
 
     def cut(self, one: Host, *others: Host) -> None:
-        """Nothing comes through between this host and those; neither side is told."""
+        """Silently drops all packets between one host and the others."""
         for other in others:
             for near, far in ((one, other), (other, one)):
                 self.switch.run("nft", f"add rule bridge cuts forward iifname {near.name} oifname {far.name} drop")
 
     def slow(self, host: Host, milliseconds: int, spread: int) -> None:
-        """The cable of this host leads through vde's wirefilter, which holds each packet so long."""
+        """Delays each packet of this host, by routing its link through vde's wirefilter."""
         if not shutil.which("wirefilter"):
             raise Skip("no wirefilter here; .packages names it")
         directory = harness.make_directory()
@@ -173,13 +173,13 @@ class Lan:
         self.switch.run("nft", "flush chain bridge cuts forward")
         for name, processes in self._slowed.items():
             for process in processes:
-                harness.kill_tree(process)  # the ends of the slow cable go with them
+                harness.kill_tree(process)  # this also removes its tap device
             self.switch.ip_each([f"link delete {name}-cable", f"link set {name}-old down",
                                  f"link set {name}-old name {name} master lan up"])
         self._slowed.clear()
 
     def _start(self, directory: Path, *command: str | Path) -> subprocess.Popen:
-        """These programs end with their standard input."""
+        """Starts a vde program with a pipe as standard input, because it exits at end of input."""
         if not self._input:
             self._input = os.pipe()
         script = f'exec "$@" <&{self._input[0]}'
@@ -188,7 +188,7 @@ class Lan:
 
 
 class HostedServer(harness.Server):
-    """A PostgreSQL server on a host. The harness talks with it by its Unix socket, which no cut concerns."""
+    """A PostgreSQL server on a host. The harness uses its Unix socket, which partitions do not affect."""
 
     host: Host
 
@@ -209,7 +209,7 @@ class HostedServer(harness.Server):
 
 
 class HostedCluster(harness.Cluster):
-    """A primary and standbys on these hosts of a network, which ends with them."""
+    """A primary and standbys on the named hosts. Closing the cluster also closes the network."""
 
     def __init__(self, lan: Lan, names: list[str], **settings: str):
         self.lan = lan

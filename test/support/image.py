@@ -17,7 +17,7 @@ BUILD = Path(__file__).parents[2] / "packaging/container/build"
 
 
 class Builder:
-    """buildah with images of its own."""
+    """Runs buildah with a private image store."""
 
     def __init__(self):
         if not BUILDS_IMAGE:
@@ -36,7 +36,7 @@ class Builder:
         return done.stdout.strip()
 
     def make_base(self) -> None:
-        """The image `base`, a Debian as small as the one of the registries."""
+        """Builds the image `base`, a minimal Debian like the official image."""
         made = self.directory / "base.tar"
         suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
         subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", suite, made], check=True)
@@ -52,7 +52,7 @@ class Builder:
 
     @contextlib.contextmanager
     def running(self, *options: str, **variables):
-        """A container with its entry point; gives its name."""
+        """Runs the entry point in a new container, and yields the container's name."""
         name = self.call("from", "localhost/pgtorii")
         log = harness.LogFile(self.directory / f"{name}.log")
         given = [f"--env={key}={value}" for key, value in variables.items()]

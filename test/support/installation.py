@@ -26,7 +26,7 @@ exec chroot "$@"
 
 
 def call(*command, **options) -> str:
-    """What a program writes. Fails with all of it when the program does."""
+    """Returns a program's output. If the program fails, the assertion shows the output."""
     done = subprocess.run([str(part) for part in command], capture_output=True, text=True, **options)
     assert done.returncode == 0, f"{command}: {done.stdout[-3000:]}{done.stderr[-3000:]}"
     return done.stdout
@@ -133,7 +133,7 @@ class CleanRoot(Root):
 
 
 def settings(cluster, port: int, run: str, state: str) -> str:
-    """What an administrator would write, and what keeps it apart from its neighbours on this machine."""
+    """Returns a typical pgpool.conf, with ports and directories that do not collide with other tests."""
     nodes = "".join(f"backend_hostname{node} = '127.0.0.1'\nbackend_port{node} = {server.port}\n"
                     f"backend_weight{node} = {node}\n" for node, server in enumerate(cluster.servers))
     return (f"port = {port}\nunix_socket_directories = '{run}'\npcp_socket_dir = '{run}'\n"
@@ -142,7 +142,7 @@ def settings(cluster, port: int, run: str, state: str) -> str:
 
 
 def serves(cluster, port: int, process: subprocess.Popen, log: Path) -> None:
-    """The main job: a write at the primary, a read at the standby. Then it ends as its unit ends it."""
+    """Checks that a write goes to the primary and a read to the standby, then stops pgtorii as systemd would."""
     def ask(sql: str) -> str:
         with psycopg2.connect(host="127.0.0.1", port=port, user="postgres", dbname="postgres") as session:
             session.autocommit = True

@@ -3,7 +3,7 @@
 Source: Kubernetes API reference 1.30, and that of the Prometheus operator.
 """
 
-FIELDS = {  # of a type: names, with the type of those that are looked into
+FIELDS = {  # the fields of each type; NAME:TYPE marks a field that is checked recursively
     "ConfigMap": "apiVersion kind metadata:Metadata data binaryData immutable",
     "Deployment": "apiVersion kind metadata:Metadata spec:DeploymentSpec",
     "Service": "apiVersion kind metadata:Metadata spec:ServiceSpec",
@@ -57,7 +57,7 @@ FIELDS = {  # of a type: names, with the type of those that are looked into
 
 
 def find_unknown(value, kind: str, place: str = "") -> list[str]:
-    """The places of fields that this type does not have."""
+    """Returns the paths of the fields that this type does not have."""
     if isinstance(value, list):
         return [each for part in value for each in find_unknown(part, kind, place)]
     types = dict(name.partition(":")[::2] for name in FIELDS[kind].split())

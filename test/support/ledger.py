@@ -1,8 +1,7 @@
-"""Clients that write and read without pause, and a ledger of what they were told: nothing of it may be wrong.
+"""Clients that write and read continuously, and a check that the reported outcome of each commit was true.
 
-Each client owns a row of `accounts` and adds one to it again and again, in one of several ways. What it was told is
-compared with the row at the end: a commit that was confirmed is there, one that was refused is not, and of one with an
-unknown outcome either is right.
+Each client repeatedly increments its own row of `accounts`, in one of several ways. At the end, the row must include
+every acknowledged commit and no failed one. A commit with an unknown outcome may or may not be included.
 """
 
 import itertools
@@ -19,12 +18,12 @@ ROLLED_BACK, UNKNOWN = {"40001", "08006", "57P03", "25P02"}, "08007"
 
 
 class Client:
-    """One client. `seen`: how many operations ended in each way."""
+    """One client. `seen` counts its errors by SQLSTATE."""
 
     def __init__(self, port: int, number: int):
         self.number = number
-        self.certain = 0       # commits that were confirmed
-        self.doubtful = 0      # those of which it was told that nobody knows
+        self.certain = 0       # acknowledged commits
+        self.doubtful = 0      # commits whose outcome was reported as unknown
         self.seen: dict[str, int] = {}
         self.last_write = time.monotonic()
         self.longest_gap = 0.0
@@ -42,7 +41,7 @@ class Client:
         self.seen[what] = self.seen.get(what, 0) + 1
 
     def _told(self, answer: wire.Answer, *, commits: bool) -> bool:
-        """Takes note of an answer. False: it is an error."""
+        """Records a response. Returns False if it is an error."""
         assert answer.kinds.endswith("Z"), f"client {self.number} lost its connection: {answer.messages}"
         if answer.error is None:
             if commits:
@@ -91,7 +90,7 @@ class Client:
 
 
 class Load:
-    """So many clients at work, from `with` to `with`; then the ledger is balanced."""
+    """A context manager that runs `count` clients in threads."""
 
     def __init__(self, port: int, count: int = 32):
         self.clients = [Client(port, 1 + number) for number in range(count)]
@@ -121,7 +120,7 @@ class Load:
             thread.join(harness.WAIT_LIMIT)
 
     def wait_for_writes(self) -> None:
-        """Returns when each client has written something more."""
+        """Waits until each client has committed another write."""
         before = [client.certain for client in self.clients]
         harness.wait_until(lambda: self._failures or all(client.certain > count for client, count
                                                          in zip(self.clients, before, strict=True)),
@@ -136,7 +135,7 @@ class Load:
         return found
 
     def balance(self, primary: harness.Server) -> None:
-        """Asserts that the rows are what the clients were told."""
+        """Asserts that the rows agree with the outcomes that the clients received."""
         with primary.session() as own:
             rows = dict(own.rows("SELECT id, value FROM accounts"))
         for client in self.clients:

@@ -43,7 +43,7 @@ class NameServer:
 
 @contextlib.contextmanager
 def name_server() -> Iterator[NameServer]:
-    """This thread, and all that it starts, is in the namespaces meanwhile."""
+    """Inside the block, this thread and the programs that it starts use the new name server."""
     with contextlib.closing(Host()) as host, host.entered():
         names = NameServer()
         resolver = names.directory / "resolv.conf"

@@ -60,7 +60,7 @@ class Member:
                               as_owner=True)
 
     def kill_server(self) -> None:
-        """PostgreSQL alone: Patroni sees that it is gone."""
+        """Kills PostgreSQL, but leaves Patroni running."""
         pid = int((self.directory / "data/postmaster.pid").read_text().split()[0])
         if harness.program_of(pid) == "postgres":
             harness.signal_each([pid, *harness.descendants_of(pid)], signal.SIGKILL)
@@ -114,7 +114,7 @@ class Team:
         member.process = harness.start_process([f"{BIN}/patroni", member.file], member.log.path, as_owner=True)
 
     def add(self, name: str) -> Member:
-        """Returns a new replica when it runs."""
+        """Starts a new replica, and waits until it runs."""
         member = Member(self, name)
         self.servers.append(member)
         self._start(member)
@@ -135,11 +135,11 @@ class Team:
         return next((number for number, each in enumerate(self.servers) if each.role() in ("master", "primary")), -1)
 
     def session(self, number: int) -> harness.Session:
-        """With a server itself."""
+        """Opens a direct connection to a server."""
         return self.servers[number].session()
 
     def _configuration_of(self, member: Member) -> dict:
-        """JSON is YAML."""
+        """Returns the content of patroni.yml. It is written as JSON, which is valid YAML."""
         api = {"listen": f"127.0.0.1:{member.api_port}", "connect_address": f"127.0.0.1:{member.api_port}",
                "authentication": {"username": "admin", "password": "secret"}}
         if self.authority:

@@ -1,4 +1,4 @@
-"""A client of PCP that speaks the protocol packet by packet, so that it can also speak it wrongly."""
+"""A packet-level PCP client, which can also send invalid packets."""
 
 import hashlib
 import socket
@@ -49,7 +49,7 @@ class Pcp:
         return self
 
     def read(self) -> tuple[str, list[str]]:
-        """The next packet: its letter and texts. An empty letter is the end."""
+        """Returns the type letter and the strings of the next packet. The letter is empty at end of file."""
         head = self._receive(5)
         if not head:
             return "", []

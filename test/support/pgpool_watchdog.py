@@ -1,4 +1,4 @@
-"""Debian's Pgpool-II with its own watchdog, three times, in the place of three pgtorii: for comparisons."""
+"""Three nodes of Debian's Pgpool-II with its own watchdog, for comparisons with three pgtorii nodes."""
 
 import contextlib
 import signal
@@ -11,12 +11,12 @@ from test_watchdog_hosts import ADDRESS, HostedTrio
 
 
 class PgpoolOnHost(HostedGate):
-    """It reads the same pgpool.conf, and passes over what it doesn't know. Its start, of 12 s, isn't waited for."""
+    """Pgpool-II reads the same pgpool.conf, and ignores unknown parameters. start() does not wait the 12 s it takes."""
 
     program = Path(pgpool.Pgpool.program() or "pgpool")
 
     def _defaults(self, weights: tuple) -> dict:
-        """With the names of Debian's version 4.3."""
+        """Adds parameters under their names in Debian's version 4.3."""
         return {**super()._defaults(weights), "socket_dir": self.directory, "wd_ipc_socket_dir": self.directory,
                 "logdir": self.directory, "delegate_IP": ADDRESS}
 
@@ -35,16 +35,16 @@ class PgpoolTrio(HostedTrio):
         return PgpoolOnHost(self.hosts[number], cluster, **settings)
 
     def __exit__(self, *_):
-        """Their own shutdown, which gives their shared memory back."""
+        """Shuts the nodes down cleanly, so that they free their shared memory."""
         running = self.alive()
         for gate in running:
             harness.signal_each([gate.process.pid], signal.SIGINT)
         for gate in running:
-            with contextlib.suppress(AssertionError):  # then it was killed
+            with contextlib.suppress(AssertionError):  # wait_for_end() has killed the process
                 harness.wait_for_end(gate.process, 30)
 
     def wait_for_leader(self, among: list | None = None) -> HostedGate:
-        """Returns the one with the address, when all watch each other."""
+        """Waits until the life check runs on all nodes, and returns the node with the virtual IP."""
         for gate in among or self.alive():
             gate.log.wait_for("watchdog: lifecheck started", alive=gate.process)
         return harness.wait_until(lambda: next((gate for gate in self.gates if gate.host.has(ADDRESS)), None),

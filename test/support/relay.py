@@ -1,4 +1,4 @@
-"""A line to a server that can be cut: then nothing comes through, and neither side is told."""
+"""A TCP relay that can simulate a partition: it then drops all data, without closing either connection."""
 
 import contextlib
 import socket
@@ -11,7 +11,7 @@ CHUNK = 65536
 
 
 class Relay:
-    """Listens on `port`, and hands on what comes to and from the port `target`, until it is cut."""
+    """Listens on `port`, and forwards data to and from the port `target` until cut() is called."""
 
     def __init__(self, address: str = "127.0.0.1", port: int = 0, target: int = 0, source: str = "127.0.0.1"):
         self._source = source  # the address that the target sees

@@ -46,7 +46,7 @@ def row_count(server: harness.Server) -> int:
 
 
 class Operated(Gate):
-    """A pgtorii with an administrator. The states come by REST, which needs no server."""
+    """A pgtorii with administration helpers. They read the status by REST, which works without a server."""
 
     def __init__(self, cluster: harness.Cluster, **settings):
         defaults = {"files": {"pcp.conf": pcp.CONF}, "auto_promote": "on", "health_check_timeout": 5}

@@ -23,7 +23,7 @@ _REST_OF_NAME = re.compile(r"^[\w /:]*: ")  # server_log leaves it before the te
 
 @dataclass
 class Cost:
-    """Statements that no client sent are those of all servers. The numbers are the primary's, clients' included."""
+    """`statements` has pgtorii's internal statements on all servers. The counts cover all traffic to the primary."""
     round_trips: int = 0
     connections: int = 0
     cancels: int = 0
@@ -36,7 +36,7 @@ class Cost:
 
 
 class Meter(Relay):
-    """Stands between a stage's pgtorii and the primary. Make it before the first client."""
+    """A relay between a stage's pgtorii and the primary. Create it before the first client."""
 
     def __init__(self, stage: stages.Stage):
         super().__init__(target=stage.cluster.primary.port)

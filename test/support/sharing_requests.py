@@ -58,7 +58,7 @@ class Requests:
         return [statement.unnamed(chance) + wire.SYNC]
 
     def next(self) -> list[bytes]:
-        """A few parts of a script, followed by a read that shows what they have left."""
+        """Returns a few requests, followed by a read of the session state that they leave."""
         chance = self._chance
         is_transaction = chance.random() < 0.6
         statements = [self._set_config(0.8 if is_transaction else 0.4), self._read()]

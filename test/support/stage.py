@@ -1,8 +1,8 @@
-"""Short stories of several clients, played on a server itself and through a pgtorii in each of some configurations.
+"""Runs short multi-client scenarios ("stories") directly on a server, and through pgtorii in several configurations.
 
-A story is a function of a `Stage` and of the values of a case. Each play has an empty database and a pgtorii of its
-own. Standbys replay a transaction before its commit is acknowledged, so an old row can only come from the cache.
-With PGTORII_ALL_MODES=1 the variants of a case are played in all its configurations, too.
+A story is a function that takes a `Stage` and the values of a case. Each run has an empty database and its own pgtorii.
+Standbys replay a transaction before its commit is acknowledged, so a stale row can only come from the cache. With
+PGTORII_ALL_MODES=1, the variants of a case also run in every configuration.
 """
 
 import contextlib
@@ -16,7 +16,7 @@ import harness
 import wire
 from gate import Gate
 
-DIRECT = {"direct": None}  # shows that a story expects what PostgreSQL does
+DIRECT = {"direct": None}  # verifies a test's expectations against PostgreSQL itself
 SESSIONS = {"session pooling": {}}
 TRANSACTIONS = {"transaction pooling": {"pool_mode": "transaction", "num_init_children": 8}}
 CACHED_SESSIONS = {"session pooling with cache": {"memory_cache_enabled": "on"}}
@@ -31,9 +31,9 @@ NO_CATALOG_CHECKS = {"catalog_check_interval": "1h"}
 
 PLAYS_ALL = bool(os.environ.get("PGTORII_ALL_MODES"))
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "
-TOO_HIGH = "+".join(["1"] * 600)  # an expression that servers take, and that pgtorii does not parse
-READS = 5  # so many bring a result into the cache, if it may be there
-SOON = 10  # seconds, for what catalog_check_interval promises within one
+TOO_HIGH = "+".join(["1"] * 600)  # PostgreSQL accepts this expression, but pgtorii does not parse it
+READS = 5  # enough repetitions to cache a cacheable result
+SOON = 10  # seconds to wait for a change that the periodic catalog check should detect within one
 
 EMPTYING = """
 DO $$ DECLARE name text; BEGIN
@@ -44,14 +44,14 @@ END $$;
 CREATE SCHEMA public;
 """
 
-# A text goes by the simple protocol, a tuple of a text and its parameters by the extended one. Bytes go as they are.
+# A str uses the simple protocol, and a tuple of SQL and parameters the extended protocol. Bytes are sent unchanged.
 Request = str | tuple | bytes
 
 _numbers = itertools.count()
 
 
 def prepare(cluster: harness.Cluster) -> None:
-    """Makes the standbys synchronous, the database "other", and the role "app", which may use all that is made."""
+    """Makes the standbys synchronous. Creates the database "other" and the roles, which may use all new tables."""
     primary = cluster.primary
     primary.run("CREATE DATABASE other")
     primary.run("CREATE ROLE app LOGIN; CREATE ROLE readers; CREATE ROLE seller; CREATE ROLE visitor;"
@@ -85,7 +85,7 @@ def outcome(client: wire.Wire, request: Request) -> str:
 
 
 def run(client: wire.Wire, *requests: Request) -> None:
-    """Each of them must succeed."""
+    """Runs the requests, and asserts that each succeeds."""
     for request in requests:
         answer = ask(client, request)
         assert not answer.error, f"{shown(request)}: {answer.error['C']} {answer.error['M']}"
@@ -98,14 +98,14 @@ def expect(client: wire.Wire, request: Request, wanted: str, who: str = "a clien
 
 
 def reads(client: wire.Wire, request: Request, wanted: str, who: str = "a client") -> None:
-    """Reads often enough for the cache. The pauses let pgtorii learn that a standby's rows are new enough for it."""
+    """Repeats a read often enough to cache it. The pauses let pgtorii see that the standby has caught up."""
     for _ in range(READS):
         expect(client, request, wanted, who)
         time.sleep(0.004)
 
 
 def wait_for_catalog(client: wire.Wire) -> None:
-    """A read of a new name waits behind the questions that were asked before."""
+    """Waits for pending catalog lookups: the lookup of a new name queues behind them."""
     expect(client, f"SELECT FROM missing_{next(_numbers)}", "42P01")
 
 
@@ -137,7 +137,7 @@ class Memcached:
 
 
 class Stage(contextlib.ExitStack):
-    """Where one story is played. `settings`: those of its pgtorii; with None, clients connect to the primary."""
+    """The fixture of one run. `settings` configures its pgtorii; with None, clients connect to the primary."""
 
     def __init__(self, cluster: harness.Cluster, settings: dict | None):
         super().__init__()
@@ -149,7 +149,7 @@ class Stage(contextlib.ExitStack):
         self.define(EMPTYING)
 
     def define(self, sql: str) -> None:
-        """Runs a text on a direct connection."""
+        """Runs SQL on a direct connection."""
         run(self._owner, sql)
 
     def truth(self, request: Request) -> str:
@@ -168,12 +168,12 @@ class Stage(contextlib.ExitStack):
 
     @property
     def gate(self) -> Gate:
-        """It starts when it is first needed."""
+        """The stage's pgtorii, which starts at first use."""
         self._gate = self._gate or self.start_gate()
         return self._gate
 
     def share_results(self, memcached: Memcached) -> Gate:
-        """Has the stage's pgtorii use this memcached, and gives another one that does."""
+        """Configures the stage's pgtorii for this memcached, and returns a second pgtorii that shares it."""
         self.settings = self.settings | memcached.settings
         return self.gate and self.start_gate()
 
@@ -193,7 +193,7 @@ class Stage(contextlib.ExitStack):
         return self.hits() > before
 
     def caches(self, client: wire.Wire, request: Request) -> None:
-        """Returns when a read has been answered from the cache, if there is one."""
+        """Repeats a read until it is a cache hit. Does nothing if the cache is off."""
         if self.settings and "memory_cache_enabled" in self.settings:
             harness.wait_until(lambda: any(self.is_hit(client, request) for _ in range(READS)),
                                f"{shown(request)} is cached", seconds=2 * SOON)
@@ -201,8 +201,8 @@ class Stage(contextlib.ExitStack):
 
 def play(cluster: harness.Cluster, story: Callable, modes: dict, cases: dict[str, tuple] | None = None, *,
          variants: dict[str, tuple] | None = None, **settings) -> None:
-    """Plays each case in each mode, and each variant in one, by turns. Fails at the end, with a line for each play
-    that has failed."""
+    """Runs each case in every mode, and each variant in one mode, round-robin. Reports all failed runs together at the
+    end."""
     cases = cases or ({} if variants else {story.__name__: ()})
     plays = [(name, values, mode) for name, values in cases.items() for mode in modes]
     turns = itertools.cycle(mode for mode in modes if mode not in DIRECT)
@@ -218,7 +218,7 @@ def play(cluster: harness.Cluster, story: Callable, modes: dict, cases: dict[str
     assert not failures, f"{len(failures)} of {len(plays)} plays failed:\n  " + "\n  ".join(failures)
 
 
-# Stories that several modules tell -----------------------------------------------------------------------------------
+# Scenarios shared by several modules ---------------------------------------------------------------------------------
 
 TENANTS = """
 CREATE TABLE t AS SELECT text 'public' AS v;
@@ -241,7 +241,7 @@ def of_tenant(request: Request, tenant: str) -> Request:
 
 
 def tenants_keep_apart(stage: Stage, definitions: str, *entering: Request) -> None:
-    """Two clients of one login choose their schemas, each with its own in the place of TENANT. Others choose none."""
+    """Two clients of one user run `entering` with their own schema for TENANT. No other client may be affected."""
     stage.define(TENANTS + definitions)
     clients = {"s1": stage.client(user="app"), "s2": stage.client(user="app"), "public": stage.client(user="app")}
     for tenant, client in clients.items():
@@ -259,11 +259,11 @@ def tenants_keep_apart(stage: Stage, definitions: str, *entering: Request) -> No
 
 
 def state_is_its_own(stage: Stage, definitions: str, leaving: Request, question: str, own: str, foreign: str) -> None:
-    """A statement leaves something in its session. The answer to a question shows it there, and in no other."""
+    """The session state that `leaving` creates must be visible in its own session, and in no other."""
     stage.define(definitions)
     client, *strangers = (stage.client(user="member") for _ in range(4))
     run(client, leaving)
-    for stranger in strangers:  # their transactions take all connections that are free
+    for stranger in strangers:  # their transactions occupy all idle server connections
         run(stranger, "BEGIN")
         expect(stranger, ON_PRIMARY + question, foreign, "a stranger")
     for stranger in strangers:
@@ -285,8 +285,8 @@ def reset_holds(stage: Stage, resetting: str, definitions: str = "") -> None:
 
 def follow_writes(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Request, writing: list,
                   is_cached: bool = True, before: tuple = ()) -> None:
-    """After each of some writes the reader gets what a direct connection gets. `before`: ahead of the reads."""
-    for turn in range(1, 4):  # the first write of a kind is often taken for one of anything
+    """After each write, the reader must get the same rows as a direct connection. `before` precedes each round."""
+    for turn in range(1, 4):  # the first execution of a write often invalidates the whole cache
         run(writer, *before)
         wait_for_catalog(writer)
         old = stage.truth(read)
@@ -302,19 +302,19 @@ def follow_writes(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Requ
 
 
 def write_is_seen(stage: Stage, definitions: str, *writing: Request) -> None:
-    """However t is written, its cached result ends."""
+    """Any form of write to t must invalidate its cached result."""
     stage.define(COUNTER + definitions)
     follow_writes(stage, stage.client(), stage.client(user="app"), READ, list(writing))
 
 
 def read_is_fresh(stage: Stage, definitions: str, read: Request) -> None:
-    """However t is read, cached or not, a plain write of it shows."""
+    """Any form of read of t, cached or not, must see a plain UPDATE."""
     stage.define(COUNTER + definitions)
     follow_writes(stage, stage.client(), stage.client(), read, ["UPDATE t SET v = v + 1"], is_cached=False)
 
 
 def right_is_taken(stage: Stage, definitions: str, *revoking: Request, by: str = "the same pgtorii") -> None:
-    """app reads t as a member of readers, until a session of another database ends that."""
+    """app reads t as a member of readers, until a session in another database revokes that privilege."""
     stage.define(COUNTER + "REVOKE ALL ON t FROM PUBLIC; GRANT SELECT ON t TO readers;"
                  "ALTER ROLE app INHERIT; REVOKE readers FROM app; GRANT readers TO app")
     run(stage.direct(database="other"), EMPTYING + definitions)
@@ -324,7 +324,7 @@ def right_is_taken(stage: Stage, definitions: str, *revoking: Request, by: str =
     stage.caches(reader, READ)
     run(administrator, *revoking)
     if by == "a server":
-        # Before it is noticed, a read that misses the cache is refused, and the next may be a hit again.
+        # Until pgtorii detects the change, a cache miss is refused, but the next read may be a hit again.
         harness.wait_until(lambda: all(outcome(reader, READ) == "42501" for _ in range(10 * READS)),
                            "the read is refused", seconds=SOON)
     else:

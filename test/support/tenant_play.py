@@ -1,4 +1,4 @@
-"""Plays the scripts of tenant_scripts.py at a port, compares the answers, and makes a failing script short."""
+"""Runs the scripts of tenant_scripts.py against a port, compares the results, and shrinks a failing script."""
 
 import contextlib
 from collections.abc import Callable, Iterator
@@ -16,9 +16,9 @@ SCRIPTS_PER_VACUUM = 200
 
 @dataclass(frozen=True)
 class Outcome:
-    """What is compared of an answer: rows, command tags, SQLSTATE and the transaction status, in their order."""
+    """The compared parts of a response, in order: rows, command tags, SQLSTATE and the transaction status."""
     parts: tuple
-    remark: str  # the text of an error; only shown
+    remark: str  # printed, but not compared
 
     @staticmethod
     def of(answer: wire.Answer) -> "Outcome":
@@ -38,10 +38,10 @@ class Outcome:
 
 
 class Player:
-    """Plays one script after the other at a server, or at a pgtorii.
+    """Runs scripts one after another against a server or a pgtorii.
 
-    The database is brought back through the same port, by DDL, so that a pgtorii forgets its results and what the
-    catalog has told. With `reuses_connections` a new client gets an old connection after DISCARD ALL, which is faster.
+    The database is restored by DDL through the same port, so that pgtorii invalidates its query and catalog caches.
+    With `reuses_connections`, a new client gets an old connection after DISCARD ALL, which is faster.
     """
 
     def __init__(self, port: int, *, reuses_connections: bool = False, pause: Callable[[], None] = lambda: None):
@@ -61,7 +61,7 @@ class Player:
         assert error is None, f"{error} in {sql}"
 
     def _set_up(self, definitions: list[Definition], restores_catalog: bool) -> None:
-        """One transaction. The comment on the table `one` tells how to drop the objects of the script before."""
+        """Resets the database in one transaction. The comment on the table `one` holds the last script's cleanup."""
         self._played += 1
         if self._played % SCRIPTS_PER_VACUUM == 0:
             self._keep("VACUUM")
@@ -82,7 +82,7 @@ class Player:
         return self._idle.pop(client, None) or wire.Wire(self._port).log_in(**LOGINS[client])
 
     def _disconnect(self, client: str, connection: wire.Wire, takes_locks: bool) -> None:
-        """Advisory locks are given back first: nobody could tell when the end of the session has released them."""
+        """Releases advisory locks first, because a disconnect releases them at an unknown later time."""
         if self._reuses_connections or takes_locks:
             connection.query("ROLLBACK")
             connection.query("DISCARD ALL" if self._reuses_connections else "SELECT pg_advisory_unlock_all()")
@@ -92,7 +92,7 @@ class Player:
             connection.close()
 
     def play(self, script: list[Step]) -> Iterator[Outcome]:
-        """The outcome of each step. Who does not ask for all of them closes the iterator."""
+        """Yields the outcome of each step. A caller that stops early must close the iterator."""
         definitions = definitions_of(script)
         self._set_up(definitions, any(step.purpose is Purpose.DDL for step in script))
         takes_locks = any("advisory" in text for text in (*(step.shown for step in script),
@@ -132,8 +132,8 @@ class Difference:
 
 
 def compare(script: list[Step], oracle: Player, tested: Player) -> Difference | None:
-    """The first difference. A script ends before a step that waits for a lock, which the oracle's lock_timeout tells:
-    a read from the cache or on a standby would not wait."""
+    """Returns the first difference. The script is cut before a step that hits the oracle's lock_timeout, because a read
+    from the cache or on a standby would not wait for the lock."""
     wanted = []
     with contextlib.closing(oracle.play(script)) as outcomes:
         for outcome in outcomes:
@@ -148,13 +148,13 @@ def compare(script: list[Step], oracle: Player, tested: Player) -> Difference | 
 
 
 def without(script: list[Step], start: int, count: int) -> list[Step]:
-    """Without these steps. A transaction loses its beginning and its end together, or neither."""
+    """Removes a range of steps. A transaction's first and last steps are always removed together."""
     gone = {step.transaction for step in script[start:start + count]} - {0}
     return [step for step in script[:start] + script[start + count:] if step.transaction not in gone]
 
 
 def shrink(found: Difference, try_script: Callable[[list[Step]], Difference | None]) -> Difference:
-    """Leaves out runs of steps, ever shorter ones, until no single step can be spared."""
+    """Removes ever shorter ranges of steps, until every remaining step is needed for the failure."""
     count = max(len(found.script) // 3, 1)
     while True:
         before = len(found.script)

@@ -1,15 +1,15 @@
-"""The roads by which a client gets something done: functions, views, triggers and their like, one around the other.
+"""Wraps SQL in nested functions, views, triggers and similar objects, so that a client runs it indirectly.
 
-An `Action` is a piece of SQL. `Roads.around` hides it in an object that is made for it, and gives the action that uses
-this object. A road knows nothing of what it carries, so each of them carries settings, reads, writes and DDL alike.
+An `Action` is a piece of SQL. `Wrappers.around` defines an object that contains it, and returns the action that uses
+this object. Wrappers are independent of their content, which can be a SET, a read, a write or DDL.
 """
 
 import enum
 import random
 from dataclasses import dataclass, replace
 
-HOLE = "@"  # stands for an action's value, until that becomes a constant, an argument or a parameter
-# It names what must run on the primary, as an administrator would, and no function that only changes settings.
+HOLE = "@"  # marks where an action's value goes, as a constant, an argument or a parameter
+# Lists the functions that must run on the primary, as an administrator would, but none that only changes settings.
 WRITE_FUNCTION_LIST = "nextval,setval,.*advisory.*,.*writing_.*,log"
 
 
@@ -22,7 +22,7 @@ class Form(enum.Enum):
 
 @dataclass(frozen=True)
 class Definition:
-    """An object that is there before a script begins."""
+    """An object that is created before a script begins."""
     create: str
     drop: str
 
@@ -34,14 +34,14 @@ class Action:
     value: str = ""
     needs: tuple[Definition, ...] = ()
     needs_primary: bool = False  # it writes or takes a lock
-    resolves_late: bool = False  # a name in the text depends on search_path, or on what the script makes
+    resolves_late: bool = False  # a name in the text depends on search_path, or on the script's DDL
 
     @property
     def has_hole(self) -> bool:
         return HOLE in self.text
 
     def filled(self, argument: str | None = None) -> str:
-        """The text with this in its hole; by default, with its value as a constant."""
+        """Returns the text with `argument` for the placeholder. The default is the action's value as a literal."""
         return self.text.replace(HOLE, argument or f"'{self.value}'")
 
     def as_statement(self) -> "Action":
@@ -49,15 +49,15 @@ class Action:
 
 
 def quoted(text: str) -> str:
-    """Between dollar quotes that it does not contain."""
+    """Dollar-quotes the text, with a tag that it does not contain."""
     tag = next(tag for tag in ("$$", *(f"${letter}$" for letter in "abcdefghij")) if tag not in text)
     return f"{tag}{text}{tag}"
 
 
 class Roads:
-    """The objects of one script. Equal ones are made once.
+    """Defines the wrapper objects of one script. Identical definitions share one object.
 
-    `has_standbys`: functions that need the primary then say so, by VOLATILE and by their names.
+    With `has_standbys`, functions that need the primary are VOLATILE, and their names match WRITE_FUNCTION_LIST.
     """
 
     def __init__(self, has_standbys: bool):
@@ -77,14 +77,14 @@ class Roads:
         return chance.choice(roads)(action, chance)
 
     def immutable_function(self, action: Action) -> Action:
-        """It runs when a statement is planned, so it must not stand in one whose plan is kept."""
+        """Wraps the action in a function that runs at planning time, and so must not be used in a cached plan."""
         body = quoted(f"BEGIN RETURN {action.filled('$1')}; END")
         create = f"CREATE FUNCTION public.<name>(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS {body}"
         return self._made(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
                           f"public.<name>({HOLE})")
 
     def _made(self, action: Action, stem: str, create: str, dropped: str, form: Form, use: str) -> Action:
-        """The action that uses a new object. <name> stands for the object's name."""
+        """Defines an object, and returns the action that uses it. <name> stands for the object's name."""
         action = replace(action, needs_primary=action.needs_primary or form is Form.CHANGE)
         if action.needs_primary:
             stem = f"writing_{stem}"
@@ -101,7 +101,7 @@ class Roads:
 
     @staticmethod
     def _plpgsql(action: Action, argument: str | None, chance: random.Random, end: str = "") -> str:
-        """A quoted block that does the action, and has what that gives in `result`."""
+        """Returns a quoted PL/pgSQL block that runs the action and stores its value in `result`."""
         statement = action.as_statement()
         into = " INTO result" if statement.form is Form.QUERY else ""
         if chance.random() < 0.3:
@@ -114,7 +114,7 @@ class Roads:
         return quoted(f"DECLARE result text; BEGIN {work} {end}END")
 
     def _body(self, action: Action, argument: str | None, chance: random.Random) -> str:
-        """What follows the arguments in CREATE FUNCTION."""
+        """Returns the part of CREATE FUNCTION after the argument list."""
         clause = chance.choice([""] * 12 + [" SET search_path = south, public", " SET role = north",
                                             " SET work_mem = '5MB'", " SECURITY DEFINER"])
         head = f"RETURNS text {self._volatility(action, chance)}{clause}"
@@ -148,7 +148,7 @@ class Roads:
 
     @classmethod
     def block(cls, action: Action, chance: random.Random) -> Action:
-        """DO, the one road that needs no object."""
+        """Wraps the action in DO, the only wrapper that needs no object."""
         return replace(action, form=Form.UTILITY, text=f"DO {cls._plpgsql(action, None, chance)}")
 
     def _trigger(self, action: Action, chance: random.Random) -> Action:

@@ -1,7 +1,7 @@
-"""The database of two tenants that the scripts of tenant_scripts.py use, and what brings it back after a script.
+"""The two-tenant database for tenant_scripts.py, and the SQL that restores it after a script.
 
-Tenants are told apart in three ways: by the schemas `north` and `south`, by roles of the same names (so that "$user"
-in search_path follows the role), and by row security on the setting app.tenant. All log in as `app`, the owner.
+Tenants are separated in three ways: by the schemas `north` and `south`, by roles of the same names (so that "$user" in
+search_path follows the role), and by row security on the setting app.tenant. Clients log in as `app`, the owner.
 """
 
 import harness
@@ -51,7 +51,7 @@ CREATE TABLE watched (id int, v text);
 CREATE TRIGGER record AFTER INSERT OR UPDATE ON watched FOR EACH ROW EXECUTE FUNCTION record();
 """
 
-# Both are for a superuser.
+# Both scripts must run as a superuser.
 RESTORE_CATALOG = f"""
 DROP TABLE IF EXISTS {", ".join(MADE_BY_SCRIPTS)};
 DROP TRIGGER IF EXISTS record ON item;

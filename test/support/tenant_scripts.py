@@ -1,13 +1,13 @@
-"""Scripts of several clients, made from a seed: steps that are played one at a time on tenant_schema.py's database.
+"""Generates multi-client scripts from a seed. Their steps run one at a time in the database of tenant_schema.py.
 
-A script is about one or two `Subject`s, and has a few habits, as an application has: ways to change the session, to
-read, to write and to change the catalog. A habit is an action, the roads around it (tenant_roads.py) and a way to send
-it. All clients have the same habits, with values of their own, so that their texts meet in the cache.
+A script covers one or two `Subject`s. Like an application, it repeats a few patterns that change the session, read,
+write or run DDL. A pattern is an action, the objects that wrap it (tenant_roads.py) and a send mode. All clients use
+the same patterns with their own values, so that their statements collide in the query cache.
 
-Left out is what a direct connection does not answer in one way only, and what the manual does not promise:
-- waits for locks: one transaction writes at a time, and DDL runs while no other client is in a transaction;
-- kept plans of a name that a new table hides: PostgreSQL goes on with the old table until it happens to plan again;
-- with standbys, writes and locks in functions that are declared to be fit for a standby.
+Scripts avoid behavior that is nondeterministic on a direct connection, or that the manual does not promise:
+- lock waits: one transaction writes at a time, and DDL runs while no other client is in a transaction;
+- cached plans for a name that a new table shadows: PostgreSQL uses the old table until it happens to plan again;
+- with standbys, writes and locks in functions that are declared safe for a standby.
 """
 
 import enum
@@ -26,7 +26,7 @@ LOGINS = {**{client: {"user": "app", "database": DATABASE} for client in CLIENTS
           ADMINISTRATOR: {"user": "postgres", "database": DATABASE},
           OUTSIDER: {"user": "postgres", "database": "postgres"}}
 
-# What pgtorii does not parse, and the short forms in which scripts are printed.
+# Placeholders for SQL that pgtorii does not parse. Scripts are printed with the placeholders.
 TALL, LONG = "<1+1+... of 600 terms>", "<a comment of 70 kB>"
 IN_FULL = {TALL: "+".join("1" * 600), LONG: f"/*{'.' * 70_000}*/"}
 NEWER_EXPRESSIONS = {16: ["'1' IS JSON", "1_000", "json_object('t': 7 RETURNING jsonb)"],
@@ -46,17 +46,17 @@ class Purpose(enum.Enum):
 
 @dataclass(frozen=True)
 class Step:
-    """What a client sends before it waits for ReadyForQuery. With an empty request it disconnects."""
+    """The messages that a client sends before it waits for ReadyForQuery. An empty request is a disconnect."""
     client: str
     purpose: Purpose
     shown: str
     request: bytes = field(repr=False)
     needs: tuple[Definition, ...] = ()
-    transaction: int = 0  # the same number in the steps that begin and end one
+    transaction: int = 0  # a number that pairs a transaction's first step with its last
 
 
-# pgtorii asks the catalog about a write in the background, and assumes the worst until the answer is there. Clients
-# that never pause would hardly see what it makes of the answer.
+# pgtorii looks up the effects of a write in the background, and assumes the worst until the lookup ends. Without
+# pauses, scripts would rarely test how it uses the result.
 PAUSE = Step("all", Purpose.CONTROL, "pause", b"")
 
 
@@ -70,11 +70,11 @@ def in_full(text: str) -> str:
     return text
 
 
-# What is done ---------------------------------------------------------------------------------------------------------
+# Actions --------------------------------------------------------------------------------------------------------------
 
 @dataclass(frozen=True)
 class Subject:
-    """Things that bear on each other. Tables are named as a statement names them."""
+    """Session state, reads, writes and DDL that affect each other. Table names are spelled as in statements."""
     states: tuple[str, ...]  # settings, "lock" or "temporary"
     read: tuple[str, ...]    # tables, or whole queries
     written: tuple[str, ...] = ()
@@ -124,7 +124,7 @@ def subjects(version: int) -> list[Subject]:
     ]
 
 
-VALUES = {  # of each setting, one for each tenant
+VALUES = {  # for each setting, pairs with one value per tenant
     "search_path": [("north, public", "south, public")] * 3 + [TENANTS],
     "role": [TENANTS],
     "app.tenant": [TENANTS],
@@ -170,26 +170,26 @@ def write(table: str, value: str, chance: random.Random) -> Action:
     return Action(Form.CHANGE, text, value, needs_primary=True, resolves_late=resolves_late(table))
 
 
-# How it is sent -------------------------------------------------------------------------------------------------------
+# Sending --------------------------------------------------------------------------------------------------------------
 
 class Sending(enum.Enum):
     SIMPLE = enum.auto()
     EXTENDED = enum.auto()  # the unnamed statement, with the value as a parameter
-    NAMED = enum.auto()     # a prepared statement of the protocol
-    PREPARE = enum.auto()   # one of SQL
+    NAMED = enum.auto()     # a protocol-level prepared statement
+    PREPARE = enum.auto()   # SQL's PREPARE and EXECUTE
 
 
 @dataclass(frozen=True)
 class Habit:
-    """`act` draws only from the generator that it gets, which is seeded alike each time: so are the roads."""
+    """A recurring action. `act` and the wrappers get a generator seeded with `seed`, so they always choose alike."""
     purpose: Purpose
-    act: Callable[[str, random.Random], Action]  # of a client
+    act: Callable[[str, random.Random], Action]  # takes the client's name
     seed: int
     is_local: bool = False
 
 
 def unparsable(action: Action, version: int, chance: random.Random, may_be_several: bool) -> Action:
-    """A statement to the same effect that is too high, too long or too new for pgtorii's parser."""
+    """Returns an equivalent statement that is too deeply nested, too long or too new for pgtorii's parser."""
     newer = [each for since, texts in NEWER_EXPRESSIONS.items() if version >= since for each in texts]
     extra = chance.choice(newer) if newer and chance.random() < 0.5 else TALL
     text = action.text
@@ -216,13 +216,13 @@ class Writer:
         self._steps: list[Step] = []
         self._statement_names: dict[tuple, str] = {}
         self._prepared: dict[str, set[str]] = {client: set() for client in LOGINS}
-        self._clients = CLIENTS[:chance.choice((2, 2, 2, 3))]  # who is left over only reads, and so gets cached rows
+        self._clients = CLIENTS[:chance.choice((2, 2, 2, 3))]  # any other client only reads, and so gets cached rows
         self._subjects = chance.sample(self._possible_subjects(), chance.choice((1, 1, 1, 2)))
         self._hides_names = any(subject.hides_names for subject in self._subjects)
         self._habits: dict[Purpose, list[Habit]] = {purpose: [] for purpose in Purpose}
         self._states: list[str] = []
-        self._pauses = chance.choice((0, 0.5, 1, 1, 1))  # how likely one is, where one may stand
-        # Code that pgtorii can't see through ends all results, which hides other faults. So most scripts have little.
+        self._pauses = chance.choice((0, 0.5, 1, 1, 1))  # the probability of each possible pause
+        # Code with unknown effects invalidates the whole cache, which hides other bugs, so most scripts have little.
         purposes = [Purpose.STATE, Purpose.READ, Purpose.WRITE]
         self._indirect = {Purpose.DDL, *chance.choice([purposes, [Purpose.STATE], [Purpose.STATE], purposes[1:], []])}
         for subject in self._subjects:
@@ -259,11 +259,11 @@ class Writer:
             ending = own.choice(["", "", "", " ON COMMIT DROP"])
             return Action(Form.UTILITY, f"CREATE TEMP TABLE IF NOT EXISTS {'price' if hides_names else 'scratch'}"
                           f"{ending} AS SELECT 1 AS id, text 'of {client}' AS v", needs_primary=True)
-        tenant = (CLIENTS.index(client) + (self._chance.random() < 0.2)) % 2  # mostly its own
+        tenant = (CLIENTS.index(client) + (self._chance.random() < 0.2)) % 2  # usually the client's own tenant
         return setting(state, tenant, is_local, self.SET_CONFIG_SHARE, own)
 
     def _realize(self, habit: Habit, client: str) -> tuple[Action, Sending, bool]:
-        """The habit's action within its roads, how it is sent, and whether in a text that can't be parsed."""
+        """Returns the pattern's wrapped action, its send mode, and whether to make its text unparsable."""
         own = random.Random(habit.seed)
         action = habit.act(client, own)
         only_reads = habit.purpose is Purpose.READ
@@ -330,7 +330,7 @@ class Writer:
             self._send_prepared(client, habit.purpose, action, sending)
 
     def _do_together(self, client: str, habits: list[Habit]) -> None:
-        """In one SELECT, in one message, or in one unit of the extended protocol."""
+        """Sends the actions in one SELECT, in one Query message, or in one extended-protocol request."""
         actions = [self._realize(habit, client)[0] for habit in habits]
         needs = tuple(each for action in actions for each in action.needs)
         purpose = max((habit.purpose for habit in habits), key=lambda each: each.value)
@@ -341,16 +341,16 @@ class Writer:
         else:
             self._send_unit(client, purpose, [action.as_statement() for action in actions])
 
-    # Who does what, and when ------------------------------------------------------------------------------------------
+    # Scheduling -------------------------------------------------------------------------------------------------------
 
     def _habit(self, *purposes: Purpose) -> Habit:
-        """Of one of these purposes; a read, if the script has no such habit."""
+        """Picks a pattern with one of these purposes, or a read if the script has none."""
         habits = [habit for purpose in purposes for habit in self._habits[purpose]]
         return self._chance.choice(habits or self._habits[Purpose.READ])
 
     def _read(self, client: str) -> None:
         habit = self._habit(Purpose.READ)
-        for _ in range(self._chance.choice((1, 1, 3, 4))):  # a result is kept when it is asked for again
+        for _ in range(self._chance.choice((1, 1, 3, 4))):  # only repeated reads are cached
             self._do(client, habit)
 
     def _undo(self, client: str) -> None:
@@ -392,7 +392,7 @@ class Writer:
         self._say(client, self._chance.choice(("COMMIT", "COMMIT", "COMMIT", "ROLLBACK")), transaction=number)
 
     def _transaction(self, client: str, first: Habit | None = None) -> None:
-        """Others go on meanwhile, and write until it does."""
+        """Adds a transaction. Other clients run meanwhile, but write only before the transaction's first write."""
         chance = self._chance
         number = self._begin(client)
         has_written = has_savepoint = False
@@ -438,8 +438,8 @@ class Writer:
             self._steps.append(PAUSE)
 
     def _write(self, client: str) -> None:
-        """The same write a few times, since pgtorii learns from the first ones, while another client reads. The state
-        of the session is left as it is, or changed once, or with each write."""
+        """Repeats one write while another client reads, since pgtorii treats the first executions differently. The
+        session state stays unchanged, or changes once, or changes with each write."""
         chance = self._chance
         habit, state = self._habit(Purpose.WRITE), self._habit(Purpose.STATE)
         reader = chance.choice([each for each in CLIENTS + CLIENTS[-1:] * 2 if each != client])
@@ -465,8 +465,8 @@ class Writer:
                 self._do(client, habit)
 
     def _show_what_is_left(self) -> None:
-        """All clients hold a connection at once, so that what is left on any shows now, not in the next script. FOR
-        SHARE looks at the primary's."""
+        """Makes all clients hold a server connection at once, so that leaked state shows in this script and not in the
+        next. FOR SHARE checks the connections to the primary."""
         for client in CLIENTS:
             self._read_all(client, 1)
         numbers = {}

@@ -32,7 +32,7 @@ ssl_key_file = '/etc/ssl/db.pem'
 
 
 def printed(beginning: str) -> str:
-    """The block of the page that begins so, with the addresses of the test's network."""
+    """Returns the manual's code block with this beginning, adapted to the addresses of the test's network."""
     (block,) = (each for each in blocks_of(ROOT / "docs/three-hosts.md") if each.startswith(beginning))
     return block.replace("10.0.0.", f"{NETWORK}.")
 
@@ -142,7 +142,7 @@ class Site:
 
     @contextlib.contextmanager
     def connecting(self) -> Iterator[list[float]]:
-        """Begins a new session ten times a second. Afterwards, the list has the seconds between those that wrote."""
+        """Opens ten sessions a second. After the block, the list has the seconds between successful writes."""
         served, gaps, clients, is_over = [time.monotonic()], [], [], threading.Event()
 
         def connect() -> None:

@@ -16,7 +16,7 @@ RELATIONS = """
     FROM pg_class AS c JOIN pg_namespace AS n ON n.oid = relnamespace
     WHERE c.oid >= 16384 AND n.oid >= 16384 AND relpersistence <> 't'"""
 FUNCTIONS = "SELECT oid, xmin FROM pg_proc WHERE oid >= 16384 ORDER BY oid"
-# By the words of EXPLAIN (ROUTE). pg_settings lists neither the role nor custom settings.
+# The keys are the terms of EXPLAIN (ROUTE). pg_settings lists neither the role nor custom settings.
 SESSION_STATE = {
     "settings": "current_user <> session_user OR current_setting('{custom_setting}', true) <> ''"
                 " OR EXISTS (SELECT FROM pg_settings WHERE source = 'session')",

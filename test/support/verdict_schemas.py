@@ -18,7 +18,7 @@ PLACEHOLDER = re.compile(r"\{(.*?)\}|@('?[A-Za-z])(\(?)")
 class Chain:
     use: str = ""
     is_expression: bool = False
-    links: tuple[str, ...] = ()  # from the outside to the end
+    links: tuple[str, ...] = ()  # the kinds of objects in the chain, outermost first
     definitions: tuple[str, ...] = ()
 
 

@@ -11,7 +11,7 @@ LINES = ("Writes", "Session state", "Catalog")
 
 
 def judging_gate(cluster: harness.Cluster) -> Gate:
-    """With a configuration that needs every part of a verdict."""
+    """Starts a pgtorii whose configuration needs all effects of a statement: writes, session state and DDL."""
     return Gate(cluster, weights=(1,), pool_mode="transaction", memory_cache_enabled="on", worker_threads=2)
 
 

@@ -1,4 +1,4 @@
-"""A client of REST that holds each answer against the program's own OpenAPI document."""
+"""A REST client that validates each response against pgtorii's OpenAPI document."""
 
 import base64
 import http.client
@@ -52,7 +52,7 @@ class Web:
         return self.ask("POST", path, body, **fields)
 
     def ask(self, method: str, path: str, body: dict | None = None, **fields: str) -> Answer:
-        """Sends a request; an answer that the document doesn't have is an error. Fields are named with underscores."""
+        """Sends a request, and fails on an undocumented response. Header names are written with underscores."""
         fields = {name.replace("_", "-"): value for name, value in fields.items()}
         if self.login:
             fields.setdefault("Authorization", self.login)

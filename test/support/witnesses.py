@@ -1,4 +1,4 @@
-"""What others see of a virtual IP address: neighbours ask who has it, and clients write through it without pause."""
+"""Observers of a virtual IP: ARP probes find the hosts that hold it, and clients write through it continuously."""
 
 import itertools
 import socket
@@ -15,26 +15,26 @@ from hosts import Host
 
 ARP = 0x0806
 ASK, ANSWER = 1, 2
-PERIOD = 0.05  # seconds between two questions
-# A client that notices a dead line within seconds, as libpq's manual has it.
+PERIOD = 0.05  # seconds between two ARP probes
+# libpq parameters with which a client detects a dead connection within seconds.
 PATIENCE = {"connect_timeout": 3, "tcp_user_timeout": 2000, "keepalives_idle": 1, "keepalives_interval": 1,
             "keepalives_count": 2}
-_numbers = itertools.count(1)  # of writers: no two write the same rows
+_numbers = itertools.count(1)  # gives each writer its own range of row numbers
 SCHEMA = "CREATE TABLE written (number bigint PRIMARY KEY)"
 
 
 @dataclass
 class Question:
-    """`holders`: the hardware addresses of all that have answered this one question."""
+    """One ARP request. `holders` has the MAC addresses of the hosts that replied."""
     at: float
     holders: set[str] = field(default_factory=set)
 
 
 class AddressWatch:
-    """Asks all hosts of a network by ARP who has an address, from `with` to `with`.
+    """A context manager that keeps probing by ARP which hosts hold an address.
 
-    Each question comes from a hardware address of its own, to which the answers go: so a late answer is not taken for
-    one to a later question. The sender's IP address is 0.0.0.0 (RFC 5227), which no host remembers.
+    Each probe has its own source MAC address, so a late reply is not mistaken for the reply to a later probe. The
+    sender's IP address is 0.0.0.0 (RFC 5227), which no host caches.
     """
 
     def __init__(self, host: Host, device: str, address: str):
@@ -80,16 +80,16 @@ class AddressWatch:
 
     @property
     def holders(self) -> set[str]:
-        """All that have ever had it."""
+        """The MAC addresses of all hosts that have held the address."""
         return set().union(*(each.holders for each in self.questions))
 
     @property
     def shared(self) -> list[Question]:
-        """Questions that more than one host has answered."""
+        """The probes to which more than one host replied."""
         return [each for each in self.questions if len(each.holders) > 1]
 
     def seconds_shared(self) -> float:
-        """How long more than one host had it."""
+        """How long more than one host held the address."""
         return sum(later.at - each.at for each, later in itertools.pairwise(self.questions) if len(each.holders) > 1)
 
 
@@ -97,14 +97,14 @@ class Writer:
     """A client that writes a row, then the next one, and connects again when it has to."""
 
     def __init__(self, parameters: dict):
-        self.written: dict[int, float] = {}  # what was confirmed, and when
+        self.written: dict[int, float] = {}  # the time of each acknowledged write, by row number
         self.errors: Counter[str] = Counter()
         self._numbers = itertools.count(next(_numbers) * 1_000_000_000)
         self._parameters = parameters
 
     def work(self, is_over: threading.Event) -> None:
         session = None
-        while not is_over.wait(0.02):  # leaves the processors to the others
+        while not is_over.wait(0.02):  # leaves CPU time for the servers
             number = next(self._numbers)
             try:
                 session = session or harness.Session(**self._parameters)
@@ -118,13 +118,13 @@ class Writer:
             session.close()
 
     def longest_pause(self, since: float, until: float) -> float:
-        """Between two confirmed writes."""
+        """The longest time between two acknowledged writes."""
         times = [since, *(at for at in self.written.values() if since < at < until), until]
         return max(later - at for at, later in itertools.pairwise(times))
 
 
 class Writers:
-    """Clients on a host, at work from `with` to `with`."""
+    """A context manager that runs writing clients on a host."""
 
     def __init__(self, host: Host, address: str, port: int, count: int = 4, **login: str):
         parameters = {"host": address, "port": port, "user": "postgres", "dbname": "postgres", **PATIENCE, **login}
@@ -151,13 +151,13 @@ class Writers:
             thread.join(harness.WAIT_LIMIT)
 
     def wait_for_writes(self, seconds: float = harness.WAIT_LIMIT) -> None:
-        """Returns when each client has written something that it has begun after this call."""
+        """Waits until each client has completed a write that began after this call."""
         before = [len(client.written) for client in self.clients]
         harness.wait_until(lambda: all(len(client.written) > count + 1 for client, count
                                        in zip(self.clients, before, strict=True)), "all clients write", seconds)
 
     def longest_pause(self, since: float) -> float:
-        """The longest time in which one of them could not write, up to now."""
+        """The longest time so far in which any one client could not write."""
         until = time.monotonic()
         return max(client.longest_pause(since, until) for client in self.clients)
 
@@ -166,7 +166,7 @@ class Writers:
         return sum((client.errors for client in self.clients), Counter())
 
     def lost(self, primary: harness.Server) -> set[int]:
-        """What was confirmed and isn't there."""
+        """The acknowledged rows that are missing on the primary."""
         with primary.session() as own:
             rows = {number for (number,) in own.rows("SELECT number FROM written")}
         return {number for client in self.clients for number in client.written} - rows
