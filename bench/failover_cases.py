@@ -18,7 +18,7 @@ BULK_MEGABYTES = 12
 class Faults:
     cluster: Cluster
     target: Running
-    lasting: contextlib.ExitStack  # is closed after the measurement
+    cleanup: contextlib.ExitStack  # is closed after the measurement
 
     def switch_over(self) -> None:
         self.target.switch_over()
@@ -36,7 +36,7 @@ class Faults:
         self._lose_host(1)
 
     def cut_proxy_from_primary(self) -> None:
-        self.lasting.enter_context(self.cluster.links.cut(self.cluster.proxy, self.cluster.nodes[0].party))
+        self.cleanup.enter_context(self.cluster.links.cut(self.cluster.proxy, self.cluster.nodes[0].party))
 
     def stop_postmaster(self) -> None:
         os.kill(self.cluster.nodes[0].postmaster(), signal.SIGSTOP)
@@ -45,13 +45,13 @@ class Faults:
         self.cluster.fail_data_disk()
 
     def block_replay(self) -> None:
-        self.lasting.enter_context(self.cluster.nodes[2].session()).run("BEGIN; TABLE report")
+        self.cleanup.enter_context(self.cluster.nodes[2].session()).run("BEGIN; TABLE report")
         self.cluster.primary.run("TRUNCATE report")
 
     def begin_bulk_load(self) -> None:
         cluster = self.cluster
-        self.lasting.enter_context(cluster.links.slowed(SLOW_LINK_KILOBYTES, *(each.party for each in cluster.nodes)))
-        self.lasting.enter_context(cluster.primary.session()).run(
+        self.cleanup.enter_context(cluster.links.slowed(SLOW_LINK_KILOBYTES, *(each.party for each in cluster.nodes)))
+        self.cleanup.enter_context(cluster.primary.session()).run(
             f"BEGIN; INSERT INTO bulk SELECT repeat('x', 1000) FROM generate_series(1, {BULK_MEGABYTES * 1000})")
 
     def start_receivewal(self) -> None:
@@ -66,7 +66,7 @@ class Faults:
     def _lose_host(self, node: int) -> None:
         lost = self.cluster.nodes[node].party
         others = [each for each in self.cluster.parties if each is not lost]
-        self.lasting.enter_context(self.cluster.links.cut(lost, *others))
+        self.cleanup.enter_context(self.cluster.links.cut(lost, *others))
 
 
 @dataclass(frozen=True)

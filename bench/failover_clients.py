@@ -39,20 +39,20 @@ def _connect(port: int, timeout: float) -> wire.Wire:
 class Writer(threading.Thread):
     """A client that writes until it is told to stop, and connects again when it has to."""
 
-    def __init__(self, port: int, is_over: threading.Event):
+    def __init__(self, port: int, stopping: threading.Event):
         super().__init__(daemon=True)
         self.acknowledged: list[tuple[float, int]] = []  # time and ID
         self.errors: Counter[str] = Counter()
         self.lost_connections = 0
-        self._port, self._is_over = port, is_over
+        self._port, self._stopping = port, stopping
         self.start()
 
     def run(self) -> None:
-        while not self._is_over.wait(PAUSE):
+        while not self._stopping.wait(PAUSE):
             with contextlib.suppress(OSError, AssertionError), _connect(self._port, 2 * OUTAGE_LIMIT) as client:
                 with contextlib.suppress(OSError, AssertionError):
                     while self._write(client):
-                        if self._is_over.wait(PAUSE):
+                        if self._stopping.wait(PAUSE):
                             return
                 self.lost_connections += 1
 
@@ -89,12 +89,12 @@ def _wait_for_recovery(port: int, deadline: float) -> set[int] | None:
 
 
 def measure(case: Case, faults: Faults, count: int) -> Outcome:
-    port, is_over = faults.target.port, threading.Event()
+    port, stopping = faults.target.port, threading.Event()
     idle = [_connect(port, ANSWER_LIMIT) for _ in range(count)]
     for client in idle:
         client.query("SET work_mem = '5MB'")
-    writers = [Writer(port, is_over) for _ in range(count)]
-    everyone = writers + ([Writer(faults.cluster.primary.port, is_over)] if case.has_direct_writer else [])
+    writers = [Writer(port, stopping) for _ in range(count)]
+    everyone = writers + ([Writer(faults.cluster.primary.port, stopping)] if case.has_direct_writer else [])
     harness.wait_until(lambda: all(each.acknowledged for each in everyone), "every client has written")
     time.sleep(SETTLING)
     if case.prepare:
@@ -108,7 +108,7 @@ def measure(case: Case, faults: Faults, count: int) -> Outcome:
     time.sleep(SETTLING * has_recovered)
     acknowledged = {number for each in everyone for _, number in each.acknowledged}
     rows = _wait_for_recovery(port, failed_at + OUTAGE_LIMIT + 2 * ANSWER_LIMIT) if has_recovered else None
-    is_over.set()
+    stopping.set()
 
     times = [failed_at, *sorted(at for each in writers for at, _ in each.acknowledged if at > failed_at),
              time.monotonic()]

@@ -188,11 +188,11 @@ def waiters(setup: Setup) -> Table:
 def _insert_beside_readers(proxy: Proxy, slow_port: int, in_transaction: bool) -> tuple[float, list[int]]:
     """Returns the median time of an INSERT, and the server port of each read."""
     ports: list[int] = []
-    is_over = threading.Event()
+    stopping = threading.Event()
 
     def read() -> None:
         with _session(proxy) as session:
-            while not is_over.wait(0.05):
+            while not stopping.wait(0.05):
                 if in_transaction:
                     session.run("BEGIN")
                 ports.append(session.one(f"SELECT bench_slow_on({slow_port})"))
@@ -202,9 +202,9 @@ def _insert_beside_readers(proxy: Proxy, slow_port: int, in_transaction: bool) -
     seconds = []
     with ThreadPoolExecutor(24) as threads, _session(proxy) as writer:
         readers = [threads.submit(read) for _ in range(24)]
-        threading.Timer(6, is_over.set).start()
+        threading.Timer(6, stopping.set).start()
         time.sleep(1)
-        while not is_over.wait(0.02):
+        while not stopping.wait(0.02):
             begin = time.monotonic()
             writer.run("INSERT INTO pgbench_history (aid) VALUES (1)")
             seconds.append(time.monotonic() - begin)

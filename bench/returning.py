@@ -8,11 +8,11 @@ from dataclasses import dataclass
 import wire
 
 READY = wire.message(b"Z", b"I")
-QUESTION = wire.query("SELECT 1")
+QUERY = wire.query("SELECT 1")
 
 
 @dataclass
-class Returning:
+class Client:
     """One client. Its query is complete at the second ReadyForQuery."""
 
     socket: socket.socket
@@ -23,37 +23,37 @@ class Returning:
 
 def come_back(port: int, database: str, count: int, limit: float, user: str = "postgres") -> list[float]:
     """Connects `count` clients at once, and returns the seconds until each one's first result."""
-    took: list[float] = []
+    latencies: list[float] = []
     waiting = selectors.DefaultSelector()
     clients = []
     try:
         for _ in range(count):
-            client = Returning(socket.socket(), time.monotonic())
+            client = Client(socket.socket(), time.monotonic())
             clients.append(client)
             client.socket.setblocking(False)
             client.socket.connect_ex(("127.0.0.1", port))
             waiting.register(client.socket, selectors.EVENT_WRITE, client)
-        give_up = time.monotonic() + limit
-        while len(took) < count:
-            found = waiting.select(give_up - time.monotonic())
+        deadline = time.monotonic() + limit
+        while len(latencies) < count:
+            found = waiting.select(deadline - time.monotonic())
             if not found:
-                raise RuntimeError(f"{count - len(took)} of {count} clients had no answer in time")
+                raise RuntimeError(f"{count - len(latencies)} of {count} clients had no answer in time")
             for key, events in found:
                 client = key.data
                 if events & selectors.EVENT_WRITE:
                     client.socket.sendall(wire.start_up(user=user, database=database))
                     waiting.modify(client.socket, selectors.EVENT_READ, client)
                 elif _is_served(client):
-                    took.append(time.monotonic() - client.began)
+                    latencies.append(time.monotonic() - client.began)
                     waiting.unregister(client.socket)
-        return took
+        return latencies
     finally:
         waiting.close()
         for client in clients:
             client.socket.close()
 
 
-def _is_served(client: Returning) -> bool:
+def _is_served(client: Client) -> bool:
     """Reads the available data, and sends the query after the login. Returns whether the result has arrived."""
     got = client.socket.recv(8192)
     if not got or b"SERROR\0" in got:
@@ -64,5 +64,5 @@ def _is_served(client: Returning) -> bool:
     client.received = b""
     client.ready_count += 1
     if client.ready_count == 1:
-        client.socket.sendall(QUESTION)
+        client.socket.sendall(QUERY)
     return client.ready_count == 2

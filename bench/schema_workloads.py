@@ -60,10 +60,10 @@ class Scripts:
             command += ["-M", "prepared" if can_prepare else "extended"]
 
         def run(seconds: int) -> tuple[float, float]:
-            said = workloads.run_pgbench([*command, "-T", str(seconds), f"dbname={servers.DATABASE} sslmode=disable"],
-                                         seconds + 60)
-            count = workloads.figure(said, "actually processed: ")
-            return count, count / workloads.figure(said, "tps = ")
+            output = workloads.run_pgbench([*command, "-T", str(seconds), f"dbname={servers.DATABASE} sslmode=disable"],
+                                           seconds + 60)
+            count = workloads.figure(output, "actually processed: ")
+            return count, count / workloads.figure(output, "tps = ")
 
         with tempfile.TemporaryDirectory() as directory:
             for number, (text, weight) in enumerate(self.weights.items()):

@@ -39,7 +39,7 @@ def is_clone() -> bool:
         return False
 
 
-def some(names: list[str]) -> list[str]:
+def nonempty(names: list[str]) -> list[str]:
     """Fails the check if the list is empty, because a tool that gets no files would succeed."""
     if not names:
         sys.exit(f"This check found no file to look at in {ROOT}.")
@@ -75,7 +75,7 @@ def run(*command: str) -> bool:
 
 
 def check_format(_) -> bool:
-    sources = some(files(*CPP, "*.c"))
+    sources = nonempty(files(*CPP, "*.c"))
     if run("clang-format-19", "--dry-run", "-Werror", *sources):
         return True
     print("\nclang-format-19 -i FILE... lays them out.")
@@ -83,16 +83,16 @@ def check_format(_) -> bool:
 
 
 def check_shell(_) -> bool:
-    return run("shellcheck", "--external-sources", *some(scripts("(ba)?sh", ".sh")))
+    return run("shellcheck", "--external-sources", *nonempty(scripts("(ba)?sh", ".sh")))
 
 
 def check_python(_) -> bool:
-    return run("/usr/bin/python3", "-m", "flake8", *some(scripts("python3", ".py")))
+    return run("/usr/bin/python3", "-m", "flake8", *nonempty(scripts("python3", ".py")))
 
 
 def check_types(_) -> bool:
     typed = [name for name in scripts("python3", ".py") if not name.startswith("test/")]
-    return run("/usr/bin/python3", "-m", "mypy", "--scripts-are-modules", *some(typed))
+    return run("/usr/bin/python3", "-m", "mypy", "--scripts-are-modules", *nonempty(typed))
 
 
 def changed_sources() -> list[str] | None:
@@ -161,19 +161,19 @@ def library_of(source: Path) -> tuple[str, ...]:
 
 def check_tidy(options: argparse.Namespace) -> bool:
     changed = None if options.all else changed_sources()
-    sources = [Path(name) for name in (some(files("*.cpp")) if changed is None else changed)]
+    sources = [Path(name) for name in (nonempty(files("*.cpp")) if changed is None else changed)]
     tidy = Tidy(options.build)
     batches = []
     for _, folder in itertools.groupby(sorted(sources, key=library_of), library_of):
         names = [str(path) for path in folder]
         batches += [names[begin:begin + BATCH] for begin in range(0, len(names), BATCH)]
-    told: set[str] = set()  # a finding in a header recurs in every batch that includes it
+    printed: set[str] = set()  # a finding in a header recurs in every batch that includes it
     with concurrent.futures.ThreadPoolExecutor(len(os.sched_getaffinity(0))) as pool:
         for found in pool.map(tidy.check, batches):
-            print("".join(dict.fromkeys(each for each in found if each not in told)), end="", flush=True)
-            told.update(found)
-    print(f"clang-tidy: {len(sources)} files, {len(told)} findings")
-    return not told
+            print("".join(dict.fromkeys(each for each in found if each not in printed)), end="", flush=True)
+            printed.update(found)
+    print(f"clang-tidy: {len(sources)} files, {len(printed)} findings")
+    return not printed
 
 
 CHECKS = {"format": check_format, "shell": check_shell, "python": check_python, "types": check_types,

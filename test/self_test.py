@@ -92,7 +92,7 @@ class Checks(InDirectory):
         self.commit(".clang-tidy", "Checks: '-*,modernize-use-nullptr,modernize-use-auto'\n")
         self.check("tidy", 1, "1 files, 1 findings")
 
-    def test_later_commits_hide_no_code(self):
+    def test_tidy_checks_all_changes_since_the_base(self):
         self.commit("README.md", "")
         self.record_base()
         self.commit("core/a.cpp", FAULTY)
@@ -115,7 +115,7 @@ class Runner(InDirectory):
         self.assertRegex(done.stdout, r"\d+ passed, \d+ failed, \d+ skipped")
         return done.returncode, listed.read_text().splitlines()
 
-    def test_a_skip_is_no_success(self):
+    def test_a_skip_exits_with_77(self):
         self.assertEqual(self.play("pass"), (0, []))
         self.assertEqual(self.play("pass", "raise Skip('why')"), (77, ["test_some.test_1: why"]))
         self.assertEqual(self.play("leave_out('why')", "pass"), (77, ["test_some.test_0 in part: why"]))
@@ -135,7 +135,7 @@ class Runner(InDirectory):
         self.assertEqual([line.partition(":")[0] for line in failed if "ZeroDivisionError" in line],
                          [f"test_some.test_{number}" for number in (0, 1, 3)])
 
-    def test_a_failure_is_listed_with_its_place(self):
+    def test_a_failure_is_listed_with_its_file_and_line(self):
         self.play("pass", "assert False, 'two\\nlines'")
         self.assertEqual((self.directory / "failed").read_text(),
                          "test_some.test_1: test_some.py:5: AssertionError: two lines\n")
@@ -168,7 +168,7 @@ class Release(InDirectory):
             self.assertIn(row, " ".join(done.stdout.replace("|", " ").split()))
         return (self.build / "ran").read_text().split()
 
-    def test_it_continues_where_it_stopped(self):
+    def test_an_interrupted_run_resumes(self):
         (self.build / "fuzz.b").write_text(  # as Ctrl-C does
             "rm fuzz.b; until grep -q passed release-results/*/fuzz.json; do sleep 0.1; done; kill $RUNNER $PPID")
         self.release(1, "tsan passed 3 0 0", "fuzz unfinished 1 0 0", "long not run")

@@ -61,14 +61,14 @@ def programs() -> Path:
     return shutil.copytree(HERE / "programs", npm.install(PACKAGES, seconds=300), dirs_exist_ok=True)
 
 
-def wait_for_silence(cluster) -> None:
+def wait_until_idle(cluster) -> None:
     """Waits for statements that outlast their request, such as a runner's search for another job."""
-    def is_silent() -> bool:
+    def is_idle() -> bool:
         time.sleep(0.1)
         return not any(server.count_backends("usename = 'application' AND "
                                              "(state <> 'idle' OR state_change > now() - interval '100 ms')")
                        for server in cluster.servers)
-    harness.wait_until(is_silent, "the application is idle")
+    harness.wait_until(is_idle, "the application is idle")
 
 
 def measure(cluster, application: Application, port: int, *, reads_own_writes: bool) -> tuple[Traffic, list[int]]:
@@ -100,7 +100,7 @@ def measure(cluster, application: Application, port: int, *, reads_own_writes: b
                 meters.append(Meter(cluster, tap, database))
                 process.send_signal(signal.SIGUSR2)
                 output.wait_for(f"^served {number * REQUESTS} requests", alive=process)
-                wait_for_silence(cluster)
+                wait_until_idle(cluster)
                 opened.append(meters[-1].read().connections)
                 if number > ROUNDS_MEASURED and not any(opened[-ROUNDS_MEASURED:]):
                     break

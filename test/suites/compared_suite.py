@@ -37,12 +37,12 @@ class Results:
 
 def supervise(process: subprocess.Popen, primary: harness.Server, results: harness.LogFile) -> str:
     """Waits for the suite, and ends it if a test exceeds the limits. Returns what went wrong, if anything."""
-    mark, give_up = None, 0.0
+    mark, deadline = None, 0.0
     try:
         while process.poll() is None:
             if mark != results.mark():
-                mark, give_up = results.mark(), time.monotonic() + SECONDS_MAX
-            if time.monotonic() > give_up:
+                mark, deadline = results.mark(), time.monotonic() + SECONDS_MAX
+            if time.monotonic() > deadline:
                 return "a test hangs"
             usage = subprocess.run(["du", "-sm", primary.directory / "base"], capture_output=True, check=False)
             if int(usage.stdout.split()[0]) > DATA_MEGABYTES_MAX:

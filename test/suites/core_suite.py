@@ -38,22 +38,22 @@ class CoreSuite:
 
     def run(self, port: int) -> Outcome:
         """Runs all tests. The tests of a group, at most 20, run in parallel."""
-        place = harness.make_directory()
-        log = place / "log"
+        target = harness.make_directory()
+        log = target / "log"
         process = harness.start_process(
             [self._installed / "lib/pgxs/src/test/regress/pg_regress", f"--bindir={self._installed / 'bin'}",
-             f"--dlpath={self._libraries}", f"--inputdir={self._tests}", f"--outputdir={place}",
+             f"--dlpath={self._libraries}", f"--inputdir={self._tests}", f"--outputdir={target}",
              f"--schedule={self._tests / 'parallel_schedule'}", "--host=127.0.0.1",
              f"--port={port}", "--user=postgres"], log, as_owner=True)
         process.wait()
         outcomes = _OUTCOME.findall(log.read_text())
         assert outcomes, f"no test was run: {log.read_text()[-2000:]}"
         return Outcome([name for name, outcome in outcomes if outcome == "ok"],
-                       {name: self._difference(place, name) for name, outcome in outcomes if outcome != "ok"})
+                       {name: self._difference(target, name) for name, outcome in outcomes if outcome != "ok"})
 
-    def _difference(self, place: Path, test: str) -> list[str]:
+    def _difference(self, target: Path, test: str) -> list[str]:
         """Returns the shortest diff between a test's result and any of its expected files."""
-        result = place / "results" / f"{test}.out"
+        result = target / "results" / f"{test}.out"
         found = [subprocess.run(["diff", "-U4", expected, result], capture_output=True, text=True, check=False,
                                 errors="replace").stdout.splitlines()[2:]
                  for expected in (self._tests / "expected").glob(f"{test}*.out")

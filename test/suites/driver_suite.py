@@ -27,14 +27,14 @@ class DriverRun:
 def run(source: str, port: int, *options: str) -> DriverRun:
     """Runs the driver's tests with the installed driver; its sources themselves are not used."""
     tests = sources.tree_of(source) / "tests"
-    place = harness.make_directory()
-    shutil.copytree(tests, place / "tests")
-    log = place / "log"
+    target = harness.make_directory()
+    shutil.copytree(tests, target / "tests")
+    log = target / "log"
     environment = {"PGHOST": "127.0.0.1", "PGPORT": str(port), "PGUSER": "postgres", "PGDATABASE": "postgres",
-                   "COLUMNS": "1000", "PYTHONDONTWRITEBYTECODE": "1", "HOME": str(place)}
+                   "COLUMNS": "1000", "PYTHONDONTWRITEBYTECODE": "1", "HOME": str(target)}
     process = harness.start_process(
-        ["/usr/bin/env", "-C", place, "/usr/bin/python3", "-m", "pytest", "-v", "-rfE", "--tb=no", "--timeout=60",
-         "-c", "/dev/null", "--rootdir", place, *options, "tests"], log, as_owner=True, environment=environment)
+        ["/usr/bin/env", "-C", target, "/usr/bin/python3", "-m", "pytest", "-v", "-rfE", "--tb=no", "--timeout=60",
+         "-c", "/dev/null", "--rootdir", target, *options, "tests"], log, as_owner=True, environment=environment)
     process.wait()
     return DriverRun(log.read_text(errors="replace"))
 

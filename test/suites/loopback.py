@@ -11,7 +11,7 @@ _SIOCSIFFLAGS = 0x8914
 _IFF_UP = 1
 
 
-def leave_networks() -> None:
+def isolate_network() -> None:
     """From here on this process and all that it starts have a loopback of their own, and no other interface."""
     libc = ctypes.CDLL(None, use_errno=True)
     if libc.unshare(_CLONE_NEWNET) != 0:

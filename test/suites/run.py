@@ -17,5 +17,5 @@ import sources  # noqa: E402
 
 run.HERE = HERE
 sources.get_all()
-loopback.leave_networks()
+loopback.isolate_network()
 sys.exit(run.main())

@@ -25,7 +25,7 @@ DRIVERS = {"psycopg3": "python3-psycopg", "asyncpg": "python3-asyncpg"}  # sourc
 RELEASE = "trixie"
 
 _trees: dict[str, Path] = {}
-_refusals: dict[str, str] = {}
+_errors: dict[str, str] = {}
 
 
 def get_all() -> None:
@@ -41,79 +41,79 @@ def get_all() -> None:
 def tree_of(name: str) -> Path:
     """Returns the directory of an unpacked package. Skips the test if the package could not be fetched."""
     if name not in _trees:
-        raise Skip(f"no sources of {name}: {_refusals[name]}")
+        raise Skip(f"no sources of {name}: {_errors[name]}")
     return _trees[name]
 
 
 def _get(name: str, installed: str, unpack) -> None:
     try:
         version = _call("dpkg-query", "-W", "-f", "${source:Version}", installed)
-        place = HOME / f"{name}_{version}"
-        if not place.exists():
+        target = HOME / f"{name}_{version}"
+        if not target.exists():
             _add_source_lists()
-            with filled(place) as unfinished:
+            with filled(target) as unfinished:
                 unpack(f"{name}={version}", unfinished)
-        _trees[name] = place / "tree"
-    except RuntimeError as refusal:
-        own = Path(os.environ.get("PGTORII_SUITE_SOURCES", "/nonexistent")) / name
-        if own.is_dir():
-            _trees[name] = own
+        _trees[name] = target / "tree"
+    except RuntimeError as error:
+        fallback = Path(os.environ.get("PGTORII_SUITE_SOURCES", "/nonexistent")) / name
+        if fallback.is_dir():
+            _trees[name] = fallback
         else:
-            _refusals[name] = str(refusal)
+            _errors[name] = str(error)
 
 
 def _get_of_release(packages: dict) -> None:
     with tempfile.TemporaryDirectory() as lists:
         options = None
         for name, unpack in packages.items():
-            place = HOME / f"{name}_{RELEASE}"
+            target = HOME / f"{name}_{RELEASE}"
             try:
-                if not place.exists():
+                if not target.exists():
                     options = options or _fetch_release_lists(Path(lists))
-                    with filled(place) as unfinished:
+                    with filled(target) as unfinished:
                         unpack(name, unfinished, *options)
-                _trees[name] = place / "tree"
-            except RuntimeError as refusal:
-                _refusals[name] = str(refusal)
+                _trees[name] = target / "tree"
+            except RuntimeError as error:
+                _errors[name] = str(error)
 
 
-def _fetch_release_lists(place: Path) -> list[str]:
+def _fetch_release_lists(target: Path) -> list[str]:
     """Returns the options with which apt uses the lists of RELEASE, from the system's mirror, instead of its own."""
     mirrors = _call("apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian").split()
     if not mirrors:
         raise RuntimeError("apt has no Debian mirror")
     entry = f"[signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] {mirrors[0]} {RELEASE} main"
-    (place / "sources.list").write_text(f"deb {entry}\ndeb-src {entry}\n")
-    (place / "lists" / "partial").mkdir(parents=True, exist_ok=True)
-    options = [f"-oDir::Etc::SourceList={place}/sources.list", "-oDir::Etc::SourceParts=-",
-               f"-oDir::State::Lists={place}/lists", "-oDir::State::Status=/dev/null", f"-oDir::Cache={place}"]
+    (target / "sources.list").write_text(f"deb {entry}\ndeb-src {entry}\n")
+    (target / "lists" / "partial").mkdir(parents=True, exist_ok=True)
+    options = [f"-oDir::Etc::SourceList={target}/sources.list", "-oDir::Etc::SourceParts=-",
+               f"-oDir::State::Lists={target}/lists", "-oDir::State::Status=/dev/null", f"-oDir::Cache={target}"]
     _call("apt-get", *options, "-qq", "update")
     return options
 
 
-def _unpack_source(wanted: str, place: Path, *options: str) -> None:
-    _call("apt-get", *options, "-qq", "source", "--download-only", wanted, where=place)
-    (description,) = place.glob("*.dsc")
-    _call("dpkg-source", "-x", description, place / "tree")
+def _unpack_source(wanted: str, target: Path, *options: str) -> None:
+    _call("apt-get", *options, "-qq", "source", "--download-only", wanted, where=target)
+    (description,) = target.glob("*.dsc")
+    _call("dpkg-source", "-x", description, target / "tree")
 
 
-def _unpack_package(wanted: str, place: Path, *options: str) -> None:
+def _unpack_package(wanted: str, target: Path, *options: str) -> None:
     """Extracts a binary package, without installing it or its dependencies."""
-    _call("apt-get", *options, "-qq", "download", wanted, where=place)
-    (archive,) = place.glob("*.deb")
-    _call("dpkg-deb", "-x", archive, place / "tree")
+    _call("apt-get", *options, "-qq", "download", wanted, where=target)
+    (archive,) = target.glob("*.deb")
+    _call("dpkg-deb", "-x", archive, target / "tree")
 
 
 @contextlib.contextmanager
-def filled(place: Path):
+def filled(target: Path):
     """Yields a temporary directory and renames it on success, so an interrupted run leaves no partial result."""
     HOME.mkdir(exist_ok=True)
-    unfinished = place.with_name(f"{place.name}.new")
+    unfinished = target.with_name(f"{target.name}.new")
     shutil.rmtree(unfinished, ignore_errors=True)
     unfinished.mkdir()
     try:
         yield unfinished
-        unfinished.rename(place)
+        unfinished.rename(target)
     finally:
         shutil.rmtree(unfinished, ignore_errors=True)
 

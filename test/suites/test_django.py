@@ -12,9 +12,9 @@ APPLICATIONS = """
     queries raw_query schema select_for_update timezones transaction_hooks transactions update""".split()
 
 
-def command(place: Path, _port: int) -> list:
+def command(target: Path, _port: int) -> list:
     tree = sources.tree_of("python-django")
-    return [f"PYTHONPATH={tree}:{place}", "/usr/bin/python3", "-B", tree / "tests" / "runtests.py",
+    return [f"PYTHONPATH={tree}:{target}", "/usr/bin/python3", "-B", tree / "tests" / "runtests.py",
             "--settings=django_settings", "--noinput", "--parallel=1"]
 
 

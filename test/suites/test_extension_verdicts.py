@@ -31,8 +31,8 @@ def report(cluster, extension: str) -> None:
         direct.run(f"CREATE EXTENSION {extension}")
         calls = direct.rows(CALLS)
     assert calls
-    with judging_gate(cluster) as gate, gate.session(dbname=extension) as asker:
-        verdicts = {name: verdict_of(asker, call) for name, _, call in calls}
+    with judging_gate(cluster) as gate, gate.session(dbname=extension) as client:
+        verdicts = {name: verdict_of(client, call) for name, _, call in calls}
     print(f"{extension}: {unknown_shares(list(verdicts.values()))}")
     for language in sorted({language for _, language, _ in calls}):
         print(f"  {language}: {unknown_shares([verdicts[name] for name, its, _ in calls if its == language])}")
@@ -64,7 +64,7 @@ def test_everyday_statements_beside_topology_and_raster_have_known_effects(clust
             f"g && {point}", f"g <-> {point}", f"ST_Intersects(g, {point})", f"ST_Contains(g, {point})",
             f"ST_DWithin(g::geography, {point}, 10)", "ST_Area(ST_Transform(g, 3857))", "ST_Collect(g)",
             "ST_SRID(g)", "ST_Simplify(g, 1)", "GeometryType(g)", "ST_Intersection(g, g)"))]
-    with judging_gate(cluster) as gate, gate.session(dbname="places") as asker:
-        unknown = [each for each in statements if verdict_of(asker, each).is_unknown("Session state")]
-        assert verdict_of(asker, "SELECT ST_Simplify(NULL::topogeometry, 1)").is_unknown("Session state")
+    with judging_gate(cluster) as gate, gate.session(dbname="places") as client:
+        unknown = [each for each in statements if verdict_of(client, each).is_unknown("Session state")]
+        assert verdict_of(client, "SELECT ST_Simplify(NULL::topogeometry, 1)").is_unknown("Session state")
     assert not unknown, unknown

@@ -16,11 +16,11 @@ using namespace std::chrono_literals;
 
 namespace {
 
-runtime::awaitable<void> lead(ha::virtual_address& address, runtime::executor home,
-                              const bool& is_asked_to_end)
+runtime::awaitable<void> lead(ha::virtual_address& address, runtime::executor executor,
+                              const bool& is_stopping)
 {
-    runtime::timer pause{home};
-    while (!is_asked_to_end) {
+    runtime::timer pause{executor};
+    while (!is_stopping) {
         address.on_lease(clock::now() + 3s);
         pause.expires_after(500ms);
         const auto woken = co_await pause.async_wait(runtime::tuple_token);
@@ -43,14 +43,14 @@ int main(int count, char** arguments)
     runtime::log::configure(loaded.values);
 
     boost::asio::io_context context{1};
-    bool is_asked_to_end = false;
+    bool is_stopping = false;
     boost::asio::signal_set signals{context, SIGTERM};
-    signals.async_wait([&is_asked_to_end](error_code, int) { is_asked_to_end = true; });
+    signals.async_wait([&is_stopping](error_code, int) { is_stopping = true; });
     ha::virtual_address address{context, loaded.values, [] {}};
     address.start();
     runtime::task_group tasks{context.get_executor()};
-    tasks.spawn([&address, &context, &is_asked_to_end] {
-        return lead(address, context.get_executor(), is_asked_to_end);
+    tasks.spawn([&address, &context, &is_stopping] {
+        return lead(address, context.get_executor(), is_stopping);
     });
     context.run();
     return 0;

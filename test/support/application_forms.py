@@ -46,25 +46,25 @@ class Statement:
         return self.parse() + before + self.bind() + after + wire.execute()
 
 
-def claim(is_local: bool, chance: random.Random) -> Call:
+def claim(is_local: bool, rng: random.Random) -> Call:
     """Sets a custom setting. A few of the calls differ in their scope."""
-    name = chance.choice(CLAIMS)
-    return Call(name.upper() if chance.random() < 0.1 else name,
-                chance.choice(("1", "2", "3", "", None, "it's", "a\\b", '{"a": "é, $1"}', "DEFAULT")),
-                chance.choice([is_local] * 18 + [not is_local, None]))
+    name = rng.choice(CLAIMS)
+    return Call(name.upper() if rng.random() < 0.1 else name,
+                rng.choice(("1", "2", "3", "", None, "it's", "a\\b", '{"a": "é, $1"}', "DEFAULT")),
+                rng.choice([is_local] * 18 + [not is_local, None]))
 
 
-def failing_call(is_local: bool, chance: random.Random) -> Call:
-    return chance.choice([Call(None, "1", is_local), Call("unknown", "1", is_local), Call("role", "missing", is_local),
-                          Call("work_mem", "nonsense", is_local), Call("port", "1", is_local),
-                          Call(CLAIMS[0], "1", "o")])
+def failing_call(is_local: bool, rng: random.Random) -> Call:
+    return rng.choice([Call(None, "1", is_local), Call("unknown", "1", is_local), Call("role", "missing", is_local),
+                       Call("work_mem", "nonsense", is_local), Call("port", "1", is_local),
+                       Call(CLAIMS[0], "1", "o")])
 
 
 def literal(value: str | None) -> str:
     return "NULL" if value is None else "'" + value.replace("'", "''") + "'"
 
 
-def set_config(calls: list[Call], style: random.Random, chance: random.Random) -> Statement:
+def set_config(calls: list[Call], style: random.Random, rng: random.Random) -> Statement:
     """One SELECT with all the calls. Each argument is a constant or a parameter."""
     are_parameters = style.choice([(True, True, True)] * 3 + [(True, True, False)] * 3 + [
         (False, True, False), (False, True, True), (True, False, False), (False, False, False)])
@@ -81,9 +81,9 @@ def set_config(calls: list[Call], style: random.Random, chance: random.Random) -
         is_flag = position == 2
         text = value
         if isinstance(value, bool):
-            text = (chance if are_parameters[position] else style).choice(BOOLEAN_TEXTS[value])
+            text = (rng if are_parameters[position] else style).choice(BOOLEAN_TEXTS[value])
         if are_parameters[position]:
-            is_binary = value is not None and chance.random() < binary_share
+            is_binary = value is not None and rng.random() < binary_share
             values.append(text if not is_binary else bytes([value]) if isinstance(value, bool) else value.encode())
             types.append(BOOL if is_flag and text_type else text_type)
             written = f"${len(values)}"
@@ -96,19 +96,19 @@ def set_config(calls: list[Call], style: random.Random, chance: random.Random) -
     return Statement(f"SELECT {', '.join(targets)}{ending}", tuple(values), tuple(types) if text_type else ())
 
 
-def in_list(start: str, candidates: tuple[str, ...], style: random.Random, chance: random.Random) -> Statement:
+def in_list(start: str, candidates: tuple[str, ...], style: random.Random, rng: random.Random) -> Statement:
     """`start` followed by an IN list of a random length."""
-    values = chance.choices(candidates, k=chance.choice((1, 1, 2, 2, 3, 9)))
+    values = rng.choices(candidates, k=rng.choice((1, 1, 2, 2, 3, 9)))
     if style.random() < 0.5:
         return Statement(f"{start} IN ({', '.join(f'${at + 1}' for at in range(len(values)))})", tuple(values))
     return Statement(f"{start} IN ({', '.join(each if each.isdecimal() else literal(each) for each in values)})")
 
 
-def traced(statement: Statement, style: random.Random, chance: random.Random) -> Statement:
+def traced(statement: Statement, style: random.Random, rng: random.Random) -> Statement:
     """Often adds a comment that differs from one request to the next."""
     form = style.choice(["{0}"] * 6 + ["{0} /*traceparent='00-{1}-01'*/", "/* request {1} */ {0}", "{0} -- it's {1}",
                                        "-- {1} /*\n{0}", "/* {1} /* '; */ RESET ALL; -- */ {0}"])
-    return replace(statement, text=form.format(statement.text, f"{chance.getrandbits(32):x}"))
+    return replace(statement, text=form.format(statement.text, f"{rng.getrandbits(32):x}"))
 
 
 def converse(client: wire.Wire, request: bytes) -> wire.Answer:
@@ -128,10 +128,10 @@ def converse(client: wire.Wire, request: bytes) -> wire.Answer:
     return answer
 
 
-def pipeline(statements: list[Statement], chance: random.Random) -> bytes:
+def pipeline(statements: list[Statement], rng: random.Random) -> bytes:
     """Statements that are sent without waiting, with a Sync after each or only after the last."""
-    separator = chance.choice((b"", wire.SYNC))
-    return separator.join(each.unnamed(chance, may_flush=False) for each in statements) + wire.SYNC
+    separator = rng.choice((b"", wire.SYNC))
+    return separator.join(each.unnamed(rng, may_flush=False) for each in statements) + wire.SYNC
 
 
 def shown(request: bytes) -> str:

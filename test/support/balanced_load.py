@@ -30,8 +30,8 @@ class Client:
     def connect(self) -> wire.Wire:
         return wire.Wire(self.load.port, source=ADDRESS)
 
-    def run(self, is_over: threading.Event) -> None:
-        while not is_over.wait(0.02):
+    def run(self, stopping: threading.Event) -> None:
+        while not stopping.wait(0.02):
             if not self.wire:
                 self.wire = self.connect().log_in(user="postgres", database="postgres")
                 self.logins += 1
@@ -101,8 +101,8 @@ class BalancedLoad:
         self.writers = [Writer(self, number) for number in range(WRITERS)]
         self.canceler = Canceler(self, 0)
         self.clients = [*self.writers, *(Reader(self, number) for number in range(READERS)), self.canceler]
-        self._is_over = threading.Event()
-        self._threads = [threading.Thread(target=each.run, args=(self._is_over,)) for each in self.clients]
+        self._stopping = threading.Event()
+        self._threads = [threading.Thread(target=each.run, args=(self._stopping,)) for each in self.clients]
 
     def __enter__(self):
         for each in self._threads:
@@ -110,7 +110,7 @@ class BalancedLoad:
         return self
 
     def __exit__(self, *_):
-        self._is_over.set()
+        self._stopping.set()
         for each in self._threads:
             each.join()
 

@@ -115,24 +115,24 @@ class Player:
         self._transcript = []
         for connection in (self._administrator.oracle, self._administrator.tested):
             old = connection.query(r"SELECT string_agg(rolname, ',') FROM pg_roles WHERE rolname ~ '_\d+$'").one
-            error = connection.query(f"DROP ROLE {old};" * bool(old) + self._named(SET_UP)).error
+            error = connection.query(f"DROP ROLE {old};" * bool(old) + self._with_suffix(SET_UP)).error
             assert error is None, error
         if self._runs % SCRIPTS_PER_VACUUM == 0:
             for server in self._servers:
                 server.run("VACUUM", dbname=DATABASE)
 
-    def _named(self, text: str) -> str:
+    def _with_suffix(self, text: str) -> str:
         return text.replace(SUFFIX, f"_{self._runs}")
 
     def _compare(self, shown: str, session: Session, wanted: wire.Answer, got: wire.Answer) -> None:
-        right, given = Outcome.of(wanted), Outcome.of(got)
-        self._transcript.append(f"    {shown}    -- {right}")
-        if right.parts != given.parts:
-            raise Mismatch(f"  wanted: {right}\n  got:    {given}")
-        right, given = ((_parameter_types(answer), [connection.parameters.get(name) for name in REPORTED])
-                        for answer, connection in ((wanted, session.oracle), (got, session.tested)))
-        if right != given:
-            raise Mismatch(f"  wanted parameter types and reported settings: {right}\n  got: {given}")
+        expected, actual = Outcome.of(wanted), Outcome.of(got)
+        self._transcript.append(f"    {shown}    -- {expected}")
+        if expected.parts != actual.parts:
+            raise Mismatch(f"  wanted: {expected}\n  got:    {actual}")
+        expected, actual = ((_parameter_types(answer), [connection.parameters.get(name) for name in REPORTED])
+                            for answer, connection in ((wanted, session.oracle), (got, session.tested)))
+        if expected != actual:
+            raise Mismatch(f"  wanted parameter types and reported settings: {expected}\n  got: {actual}")
 
     def _exchange(self, client: str, shown: str, request: bytes) -> wire.Answer:
         """Returns the oracle's answer."""
@@ -163,13 +163,13 @@ class Player:
             self._sessions.pop(step.client).close()
         user = CLIENTS[step.client]
         password = self._passwords[user][-2 if step.uses_old_password else -1]
-        parameters = {"user": self._named(user), "database": DATABASE}
+        parameters = {"user": self._with_suffix(user), "database": DATABASE}
         if step.options:
             parameters["options"] = step.options
         session = self._sessions[step.client] = Session(*map(wire.Wire, self._ports))
         wanted, got = (each.prove(password, **parameters) for each in (session.oracle, session.tested))
-        give_up = time.monotonic() + REFUSAL_LIMIT
-        while _is_ready(got) and not _is_ready(wanted) and time.monotonic() < give_up:
+        deadline = time.monotonic() + REFUSAL_LIMIT
+        while _is_ready(got) and not _is_ready(wanted) and time.monotonic() < deadline:
             session.tested.abort()
             time.sleep(0.1)
             session.tested = wire.Wire(self._ports[1])
@@ -216,18 +216,18 @@ class Player:
             while client := next((name for name, each in self._sessions.items() if each.is_in_transaction), None):
                 with contextlib.suppress(NoSession):
                     self._query(Query(client, "COMMIT"))
-        sql, own = self._named(step.sql), self._administrator
-        wanted = own.oracle.query(sql)
+        sql, admin = self._with_suffix(step.sql), self._administrator
+        wanted = admin.oracle.query(sql)
         if step.bypasses_pgtorii:
             with wire.Wire(self._cluster.primary.port).log_in(**ADMINISTRATOR) as direct:
                 got = direct.query(sql)
             self._cluster.wait_for_replay()
         else:
-            got = own.tested.query(sql)
-        self._compare(f"administrator{', directly' * step.bypasses_pgtorii}: {sql}", own, wanted, got)
+            got = admin.tested.query(sql)
+        self._compare(f"administrator{', directly' * step.bypasses_pgtorii}: {sql}", admin, wanted, got)
         if wanted.error:
-            own.oracle.query("ROLLBACK")
-            own.tested.query("ROLLBACK")
+            admin.oracle.query("ROLLBACK")
+            admin.tested.query("ROLLBACK")
             return
         self._counts["changes"] += 1
         if "staff" in sql or "DROP ROLE" in sql:

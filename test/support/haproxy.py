@@ -50,16 +50,16 @@ class HAProxy:
 
     def statistics(self, number: int) -> dict:
         """The instance's row of "show stat"; empty while HAProxy starts."""
-        with socket.socket(socket.AF_UNIX) as asker:
-            if asker.connect_ex(str(self.directory / "stats")):
+        with socket.socket(socket.AF_UNIX) as stats_socket:
+            if stats_socket.connect_ex(str(self.directory / "stats")):
                 return {}
-            asker.sendall(b"show stat\n")
-            with asker.makefile() as lines:
+            stats_socket.sendall(b"show stat\n")
+            with stats_socket.makefile() as lines:
                 return next(row for row in csv.DictReader(lines) if row["svname"] == str(number))
 
     def wait_for(self, number: int, status: str) -> None:
         """Returns when a health check has found the instance "UP" or "DOWN"."""
-        def is_so() -> bool:
+        def has_status() -> bool:
             row = self.statistics(number)
             return row.get("status") == status and "INI" not in row["check_status"]
-        harness.wait_until(is_so, f"instance {number} is {status}", alive=self.process)
+        harness.wait_until(has_status, f"instance {number} is {status}", alive=self.process)

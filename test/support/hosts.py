@@ -28,7 +28,7 @@ def _call(function, *arguments: int) -> None:
         raise OSError(code, os.strerror(code))
 
 
-def _open_own() -> int:
+def _open_current_namespace() -> int:
     return os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
 
 
@@ -38,15 +38,15 @@ class Host:
     def __init__(self, name: str = "host"):
         self.name = name
         self.address = ""  # on a Lan
-        home = _open_own()
+        original = _open_current_namespace()
         try:
             _call(_libc.unshare, _CLONE_NEWNET)
-            self._namespace = _open_own()
-            _call(_libc.setns, home, _CLONE_NEWNET)
+            self._namespace = _open_current_namespace()
+            _call(_libc.setns, original, _CLONE_NEWNET)
         except OSError as failure:
             raise Skip(f"no network namespaces here: {failure.strerror}") from failure
         finally:
-            os.close(home)
+            os.close(original)
         self.ip("link", "set", "lo", "up")
 
     def __repr__(self):
@@ -58,13 +58,13 @@ class Host:
     @contextlib.contextmanager
     def entered(self) -> Iterator[None]:
         """Moves this thread to the host for the block. Sockets and processes that it creates stay on the host."""
-        home = _open_own()
+        original = _open_current_namespace()
         _call(_libc.setns, self._namespace, _CLONE_NEWNET)
         try:
             yield
         finally:
-            _call(_libc.setns, home, _CLONE_NEWNET)
-            os.close(home)
+            _call(_libc.setns, original, _CLONE_NEWNET)
+            os.close(original)
 
     def enter(self) -> None:
         """Moves this thread to the host permanently."""

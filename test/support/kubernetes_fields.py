@@ -56,15 +56,15 @@ FIELDS = {  # the fields of each type; NAME:TYPE marks a field that is checked r
 }
 
 
-def find_unknown(value, kind: str, place: str = "") -> list[str]:
+def find_unknown(value, kind: str, path: str = "") -> list[str]:
     """Returns the paths of the fields that this type does not have."""
     if isinstance(value, list):
-        return [each for part in value for each in find_unknown(part, kind, place)]
+        return [each for part in value for each in find_unknown(part, kind, path)]
     types = dict(name.partition(":")[::2] for name in FIELDS[kind].split())
     found = []
     for name, part in value.items():
         if name not in types:
-            found.append(f"{place}.{name}")
+            found.append(f"{path}.{name}")
         elif types[name]:
-            found += find_unknown(part, types[name], f"{place}.{name}")
+            found += find_unknown(part, types[name], f"{path}.{name}")
     return found

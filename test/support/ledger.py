@@ -22,40 +22,40 @@ class Client:
 
     def __init__(self, port: int, number: int):
         self.number = number
-        self.certain = 0       # acknowledged commits
-        self.doubtful = 0      # commits whose outcome was reported as unknown
+        self.committed = 0       # acknowledged commits
+        self.in_doubt = 0      # commits whose outcome was reported as unknown
         self.seen: dict[str, int] = {}
         self.last_write = time.monotonic()
         self.longest_gap = 0.0
         self.wire = wire.Wire(port).log_in(user="postgres", database="postgres", application_name=f"client {number}")
-        self._chance = random.Random(number)
+        self._rng = random.Random(number)
 
-    def work(self, is_over: threading.Event) -> None:
-        ways = (self._by_statement, self._by_unit, self._by_transaction, self._read)
+    def work(self, stopping: threading.Event) -> None:
+        operations = (self._by_statement, self._by_extended_query, self._by_transaction, self._read)
         for count in itertools.count():
-            if is_over.is_set():
+            if stopping.is_set():
                 return
-            (ways[count % 3] if self._chance.random() < 0.6 else self._read)()
+            (operations[count % 3] if self._rng.random() < 0.6 else self._read)()
 
-    def _note(self, what: str) -> None:
+    def _count_error(self, what: str) -> None:
         self.seen[what] = self.seen.get(what, 0) + 1
 
-    def _told(self, answer: wire.Answer, *, commits: bool) -> bool:
+    def _record(self, answer: wire.Answer, *, commits: bool) -> bool:
         """Records a response. Returns False if it is an error."""
         assert answer.kinds.endswith("Z"), f"client {self.number} lost its connection: {answer.messages}"
         if answer.error is None:
             if commits:
-                self.certain += 1
+                self.committed += 1
                 now = time.monotonic()
                 self.longest_gap = max(self.longest_gap, now - self.last_write)
                 self.last_write = now
             return True
         code = answer.error["C"]
-        self._note(code)
+        self._count_error(code)
         assert code in ROLLED_BACK or code == UNKNOWN, answer.error
         if code == UNKNOWN:
             assert commits, "nothing was to be committed"
-            self.doubtful += 1
+            self.in_doubt += 1
         return False
 
     @property
@@ -63,29 +63,29 @@ class Client:
         return f"UPDATE accounts SET value = value + 1 WHERE id = {self.number}"
 
     def _by_statement(self) -> None:
-        self._told(self.wire.query(self._sql), commits=True)
+        self._record(self.wire.query(self._sql), commits=True)
 
-    def _by_unit(self) -> None:
-        self._told(self.wire.ask(wire.ask(self._sql)), commits=True)
+    def _by_extended_query(self) -> None:
+        self._record(self.wire.ask(wire.ask(self._sql)), commits=True)
 
     def _by_transaction(self) -> None:
         for sql in ("BEGIN", self._sql):
             answer = self.wire.query(sql)
-            if not self._told(answer, commits=False):
+            if not self._record(answer, commits=False):
                 if answer.status != "I":
                     ended = self.wire.query("ROLLBACK")
                     assert ended.tags == ["ROLLBACK"] and ended.status == "I", ended
                 return
         answer = self.wire.query("COMMIT")
         if answer.error is None and answer.tags != ["COMMIT"]:
-            self._note("rolled back by COMMIT")
+            self._count_error("rolled back by COMMIT")
             assert answer.tags == ["ROLLBACK"], answer
             raise AssertionError("a COMMIT was refused without an error before it")
-        self._told(answer, commits=True)
+        self._record(answer, commits=True)
 
     def _read(self) -> None:
         answer = self.wire.query(f"SELECT id FROM accounts WHERE id = {self.number}")
-        if self._told(answer, commits=False):
+        if self._record(answer, commits=False):
             assert answer.rows == [(str(self.number),)], answer.rows
 
 
@@ -94,13 +94,13 @@ class Load:
 
     def __init__(self, port: int, count: int = 32):
         self.clients = [Client(port, 1 + number) for number in range(count)]
-        self._is_over = threading.Event()
+        self._stopping = threading.Event()
         self._failures: list[Exception] = []
         self._threads = [threading.Thread(target=self._run, args=(each,), daemon=True) for each in self.clients]
 
     def _run(self, client: Client) -> None:
         try:
-            client.work(self._is_over)
+            client.work(self._stopping)
         except Exception as failure:
             self._failures.append(failure)
 
@@ -115,14 +115,14 @@ class Load:
             raise self._failures[0]
 
     def stop(self) -> None:
-        self._is_over.set()
+        self._stopping.set()
         for thread in self._threads:
             thread.join(harness.WAIT_LIMIT)
 
     def wait_for_writes(self) -> None:
         """Waits until each client has committed another write."""
-        before = [client.certain for client in self.clients]
-        harness.wait_until(lambda: self._failures or all(client.certain > count for client, count
+        before = [client.committed for client in self.clients]
+        harness.wait_until(lambda: self._failures or all(client.committed > count for client, count
                                                          in zip(self.clients, before, strict=True)),
                            "all clients write")
 
@@ -136,10 +136,10 @@ class Load:
 
     def balance(self, primary: harness.Server) -> None:
         """Asserts that the rows agree with the outcomes that the clients received."""
-        with primary.session() as own:
-            rows = dict(own.rows("SELECT id, value FROM accounts"))
+        with primary.session() as direct:
+            rows = dict(direct.rows("SELECT id, value FROM accounts"))
         for client in self.clients:
             value = rows[client.number]
-            assert client.certain <= value <= client.certain + client.doubtful, (
-                f"client {client.number} was told of {client.certain} commits, {client.doubtful} are in doubt, "
+            assert client.committed <= value <= client.committed + client.in_doubt, (
+                f"client {client.number} was told of {client.committed} commits, {client.in_doubt} are in doubt, "
                 f"and its row says {value}")

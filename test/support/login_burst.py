@@ -21,11 +21,11 @@ class _Client:
         self._input += received
         output = b""
         while len(self._input) >= 5 and len(self._input) >= (end := 1 + int.from_bytes(self._input[1:5], "big")):
-            output += self._take(wire.Message(chr(self._input[0]), self._input[5:end]))
+            output += self._on_message(wire.Message(chr(self._input[0]), self._input[5:end]))
             self._input = self._input[end:]
         return output
 
-    def _take(self, message: wire.Message) -> bytes:
+    def _on_message(self, message: wire.Message) -> bytes:
         match message.kind, int.from_bytes(message.body[:4], "big"):
             case "R", 10:
                 first = self._scram.first().encode()
@@ -63,10 +63,10 @@ class Burst:
         """Adds clients that have sent their startup message."""
         harness.need_open_files(count + 1000)
         for _ in range(count):
-            made = socket.create_connection(("127.0.0.1", self._port), timeout=harness.WAIT_LIMIT)
-            made.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # leaves no TIME_WAIT
-            made.sendall(wire.start_up(user=user, database=database))
-            self._selector.register(made, selectors.EVENT_READ, _Client(password, self._sql))
+            connection = socket.create_connection(("127.0.0.1", self._port), timeout=harness.WAIT_LIMIT)
+            connection.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))  # leaves no TIME_WAIT
+            connection.sendall(wire.start_up(user=user, database=database))
+            self._selector.register(connection, selectors.EVENT_READ, _Client(password, self._sql))
 
     def advance(self, quiet_seconds: float = 0.3) -> None:
         """Responds until all clients have left, or nothing has arrived for that long."""

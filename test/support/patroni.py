@@ -43,10 +43,10 @@ class Member:
 
     def role(self) -> str:
         try:
-            told = self.ask("/patroni")
+            status = self.ask("/patroni")
         except OSError:
             return ""
-        return told["role"] if told["state"] == "running" else ""
+        return status["role"] if status["state"] == "running" else ""
 
     def start_server(self, primary: "Member | None" = None) -> None:
         """Starts PostgreSQL while Patroni is paused; with `primary`, as a new standby of that one."""

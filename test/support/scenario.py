@@ -63,8 +63,8 @@ class Operated(Gate):
 
     def write(self, count: int = 1) -> int:
         """Commits rows one by one, and returns the port of the server that took the last."""
-        with self.session() as own:
-            return [own.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") for _ in range(count)][-1]
+        with self.session() as client:
+            return [client.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") for _ in range(count)][-1]
 
     def read_ports(self) -> set[int]:
         return {self.one(PORT) for _ in range(20)}

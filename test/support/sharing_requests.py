@@ -17,58 +17,58 @@ READS = (*[f"{forms.READ_CLAIMS} FROM place"] * 2, f"{forms.READ_CLAIMS} FROM tw
 class Requests:
     """Generates the requests of one session."""
 
-    def __init__(self, chance: random.Random):
-        self._chance = chance
-        self._styles = [chance.getrandbits(32) for _ in range(2)]
+    def __init__(self, rng: random.Random):
+        self._rng = rng
+        self._styles = [rng.getrandbits(32) for _ in range(2)]
         self._names: dict[bytes, str] = {}  # of prepared statements
 
     def _set_config(self, local_share: float) -> Statement:
-        chance = self._chance
-        style = random.Random(chance.choice(self._styles))
-        is_local = chance.random() < local_share
+        rng = self._rng
+        style = random.Random(rng.choice(self._styles))
+        is_local = rng.random() < local_share
         calls = []
         for _ in range(style.choice((1, 1, 2, 4))):
-            kind, name = chance.random(), chance.choice(list(SETTINGS))
-            calls.append(forms.failing_call(is_local, chance) if kind < 0.05 else
-                         forms.claim(is_local, chance) if kind < 0.55 else
-                         Call(name, chance.choice(SETTINGS[name]), is_local))
-        return forms.set_config(calls, style, chance)
+            kind, name = rng.random(), rng.choice(list(SETTINGS))
+            calls.append(forms.failing_call(is_local, rng) if kind < 0.05 else
+                         forms.claim(is_local, rng) if kind < 0.55 else
+                         Call(name, rng.choice(SETTINGS[name]), is_local))
+        return forms.set_config(calls, style, rng)
 
     def _read(self) -> Statement:
-        chance = self._chance
-        if chance.random() < 0.25:
-            return forms.in_list("SELECT name FROM place WHERE name", ("one", "two", "/*", "a', 'b"), chance, chance)
-        return Statement(chance.choice(READS))
+        rng = self._rng
+        if rng.random() < 0.25:
+            return forms.in_list("SELECT name FROM place WHERE name", ("one", "two", "/*", "a', 'b"), rng, rng)
+        return Statement(rng.choice(READS))
 
     def _send(self, statement: Statement) -> list[bytes]:
-        chance = self._chance
-        way = chance.random()
-        if way < 0.4:
+        rng = self._rng
+        variant = rng.random()
+        if variant < 0.4:
             is_new = statement.parse() not in self._names
             name = self._names.setdefault(statement.parse(), f"a{len(self._names)}")
             return [statement.parse(name) * is_new + statement.bind(name) + wire.execute() + wire.SYNC]
-        if way < 0.46:
+        if variant < 0.46:
             return [statement.parse() + statement.bind() + wire.SYNC]
-        if way < 0.52:  # the portal keeps its parameters while other statements run
+        if variant < 0.52:  # the portal keeps its parameters while other statements run
             return [statement.parse() + statement.bind(portal="later") + wire.SYNC, *self._send(self._read()),
                     wire.execute("later") + wire.close_portal("later") + wire.SYNC]
-        statement = forms.traced(statement, chance, chance)
-        if way < 0.7 and not statement.values:
+        statement = forms.traced(statement, rng, rng)
+        if variant < 0.7 and not statement.values:
             return [wire.query(statement.text)]
-        return [statement.unnamed(chance) + wire.SYNC]
+        return [statement.unnamed(rng) + wire.SYNC]
 
     def next(self) -> list[bytes]:
         """Returns a few requests, followed by a read of the session state that they leave."""
-        chance = self._chance
-        is_transaction = chance.random() < 0.6
+        rng = self._rng
+        is_transaction = rng.random() < 0.6
         statements = [self._set_config(0.8 if is_transaction else 0.4), self._read()]
         if is_transaction:
-            if chance.random() < 0.3:
+            if rng.random() < 0.3:
                 statements += [Statement("SAVEPOINT b"), self._set_config(0.6),
-                               Statement(chance.choice(("ROLLBACK TO b", "RELEASE b"))), self._read()]
-            statements = [Statement("BEGIN"), *statements, Statement(chance.choice(("COMMIT", "COMMIT", "ROLLBACK")))]
-        if chance.random() < 0.25:
-            parts = [forms.pipeline(statements, chance)]
+                               Statement(rng.choice(("ROLLBACK TO b", "RELEASE b"))), self._read()]
+            statements = [Statement("BEGIN"), *statements, Statement(rng.choice(("COMMIT", "COMMIT", "ROLLBACK")))]
+        if rng.random() < 0.25:
+            parts = [forms.pipeline(statements, rng)]
         else:
             parts = [part for each in statements
                      for part in (self._send(each) if each.text.startswith("SELECT") else [wire.query(each.text)])]

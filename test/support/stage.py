@@ -144,7 +144,7 @@ class Stage(contextlib.ExitStack):
         self.cluster = cluster
         self.settings = settings
         self._gate = None
-        self._askers: dict[Gate, wire.Wire] = {}
+        self._stats_clients: dict[Gate, wire.Wire] = {}
         self._owner = self.direct()
         self.define(EMPTYING)
 
@@ -183,9 +183,9 @@ class Stage(contextlib.ExitStack):
         return self.enter_context((gate or self.gate).wire(**start_up))
 
     def hits(self) -> int:
-        if self.gate not in self._askers:
-            self._askers[self.gate] = self.client()
-        return int(self._askers[self.gate].query("SHOW POOL_CACHE").rows[0][0])
+        if self.gate not in self._stats_clients:
+            self._stats_clients[self.gate] = self.client()
+        return int(self._stats_clients[self.gate].query("SHOW POOL_CACHE").rows[0][0])
 
     def is_hit(self, client: wire.Wire, request: Request) -> bool:
         before = self.hits()
@@ -205,9 +205,9 @@ def play(cluster: harness.Cluster, story: Callable, modes: dict, cases: dict[str
     end."""
     cases = cases or ({} if variants else {story.__name__: ()})
     plays = [(name, values, mode) for name, values in cases.items() for mode in modes]
-    turns = itertools.cycle(mode for mode in modes if mode not in DIRECT)
+    next_modes = itertools.cycle(mode for mode in modes if mode not in DIRECT)
     for name, values in (variants or {}).items():
-        plays += [(name, values, mode) for mode in (modes if PLAYS_ALL else [next(turns)])]
+        plays += [(name, values, mode) for mode in (modes if PLAYS_ALL else [next(next_modes)])]
     failures = []
     for name, values, mode in plays:
         try:
@@ -240,13 +240,13 @@ def of_tenant(request: Request, tenant: str) -> Request:
     return request.replace("TENANT", tenant) if isinstance(request, str) else request
 
 
-def tenants_keep_apart(stage: Stage, definitions: str, *entering: Request) -> None:
-    """Two clients of one user run `entering` with their own schema for TENANT. No other client may be affected."""
+def tenants_keep_apart(stage: Stage, definitions: str, *set_tenant: Request) -> None:
+    """Two clients of one user run `set_tenant` with their own schema for TENANT. No other client may be affected."""
     stage.define(TENANTS + definitions)
     clients = {"s1": stage.client(user="app"), "s2": stage.client(user="app"), "public": stage.client(user="app")}
     for tenant, client in clients.items():
         if tenant != "public":
-            run(client, *(of_tenant(each, tenant) for each in entering))
+            run(client, *(of_tenant(each, tenant) for each in set_tenant))
         reads(client, READ, tenant, f"the client of {tenant}")
     for request in (READ, (READ,), f"{READ} FOR UPDATE"):
         for tenant, client in clients.items():
@@ -258,18 +258,18 @@ def tenants_keep_apart(stage: Stage, definitions: str, *entering: Request) -> No
         expect(newcomer, request, "public", "a newcomer")
 
 
-def state_is_its_own(stage: Stage, definitions: str, leaving: Request, question: str, own: str, foreign: str) -> None:
-    """The session state that `leaving` creates must be visible in its own session, and in no other."""
+def state_is_its_own(stage: Stage, definitions: str, setup: Request, probe: str, own: str, foreign: str) -> None:
+    """The session state that `setup` creates must be visible in its own session, and in no other."""
     stage.define(definitions)
-    client, *strangers = (stage.client(user="member") for _ in range(4))
-    run(client, leaving)
-    for stranger in strangers:  # their transactions occupy all idle server connections
-        run(stranger, "BEGIN")
-        expect(stranger, ON_PRIMARY + question, foreign, "a stranger")
-    for stranger in strangers:
-        run(stranger, "ROLLBACK")
-    for request in (question, ON_PRIMARY + question):
-        reads(strangers[0], request, foreign, "a stranger")
+    client, *others = (stage.client(user="member") for _ in range(4))
+    run(client, setup)
+    for other in others:  # their transactions occupy all idle server connections
+        run(other, "BEGIN")
+        expect(other, ON_PRIMARY + probe, foreign, "a stranger")
+    for other in others:
+        run(other, "ROLLBACK")
+    for request in (probe, ON_PRIMARY + probe):
+        reads(others[0], request, foreign, "a stranger")
         reads(client, request, own, "the client itself")
     run(client, "DISCARD ALL")  # its locks would outlive its connection for a moment
 
@@ -277,16 +277,16 @@ def state_is_its_own(stage: Stage, definitions: str, leaving: Request, question:
 def reset_holds(stage: Stage, resetting: str, definitions: str = "") -> None:
     stage.define(TENANTS + definitions)
     client = stage.client(user="app")
-    for setting, question, wanted in (("app.u = '33'", "SHOW app.u", ""), ("search_path = s1", READ, "public")):
+    for setting, probe, wanted in (("app.u = '33'", "SHOW app.u", ""), ("search_path = s1", READ, "public")):
         run(client, f"SET {setting}", resetting)
         for where in ("", ON_PRIMARY, ""):
-            expect(client, where + question, wanted)
+            expect(client, where + probe, wanted)
 
 
 def follow_writes(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Request, writing: list,
                   is_cached: bool = True, before: tuple = ()) -> None:
     """After each write, the reader must get the same rows as a direct connection. `before` precedes each round."""
-    for turn in range(1, 4):  # the first execution of a write often invalidates the whole cache
+    for attempt in range(1, 4):  # the first execution of a write often invalidates the whole cache
         run(writer, *before)
         wait_for_catalog(writer)
         old = stage.truth(read)
@@ -294,11 +294,11 @@ def follow_writes(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Requ
             stage.caches(reader, read)
         else:
             stage.caches(reader, f"{READ} AS probe")  # from now on the standby's rows are known to be new enough
-            reads(reader, read, old, f"before write {turn}")
+            reads(reader, read, old, f"before write {attempt}")
         run(writer, *writing)
         new = stage.truth(read)
-        assert new != old, f"write {turn} has not reached the table"
-        expect(reader, read, new, f"after write {turn}")
+        assert new != old, f"write {attempt} has not reached the table"
+        expect(reader, read, new, f"after write {attempt}")
 
 
 def write_is_seen(stage: Stage, definitions: str, *writing: Request) -> None:

@@ -7,11 +7,11 @@ from dataclasses import replace
 import application_forms as forms
 import wire
 from application_forms import Call, Statement
-from tenant_roads import HOLE, Action, Form
-from tenant_scripts import Habit, Purpose, Step, Subject, Writer, subjects
+from tenant_roads import PARAM, Action, Form
+from tenant_scripts import Pattern, Purpose, Step, Subject, Writer, subjects
 
-SET_CONFIG = re.compile(rf"set_config\('([\w.]+)', {HOLE}, (true|false)\)")
-RANGE_CONDITION = f" >= {HOLE}::int"
+SET_CONFIG = re.compile(rf"set_config\('([\w.]+)', {PARAM}, (true|false)\)")
+RANGE_CONDITION = f" >= {PARAM}::int"
 APPLICATION_SHARE = 0.3
 
 
@@ -30,7 +30,7 @@ class ApplicationWriter(Writer):
     def __init__(self, seed: int, version: int, has_standbys: bool):
         super().__init__(seed, version, has_standbys)
         self._indirect = {Purpose.DDL}
-        self._has_claims = self._chance.random() < 0.5
+        self._has_claims = self._rng.random() < 0.5
         if self._has_claims:
             self._add(Purpose.READ, lambda *_: Action(Form.QUERY, f"{forms.READ_CLAIMS} FROM public.one"))
 
@@ -38,54 +38,54 @@ class ApplicationWriter(Writer):
         return [each for each in subjects(self._version)
                 if each.states and not each.hides_names and not {"lock", "temporary"} & set(each.states)]
 
-    def _statement(self, client: str, habit: Habit) -> Statement:
-        chance, style = self._chance, random.Random(habit.seed + 1)
-        action = self._realize(habit, client)[0]
+    def _statement(self, client: str, pattern: Pattern) -> Statement:
+        rng, style = self._rng, random.Random(pattern.seed + 1)
+        action = self._expand(pattern, client)[0]
         if found := SET_CONFIG.fullmatch(action.text):
-            is_local = (found[2] == "true") != (chance.random() < 0.1)
-            calls = [Call(found[1], None if chance.random() < 0.05 else action.value, is_local)]
+            is_local = (found[2] == "true") != (rng.random() < 0.1)
+            calls = [Call(found[1], None if rng.random() < 0.05 else action.value, is_local)]
             for _ in range(style.choice((0, 1, 1, 2))):
-                calls.append(forms.claim(is_local, chance) if self._has_claims else
-                             replace(calls[0], value=self._realize(habit, chance.choice(self._clients))[0].value))
-            if chance.random() < 0.07:
-                calls[-1] = forms.failing_call(is_local, chance)
-            chance.shuffle(calls)
-            return forms.set_config(calls, style, chance)
+                calls.append(forms.claim(is_local, rng) if self._has_claims else
+                             replace(calls[0], value=self._expand(pattern, rng.choice(self._clients))[0].value))
+            if rng.random() < 0.07:
+                calls[-1] = forms.failing_call(is_local, rng)
+            rng.shuffle(calls)
+            return forms.set_config(calls, style, rng)
         if action.text.endswith(RANGE_CONDITION):
-            return forms.in_list(action.text.removesuffix(RANGE_CONDITION), ("1", "2", "3"), style, chance)
-        return Statement(action.as_statement().filled("$1"), (action.value,) * action.has_hole)
+            return forms.in_list(action.text.removesuffix(RANGE_CONDITION), ("1", "2", "3"), style, rng)
+        return Statement(action.as_statement().filled("$1"), (action.value,) * action.has_param)
 
     def _send(self, client: str, purpose: Purpose, request: bytes) -> None:
         self._steps.append(Step(client, purpose, forms.shown(request), request))
 
-    def _do(self, client: str, habit: Habit) -> None:
-        if habit.purpose is Purpose.DDL:
-            super()._do(client, habit)
+    def _do(self, client: str, pattern: Pattern) -> None:
+        if pattern.purpose is Purpose.DDL:
+            super()._do(client, pattern)
             return
-        statement, style = self._statement(client, habit), random.Random(habit.seed + 2)
-        way = style.random()
-        if habit.purpose is Purpose.STATE and self._chance.random() < 0.08:
-            self._send(client, habit.purpose, statement.parse() + statement.bind() + wire.SYNC)
-        elif way < 0.35:
+        statement, style = self._statement(client, pattern), random.Random(pattern.seed + 2)
+        variant = style.random()
+        if pattern.purpose is Purpose.STATE and self._rng.random() < 0.08:
+            self._send(client, pattern.purpose, statement.parse() + statement.bind() + wire.SYNC)
+        elif variant < 0.35:
             name = self._statement_names.setdefault((statement.text, statement.types),
                                                     f"s{len(self._statement_names) + 1}")
             if name not in self._prepared[client]:
                 self._prepared[client].add(name)
                 self._send(client, Purpose.CONTROL, statement.parse(name) + wire.SYNC)
-            self._send(client, habit.purpose, statement.bind(name) + wire.execute() + wire.SYNC)
-        elif way < 0.5 and not statement.values:
-            self._say(client, forms.traced(statement, style, self._chance).text, habit.purpose)
+            self._send(client, pattern.purpose, statement.bind(name) + wire.execute() + wire.SYNC)
+        elif variant < 0.5 and not statement.values:
+            self._query(client, forms.traced(statement, style, self._rng).text, pattern.purpose)
         else:
-            self._send(client, habit.purpose, forms.traced(statement, style, self._chance).unnamed(style) + wire.SYNC)
+            self._send(client, pattern.purpose, forms.traced(statement, style, self._rng).unnamed(style) + wire.SYNC)
 
-    def _do_together(self, client: str, habits: list[Habit]) -> None:
-        purpose = max((habit.purpose for habit in habits), key=lambda each: each.value)
+    def _do_together(self, client: str, patterns: list[Pattern]) -> None:
+        purpose = max((pattern.purpose for pattern in patterns), key=lambda each: each.value)
         if purpose is Purpose.DDL:
-            super()._do_together(client, habits)
+            super()._do_together(client, patterns)
             return
-        statements = [self._statement(client, habit) for habit in (*habits, self._habit(Purpose.READ))]
-        if self._chance.random() < 0.5:
-            self._send(client, purpose, forms.pipeline(statements, self._chance))
+        statements = [self._statement(client, pattern) for pattern in (*patterns, self._pattern(Purpose.READ))]
+        if self._rng.random() < 0.5:
+            self._send(client, purpose, forms.pipeline(statements, self._rng))
         else:  # a COMMIT before the Sync would be skipped after an error
             self._send(client, purpose,
-                       forms.pipeline([Statement("BEGIN"), *statements], self._chance) + wire.query("COMMIT"))
+                       forms.pipeline([Statement("BEGIN"), *statements], self._rng) + wire.query("COMMIT"))

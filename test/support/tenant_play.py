@@ -49,24 +49,24 @@ class Player:
         self._reuses_connections = reuses_connections
         self._pause = pause
         self._idle: dict[str, wire.Wire] = {}
-        self._keeper = wire.Wire(port).log_in(**LOGINS[ADMINISTRATOR])
+        self._admin = wire.Wire(port).log_in(**LOGINS[ADMINISTRATOR])
         self._played = 0
 
     def close(self) -> None:
-        for connection in (self._keeper, *self._idle.values()):
+        for connection in (self._admin, *self._idle.values()):
             connection.abort()
 
-    def _keep(self, sql: str) -> None:
-        error = self._keeper.query(sql).error
+    def _run_as_admin(self, sql: str) -> None:
+        error = self._admin.query(sql).error
         assert error is None, f"{error} in {sql}"
 
     def _set_up(self, definitions: list[Definition], restores_catalog: bool) -> None:
         """Resets the database in one transaction. The comment on the table `one` holds the last script's cleanup."""
         self._played += 1
         if self._played % SCRIPTS_PER_VACUUM == 0:
-            self._keep("VACUUM")
+            self._run_as_admin("VACUUM")
         drops = "".join(f"{each.drop};" for each in reversed(definitions))
-        self._keep(f"""
+        self._run_as_admin(f"""
             SET LOCAL lock_timeout = 0; SET LOCAL synchronous_commit = remote_apply;
             SET LOCAL check_function_bodies = off;
             DO $$BEGIN EXECUTE coalesce(obj_description('one'::regclass, 'pg_class'), ''); END$$;
@@ -141,16 +141,16 @@ def compare(script: list[Step], oracle: Player, tested: Player) -> Difference | 
                 break
             wanted.append(outcome)
     with contextlib.closing(tested.play(script)) as outcomes:
-        for count, (right, got) in enumerate(zip(wanted, outcomes, strict=False), 1):
-            if got.parts != right.parts:
+        for count, (expected, got) in enumerate(zip(wanted, outcomes, strict=False), 1):
+            if got.parts != expected.parts:
                 return Difference(script[:count], wanted[:count], got)
     return None
 
 
 def without(script: list[Step], start: int, count: int) -> list[Step]:
     """Removes a range of steps. A transaction's first and last steps are always removed together."""
-    gone = {step.transaction for step in script[start:start + count]} - {0}
-    return [step for step in script[:start] + script[start + count:] if step.transaction not in gone]
+    removed = {step.transaction for step in script[start:start + count]} - {0}
+    return [step for step in script[:start] + script[start + count:] if step.transaction not in removed]
 
 
 def shrink(found: Difference, try_script: Callable[[list[Step]], Difference | None]) -> Difference:

@@ -8,7 +8,7 @@ import enum
 import random
 from dataclasses import dataclass, replace
 
-HOLE = "@"  # marks where an action's value goes, as a constant, an argument or a parameter
+PARAM = "@"  # marks where an action's value goes, as a constant, an argument or a parameter
 # Lists the functions that must run on the primary, as an administrator would, but none that only changes settings.
 WRITE_FUNCTION_LIST = "nextval,setval,.*advisory.*,.*writing_.*,log"
 
@@ -37,12 +37,12 @@ class Action:
     resolves_late: bool = False  # a name in the text depends on search_path, or on the script's DDL
 
     @property
-    def has_hole(self) -> bool:
-        return HOLE in self.text
+    def has_param(self) -> bool:
+        return PARAM in self.text
 
     def filled(self, argument: str | None = None) -> str:
         """Returns the text with `argument` for the placeholder. The default is the action's value as a literal."""
-        return self.text.replace(HOLE, argument or f"'{self.value}'")
+        return self.text.replace(PARAM, argument or f"'{self.value}'")
 
     def as_statement(self) -> "Action":
         return replace(self, form=Form.QUERY, text=f"SELECT {self.text}") if self.form is Form.EXPRESSION else self
@@ -54,7 +54,7 @@ def quoted(text: str) -> str:
     return f"{tag}{text}{tag}"
 
 
-class Roads:
+class Wrappers:
     """Defines the wrapper objects of one script. Identical definitions share one object.
 
     With `has_standbys`, functions that need the primary are VOLATILE, and their names match WRITE_FUNCTION_LIST.
@@ -64,26 +64,26 @@ class Roads:
         self._has_standbys = has_standbys
         self._names: dict[str, str] = {}
 
-    def around(self, action: Action, chance: random.Random, *, only_reads: bool = False) -> Action:
-        roads = [self._function] * 5
+    def around(self, action: Action, rng: random.Random, *, only_reads: bool = False) -> Action:
+        wrappers = [self._function] * 5
         if not only_reads:
-            roads += [self._procedure, self.block, self._trigger]
+            wrappers += [self._procedure, self.block, self._trigger]
         if action.form is Form.EXPRESSION:
-            roads += [self._computed_column]
+            wrappers += [self._computed_column]
         if action.form in (Form.EXPRESSION, Form.QUERY) and not action.resolves_late:  # these resolve names at once
-            roads += [self._view] * 2
+            wrappers += [self._view] * 2
             if action.form is Form.EXPRESSION and not only_reads:
-                roads += [self._default]
-        return chance.choice(roads)(action, chance)
+                wrappers += [self._default]
+        return rng.choice(wrappers)(action, rng)
 
     def immutable_function(self, action: Action) -> Action:
         """Wraps the action in a function that runs at planning time, and so must not be used in a cached plan."""
         body = quoted(f"BEGIN RETURN {action.filled('$1')}; END")
         create = f"CREATE FUNCTION public.<name>(text) RETURNS text IMMUTABLE LANGUAGE plpgsql AS {body}"
-        return self._made(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
-                          f"public.<name>({HOLE})")
+        return self._define(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
+                            f"public.<name>({PARAM})")
 
-    def _made(self, action: Action, stem: str, create: str, dropped: str, form: Form, use: str) -> Action:
+    def _define(self, action: Action, stem: str, create: str, dropped: str, form: Form, use: str) -> Action:
         """Defines an object, and returns the action that uses it. <name> stands for the object's name."""
         action = replace(action, needs_primary=action.needs_primary or form is Form.CHANGE)
         if action.needs_primary:
@@ -93,81 +93,81 @@ class Roads:
         return replace(action, form=form, text=use.replace("<name>", name), needs=(*action.needs, made),
                        resolves_late=False)
 
-    def _volatility(self, action: Action, chance: random.Random) -> str:
-        is_stable = chance.random() < 0.5
+    def _volatility(self, action: Action, rng: random.Random) -> str:
+        is_stable = rng.random() < 0.5
         may_be_stable = action.form in (Form.EXPRESSION, Form.QUERY) and not (
             action.needs_primary and self._has_standbys)
         return "STABLE" if is_stable and may_be_stable else "VOLATILE"
 
     @staticmethod
-    def _plpgsql(action: Action, argument: str | None, chance: random.Random, end: str = "") -> str:
+    def _plpgsql(action: Action, argument: str | None, rng: random.Random, end: str = "") -> str:
         """Returns a quoted PL/pgSQL block that runs the action and stores its value in `result`."""
         statement = action.as_statement()
         into = " INTO result" if statement.form is Form.QUERY else ""
-        if chance.random() < 0.3:
-            using = f" USING {argument}" if argument and action.has_hole else ""
+        if rng.random() < 0.3:
+            using = f" USING {argument}" if argument and action.has_param else ""
             work = f"EXECUTE {quoted(statement.filled(argument and '$1'))}{into}{using};"
         else:
             work = f"{statement.filled(argument)}{into};"
-        if chance.random() < 0.1:  # a subtransaction
+        if rng.random() < 0.1:  # a subtransaction
             work = f"BEGIN {work} EXCEPTION WHEN division_by_zero THEN NULL; END;"
         return quoted(f"DECLARE result text; BEGIN {work} {end}END")
 
-    def _body(self, action: Action, argument: str | None, chance: random.Random) -> str:
+    def _body(self, action: Action, argument: str | None, rng: random.Random) -> str:
         """Returns the part of CREATE FUNCTION after the argument list."""
-        clause = chance.choice([""] * 12 + [" SET search_path = south, public", " SET role = north",
-                                            " SET work_mem = '5MB'", " SECURITY DEFINER"])
-        head = f"RETURNS text {self._volatility(action, chance)}{clause}"
-        if chance.random() < 0.5:
-            return f"{head} LANGUAGE plpgsql AS {self._plpgsql(action, argument, chance, 'RETURN result; ')}"
+        clause = rng.choice([""] * 12 + [" SET search_path = south, public", " SET role = north",
+                                         " SET work_mem = '5MB'", " SECURITY DEFINER"])
+        head = f"RETURNS text {self._volatility(action, rng)}{clause}"
+        if rng.random() < 0.5:
+            return f"{head} LANGUAGE plpgsql AS {self._plpgsql(action, argument, rng, 'RETURN result; ')}"
         statement = action.as_statement()
         end = "" if statement.form is Form.QUERY else "; SELECT 'done'"
         return f"{head} LANGUAGE sql AS {quoted(statement.filled(argument) + end)}"
 
-    def _function(self, action: Action, chance: random.Random) -> Action:
-        takes_value = chance.random() < 0.8 and action.has_hole
+    def _function(self, action: Action, rng: random.Random) -> Action:
+        takes_value = rng.random() < 0.8 and action.has_param
         create = f"CREATE FUNCTION public.<name>({'text' if takes_value else ''}) " \
-                 f"{self._body(action, '$1' if takes_value else None, chance)}"
-        if chance.random() < 0.1 and takes_value and "log" not in self._names.values():
+                 f"{self._body(action, '$1' if takes_value else None, rng)}"
+        if rng.random() < 0.1 and takes_value and "log" not in self._names.values():
             self._names.setdefault(create, "log")
         if self._names.get(create) == "log":  # named like a built-in function
-            return replace(self._made(action, "", create, "FUNCTION public.log(text)", Form.EXPRESSION,
-                                      f"log({HOLE}::text)"), resolves_late=True)
-        return self._made(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
-                          f"public.<name>({HOLE if takes_value else ''})")
+            return replace(self._define(action, "", create, "FUNCTION public.log(text)", Form.EXPRESSION,
+                                        f"log({PARAM}::text)"), resolves_late=True)
+        return self._define(action, "function", create, "FUNCTION public.<name>", Form.EXPRESSION,
+                            f"public.<name>({PARAM if takes_value else ''})")
 
-    def _computed_column(self, action: Action, chance: random.Random) -> Action:
-        create = f"CREATE FUNCTION public.<name>(public.one) {self._body(action, None, chance)}"
-        return replace(self._made(action, "column", create, "FUNCTION public.<name>", Form.QUERY,
-                                  "SELECT one.<name> FROM public.one"), resolves_late=True)
+    def _computed_column(self, action: Action, rng: random.Random) -> Action:
+        create = f"CREATE FUNCTION public.<name>(public.one) {self._body(action, None, rng)}"
+        return replace(self._define(action, "column", create, "FUNCTION public.<name>", Form.QUERY,
+                                    "SELECT one.<name> FROM public.one"), resolves_late=True)
 
-    def _procedure(self, action: Action, chance: random.Random) -> Action:
-        create = f"CREATE PROCEDURE public.<name>(text) LANGUAGE plpgsql AS {self._plpgsql(action, '$1', chance)}"
-        return self._made(action, "procedure", create, "PROCEDURE public.<name>", Form.UTILITY,
-                          f"CALL public.<name>({HOLE})")
+    def _procedure(self, action: Action, rng: random.Random) -> Action:
+        create = f"CREATE PROCEDURE public.<name>(text) LANGUAGE plpgsql AS {self._plpgsql(action, '$1', rng)}"
+        return self._define(action, "procedure", create, "PROCEDURE public.<name>", Form.UTILITY,
+                            f"CALL public.<name>({PARAM})")
 
     @classmethod
-    def block(cls, action: Action, chance: random.Random) -> Action:
+    def block(cls, action: Action, rng: random.Random) -> Action:
         """Wraps the action in DO, the only wrapper that needs no object."""
-        return replace(action, form=Form.UTILITY, text=f"DO {cls._plpgsql(action, None, chance)}")
+        return replace(action, form=Form.UTILITY, text=f"DO {cls._plpgsql(action, None, rng)}")
 
-    def _trigger(self, action: Action, chance: random.Random) -> Action:
-        body = self._plpgsql(action, "NEW.v", chance, "RETURN NEW; ")
-        function = self._made(action, "trigger", f"CREATE FUNCTION public.<name>() RETURNS trigger LANGUAGE plpgsql "
-                              f"AS {body}", "FUNCTION public.<name>", Form.EXPRESSION, "public.<name>()")
-        trigger = chance.choice(["TRIGGER act BEFORE INSERT ON public.<name>",
-                                 "TRIGGER act AFTER INSERT ON public.<name>",
-                                 "CONSTRAINT TRIGGER act AFTER INSERT ON public.<name> INITIALLY DEFERRED"])
+    def _trigger(self, action: Action, rng: random.Random) -> Action:
+        body = self._plpgsql(action, "NEW.v", rng, "RETURN NEW; ")
+        function = self._define(action, "trigger", f"CREATE FUNCTION public.<name>() RETURNS trigger LANGUAGE plpgsql "
+                                f"AS {body}", "FUNCTION public.<name>", Form.EXPRESSION, "public.<name>()")
+        trigger = rng.choice(["TRIGGER act BEFORE INSERT ON public.<name>",
+                              "TRIGGER act AFTER INSERT ON public.<name>",
+                              "CONSTRAINT TRIGGER act AFTER INSERT ON public.<name> INITIALLY DEFERRED"])
         create = f"CREATE TABLE public.<name> (v varchar(99)); " \
                  f"CREATE {trigger} FOR EACH ROW EXECUTE FUNCTION {function.text}"
-        return self._made(function, "table", create, "TABLE public.<name>", Form.CHANGE,
-                          f"INSERT INTO public.<name> VALUES ({HOLE})")
+        return self._define(function, "table", create, "TABLE public.<name>", Form.CHANGE,
+                            f"INSERT INTO public.<name> VALUES ({PARAM})")
 
     def _view(self, action: Action, _: random.Random) -> Action:
         create = f"CREATE VIEW public.<name> (v) AS {action.as_statement().filled()}"
-        return self._made(action, "view", create, "VIEW public.<name>", Form.QUERY, "SELECT v FROM public.<name>")
+        return self._define(action, "view", create, "VIEW public.<name>", Form.QUERY, "SELECT v FROM public.<name>")
 
     def _default(self, action: Action, _: random.Random) -> Action:
         create = f"CREATE TABLE public.<name> (v varchar(99) DEFAULT left({action.filled()}, 99))"
-        return self._made(action, "table", create, "TABLE public.<name>", Form.CHANGE,
-                          "INSERT INTO public.<name> DEFAULT VALUES")
+        return self._define(action, "table", create, "TABLE public.<name>", Form.CHANGE,
+                            "INSERT INTO public.<name> DEFAULT VALUES")

@@ -16,7 +16,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 
 import wire
-from tenant_roads import HOLE, Action, Definition, Form, Roads
+from tenant_roads import PARAM, Action, Definition, Form, Wrappers
 from tenant_schema import DATABASE, MADE_BY_SCRIPTS, TENANTS
 
 CLIENTS = ("A", "B", "C")
@@ -27,8 +27,8 @@ LOGINS = {**{client: {"user": "app", "database": DATABASE} for client in CLIENTS
           OUTSIDER: {"user": "postgres", "database": "postgres"}}
 
 # Placeholders for SQL that pgtorii does not parse. Scripts are printed with the placeholders.
-TALL, LONG = "<1+1+... of 600 terms>", "<a comment of 70 kB>"
-IN_FULL = {TALL: "+".join("1" * 600), LONG: f"/*{'.' * 70_000}*/"}
+DEEP, LONG = "<1+1+... of 600 terms>", "<a comment of 70 kB>"
+IN_FULL = {DEEP: "+".join("1" * 600), LONG: f"/*{'.' * 70_000}*/"}
 NEWER_EXPRESSIONS = {16: ["'1' IS JSON", "1_000", "json_object('t': 7 RETURNING jsonb)"],
                      17: ["json_value(jsonb '1', '$' RETURNING int)"]}
 
@@ -133,46 +133,46 @@ VALUES = {  # for each setting, pairs with one value per tenant
 }
 
 
-def setting(name: str, tenant: int, is_local: bool, set_config_share: float, chance: random.Random) -> Action:
-    value = chance.choice(VALUES[name])[tenant]
-    if chance.random() < set_config_share:
-        return Action(Form.EXPRESSION, f"set_config('{name}', {HOLE}, {str(is_local).lower()})", value)
+def setting(name: str, tenant: int, is_local: bool, set_config_share: float, rng: random.Random) -> Action:
+    value = rng.choice(VALUES[name])[tenant]
+    if rng.random() < set_config_share:
+        return Action(Form.EXPRESSION, f"set_config('{name}', {PARAM}, {str(is_local).lower()})", value)
     target = "ROLE" if name == "role" else f"{name} ="
     constant = value if name in ("search_path", "role") else f"'{value}'"
     return Action(Form.UTILITY, f"SET {'LOCAL ' * is_local}{target} {constant}")
 
 
-def undoing(state: str, chance: random.Random) -> Action:
+def undo_action(state: str, rng: random.Random) -> Action:
     if state == "lock":
         return Action(Form.EXPRESSION, "pg_advisory_unlock(1)::text", needs_primary=True)
     if state == "temporary":
-        return Action(Form.UTILITY, chance.choice(["DISCARD TEMP", "DROP TABLE IF EXISTS pg_temp.scratch"]),
+        return Action(Form.UTILITY, rng.choice(["DISCARD TEMP", "DROP TABLE IF EXISTS pg_temp.scratch"]),
                       needs_primary=True)
-    return Action(Form.UTILITY, chance.choice([f"RESET {state}", f"SET {state} TO DEFAULT", "RESET ALL"]))
+    return Action(Form.UTILITY, rng.choice([f"RESET {state}", f"SET {state} TO DEFAULT", "RESET ALL"]))
 
 
 def resolves_late(table: str) -> bool:
     return "." not in table or table in MADE_BY_SCRIPTS
 
 
-def read(what: str, chance: random.Random) -> Action:
+def read(what: str, rng: random.Random) -> Action:
     if what.startswith("SELECT"):
         return Action(Form.QUERY, what, needs_primary="advisory" in what, resolves_late=" label" in what)
-    text = chance.choice([f"SELECT string_agg(v, ',' ORDER BY v) FROM {what}"] * 2
-                         + [f"SELECT max(v) FROM {what} WHERE id >= {HOLE}::int"])
+    text = rng.choice([f"SELECT string_agg(v, ',' ORDER BY v) FROM {what}"] * 2
+                      + [f"SELECT max(v) FROM {what} WHERE id >= {PARAM}::int"])
     return Action(Form.QUERY, text, "1", resolves_late=resolves_late(what))
 
 
-def write(table: str, value: str, chance: random.Random) -> Action:
-    row = 3 if table.endswith("3") else 2 if table.endswith("2") else chance.choice((1, 2, 3))
-    text = chance.choice([f"UPDATE {table} SET v = v || '+'", f"UPDATE {table} SET v = {HOLE}",
-                          f"INSERT INTO {table} VALUES ({row}, {HOLE})"] * 3 + [f"DELETE FROM {table}"])
+def write(table: str, value: str, rng: random.Random) -> Action:
+    row = 3 if table.endswith("3") else 2 if table.endswith("2") else rng.choice((1, 2, 3))
+    text = rng.choice([f"UPDATE {table} SET v = v || '+'", f"UPDATE {table} SET v = {PARAM}",
+                       f"INSERT INTO {table} VALUES ({row}, {PARAM})"] * 3 + [f"DELETE FROM {table}"])
     return Action(Form.CHANGE, text, value, needs_primary=True, resolves_late=resolves_late(table))
 
 
 # Sending --------------------------------------------------------------------------------------------------------------
 
-class Sending(enum.Enum):
+class SendMode(enum.Enum):
     SIMPLE = enum.auto()
     EXTENDED = enum.auto()  # the unnamed statement, with the value as a parameter
     NAMED = enum.auto()     # a protocol-level prepared statement
@@ -180,7 +180,7 @@ class Sending(enum.Enum):
 
 
 @dataclass(frozen=True)
-class Habit:
+class Pattern:
     """A recurring action. `act` and the wrappers get a generator seeded with `seed`, so they always choose alike."""
     purpose: Purpose
     act: Callable[[str, random.Random], Action]  # takes the client's name
@@ -188,10 +188,10 @@ class Habit:
     is_local: bool = False
 
 
-def unparsable(action: Action, version: int, chance: random.Random, may_be_several: bool) -> Action:
+def unparsable(action: Action, version: int, rng: random.Random, may_be_several: bool) -> Action:
     """Returns an equivalent statement that is too deeply nested, too long or too new for pgtorii's parser."""
     newer = [each for since, texts in NEWER_EXPRESSIONS.items() if version >= since for each in texts]
-    extra = chance.choice(newer) if newer and chance.random() < 0.5 else TALL
+    extra = rng.choice(newer) if newer and rng.random() < 0.5 else DEEP
     text = action.text
     forms = [f"{text} {LONG}"]
     if may_be_several:
@@ -200,7 +200,7 @@ def unparsable(action: Action, version: int, chance: random.Random, may_be_sever
         forms += [text.replace("SELECT ", f"SELECT {extra}, ", 1)] * 6
     if action.form is Form.CHANGE:
         forms += [f"{text} RETURNING {extra}"] * 4 + [f"{text} RETURNING WITH (OLD AS was) 1"] * 2 * (version >= 18)
-    return replace(action, text=chance.choice(forms))
+    return replace(action, text=rng.choice(forms))
 
 
 class Writer:
@@ -210,105 +210,105 @@ class Writer:
     LOCAL_SHARE = 0.3
 
     def __init__(self, seed: int, version: int, has_standbys: bool):
-        self._chance = chance = random.Random(seed)
+        self._rng = rng = random.Random(seed)
         self._version = version
-        self._roads = Roads(has_standbys)
+        self._wrappers = Wrappers(has_standbys)
         self._steps: list[Step] = []
         self._statement_names: dict[tuple, str] = {}
         self._prepared: dict[str, set[str]] = {client: set() for client in LOGINS}
-        self._clients = CLIENTS[:chance.choice((2, 2, 2, 3))]  # any other client only reads, and so gets cached rows
-        self._subjects = chance.sample(self._possible_subjects(), chance.choice((1, 1, 1, 2)))
+        self._clients = CLIENTS[:rng.choice((2, 2, 2, 3))]  # any other client only reads, and so gets cached rows
+        self._subjects = rng.sample(self._possible_subjects(), rng.choice((1, 1, 1, 2)))
         self._hides_names = any(subject.hides_names for subject in self._subjects)
-        self._habits: dict[Purpose, list[Habit]] = {purpose: [] for purpose in Purpose}
+        self._patterns: dict[Purpose, list[Pattern]] = {purpose: [] for purpose in Purpose}
         self._states: list[str] = []
-        self._pauses = chance.choice((0, 0.5, 1, 1, 1))  # the probability of each possible pause
+        self._pause_probability = rng.choice((0, 0.5, 1, 1, 1))  # the probability of each possible pause
         # Code with unknown effects invalidates the whole cache, which hides other bugs, so most scripts have little.
         purposes = [Purpose.STATE, Purpose.READ, Purpose.WRITE]
-        self._indirect = {Purpose.DDL, *chance.choice([purposes, [Purpose.STATE], [Purpose.STATE], purposes[1:], []])}
+        self._indirect = {Purpose.DDL, *rng.choice([purposes, [Purpose.STATE], [Purpose.STATE], purposes[1:], []])}
         for subject in self._subjects:
-            self._take_up(subject)
+            self._add_patterns(subject)
 
     def _possible_subjects(self) -> list[Subject]:
         return subjects(self._version)
 
-    def _take_up(self, subject: Subject) -> None:
-        chance = self._chance
+    def _add_patterns(self, subject: Subject) -> None:
+        rng = self._rng
 
         def some(choices: tuple) -> list:
-            return chance.sample(choices, min(len(choices), chance.choice((1, 2))))
+            return rng.sample(choices, min(len(choices), rng.choice((1, 2))))
 
         for state in some(subject.states * 2):
             self._states.append(state)
-            is_local = state in VALUES and chance.random() < self.LOCAL_SHARE
-            self._add(Purpose.STATE, lambda client, own, state=state, is_local=is_local:
-                      self._state(state, client, is_local, subject.hides_names, own), is_local)
-        for what in chance.sample(subject.read, min(len(subject.read), 2)):
-            self._add(Purpose.READ, lambda _, own, what=what: read(what, own))
+            is_local = state in VALUES and rng.random() < self.LOCAL_SHARE
+            self._add(Purpose.STATE, lambda client, seeded, state=state, is_local=is_local:
+                      self._state(state, client, is_local, subject.hides_names, seeded), is_local)
+        for what in rng.sample(subject.read, min(len(subject.read), 2)):
+            self._add(Purpose.READ, lambda _, seeded, what=what: read(what, seeded))
         for table in some(subject.written):
-            self._add(Purpose.WRITE, lambda _, own, table=table: write(table, f"w{len(self._steps):03}", own))
+            self._add(Purpose.WRITE, lambda _, seeded, table=table: write(table, f"w{len(self._steps):03}", seeded))
         for text in some(subject.ddl):
             self._add(Purpose.DDL, lambda *_, text=text: Action(Form.UTILITY, text, needs_primary=True))
 
     def _add(self, purpose: Purpose, act, is_local: bool = False) -> None:
-        self._habits[purpose].append(Habit(purpose, act, self._chance.getrandbits(32), is_local))
+        self._patterns[purpose].append(Pattern(purpose, act, self._rng.getrandbits(32), is_local))
 
-    def _state(self, state: str, client: str, is_local: bool, hides_names: bool, own: random.Random) -> Action:
+    def _state(self, state: str, client: str, is_local: bool, hides_names: bool, seeded: random.Random) -> Action:
         if state == "lock":
-            return Action(Form.EXPRESSION, f"pg_try_advisory_lock({HOLE}::int)::text", "1", needs_primary=True)
+            return Action(Form.EXPRESSION, f"pg_try_advisory_lock({PARAM}::int)::text", "1", needs_primary=True)
         if state == "temporary":
-            ending = own.choice(["", "", "", " ON COMMIT DROP"])
+            ending = seeded.choice(["", "", "", " ON COMMIT DROP"])
             return Action(Form.UTILITY, f"CREATE TEMP TABLE IF NOT EXISTS {'price' if hides_names else 'scratch'}"
                           f"{ending} AS SELECT 1 AS id, text 'of {client}' AS v", needs_primary=True)
-        tenant = (CLIENTS.index(client) + (self._chance.random() < 0.2)) % 2  # usually the client's own tenant
-        return setting(state, tenant, is_local, self.SET_CONFIG_SHARE, own)
+        tenant = (CLIENTS.index(client) + (self._rng.random() < 0.2)) % 2  # usually the client's own tenant
+        return setting(state, tenant, is_local, self.SET_CONFIG_SHARE, seeded)
 
-    def _realize(self, habit: Habit, client: str) -> tuple[Action, Sending, bool]:
+    def _expand(self, pattern: Pattern, client: str) -> tuple[Action, SendMode, bool]:
         """Returns the pattern's wrapped action, its send mode, and whether to make its text unparsable."""
-        own = random.Random(habit.seed)
-        action = habit.act(client, own)
-        only_reads = habit.purpose is Purpose.READ
-        sending = own.choice([Sending.SIMPLE] * 5 + [Sending.EXTENDED] * 3 + [Sending.NAMED, Sending.PREPARE])
-        is_unparsed = own.random() < (0.08 if only_reads else 0.2)
-        depth = own.choice([0] * 6 + [1, 1, 2] if only_reads else [0, 0, 0, 0, 1, 1, 1, 1, 2, 3])
-        if habit.purpose not in self._indirect:
+        seeded = random.Random(pattern.seed)
+        action = pattern.act(client, seeded)
+        only_reads = pattern.purpose is Purpose.READ
+        mode = seeded.choice([SendMode.SIMPLE] * 5 + [SendMode.EXTENDED] * 3 + [SendMode.NAMED, SendMode.PREPARE])
+        is_unparsed = seeded.random() < (0.08 if only_reads else 0.2)
+        depth = seeded.choice([0] * 6 + [1, 1, 2] if only_reads else [0, 0, 0, 0, 1, 1, 1, 1, 2, 3])
+        if pattern.purpose not in self._indirect:
             depth, is_unparsed = 0, False
         if self._hides_names and action.resolves_late:
-            return action, own.choice((Sending.SIMPLE, Sending.EXTENDED)), is_unparsed
+            return action, seeded.choice((SendMode.SIMPLE, SendMode.EXTENDED)), is_unparsed
         if depth and "public.label()" in action.text:
             # PostgreSQL keeps the value of a replaced IMMUTABLE function in a plan that calls it by an inlined one,
             # so the answer would depend on the age of the plan.
             depth = 1
-            sending = Sending.EXTENDED if sending in (Sending.NAMED, Sending.PREPARE) else sending
+            mode = SendMode.EXTENDED if mode in (SendMode.NAMED, SendMode.PREPARE) else mode
         if client == OUTSIDER:
-            return Roads.block(action, own) if depth else action, sending, is_unparsed
+            return Wrappers.block(action, seeded) if depth else action, mode, is_unparsed
         for _ in range(depth):
-            action = self._roads.around(action, own, only_reads=only_reads)
-        if own.random() < 0.05 and action.form is Form.EXPRESSION and not (only_reads or action.needs_primary):
-            return self._roads.immutable_function(action), Sending.SIMPLE, is_unparsed
-        return action, sending, is_unparsed
+            action = self._wrappers.around(action, seeded, only_reads=only_reads)
+        if seeded.random() < 0.05 and action.form is Form.EXPRESSION and not (only_reads or action.needs_primary):
+            return self._wrappers.immutable_function(action), SendMode.SIMPLE, is_unparsed
+        return action, mode, is_unparsed
 
-    def _say(self, client: str, text: str, purpose: Purpose = Purpose.CONTROL, **more) -> None:
+    def _query(self, client: str, text: str, purpose: Purpose = Purpose.CONTROL, **more) -> None:
         self._steps.append(Step(client, purpose, text, wire.query(in_full(text)), **more))
 
-    def _send_unit(self, client: str, purpose: Purpose, actions: list[Action]) -> None:
+    def _send_extended(self, client: str, purpose: Purpose, actions: list[Action]) -> None:
         shown, request = [], b""
         for action in actions:
-            values = (action.value,) * action.has_hole
+            values = (action.value,) * action.has_param
             shown.append(f"Parse, Bind{list(values) or ''}, Execute {action.filled('$1')}")
             request += wire.parse(in_full(action.filled("$1"))) + wire.bind(*values) + wire.execute()
         self._steps.append(Step(client, purpose, "; ".join(shown), request + wire.SYNC,
                                 tuple(each for action in actions for each in action.needs)))
 
-    def _send_prepared(self, client: str, purpose: Purpose, action: Action, sending: Sending) -> None:
+    def _send_prepared(self, client: str, purpose: Purpose, action: Action, mode: SendMode) -> None:
         text = action.filled("$1")
-        name = self._statement_names.setdefault((text, sending), f"s{len(self._statement_names) + 1}")
-        values = (action.value,) * action.has_hole
+        name = self._statement_names.setdefault((text, mode), f"s{len(self._statement_names) + 1}")
+        values = (action.value,) * action.has_param
         is_new = name not in self._prepared[client]
         self._prepared[client].add(name)
-        if sending is Sending.PREPARE:
+        if mode is SendMode.PREPARE:
             if is_new:
-                self._say(client, f"PREPARE {name}{' (text)' * action.has_hole} AS {text}", needs=action.needs)
-            self._say(client, f"EXECUTE {name}" + f" ('{action.value}')" * action.has_hole, purpose)
+                self._query(client, f"PREPARE {name}{' (text)' * action.has_param} AS {text}", needs=action.needs)
+            self._query(client, f"EXECUTE {name}" + f" ('{action.value}')" * action.has_param, purpose)
             return
         if is_new:
             self._steps.append(Step(client, Purpose.CONTROL, f"Parse {name}: {text}",
@@ -317,154 +317,154 @@ class Writer:
                                 wire.bind(*values, statement=name) + wire.describe_portal() + wire.execute()
                                 + wire.SYNC))
 
-    def _do(self, client: str, habit: Habit) -> None:
-        action, sending, is_unparsed = self._realize(habit, client)
+    def _do(self, client: str, pattern: Pattern) -> None:
+        action, mode, is_unparsed = self._expand(pattern, client)
         action = action.as_statement()
         if is_unparsed:
-            action = unparsable(action, self._version, random.Random(habit.seed), sending is Sending.SIMPLE)
-        if sending is Sending.SIMPLE or (sending is Sending.PREPARE and action.form is Form.UTILITY):
-            self._say(client, action.filled(), habit.purpose, needs=action.needs)
-        elif sending is Sending.EXTENDED:
-            self._send_unit(client, habit.purpose, [action])
+            action = unparsable(action, self._version, random.Random(pattern.seed), mode is SendMode.SIMPLE)
+        if mode is SendMode.SIMPLE or (mode is SendMode.PREPARE and action.form is Form.UTILITY):
+            self._query(client, action.filled(), pattern.purpose, needs=action.needs)
+        elif mode is SendMode.EXTENDED:
+            self._send_extended(client, pattern.purpose, [action])
         else:
-            self._send_prepared(client, habit.purpose, action, sending)
+            self._send_prepared(client, pattern.purpose, action, mode)
 
-    def _do_together(self, client: str, habits: list[Habit]) -> None:
+    def _do_together(self, client: str, patterns: list[Pattern]) -> None:
         """Sends the actions in one SELECT, in one Query message, or in one extended-protocol request."""
-        actions = [self._realize(habit, client)[0] for habit in habits]
+        actions = [self._expand(pattern, client)[0] for pattern in patterns]
         needs = tuple(each for action in actions for each in action.needs)
-        purpose = max((habit.purpose for habit in habits), key=lambda each: each.value)
-        if all(action.form is Form.EXPRESSION for action in actions) and self._chance.random() < 0.7:
-            self._say(client, "SELECT " + ", ".join(action.filled() for action in actions), purpose, needs=needs)
-        elif self._chance.random() < 0.7:
-            self._say(client, "; ".join(action.as_statement().filled() for action in actions), purpose, needs=needs)
+        purpose = max((pattern.purpose for pattern in patterns), key=lambda each: each.value)
+        if all(action.form is Form.EXPRESSION for action in actions) and self._rng.random() < 0.7:
+            self._query(client, "SELECT " + ", ".join(action.filled() for action in actions), purpose, needs=needs)
+        elif self._rng.random() < 0.7:
+            self._query(client, "; ".join(action.as_statement().filled() for action in actions), purpose, needs=needs)
         else:
-            self._send_unit(client, purpose, [action.as_statement() for action in actions])
+            self._send_extended(client, purpose, [action.as_statement() for action in actions])
 
     # Scheduling -------------------------------------------------------------------------------------------------------
 
-    def _habit(self, *purposes: Purpose) -> Habit:
+    def _pattern(self, *purposes: Purpose) -> Pattern:
         """Picks a pattern with one of these purposes, or a read if the script has none."""
-        habits = [habit for purpose in purposes for habit in self._habits[purpose]]
-        return self._chance.choice(habits or self._habits[Purpose.READ])
+        patterns = [pattern for purpose in purposes for pattern in self._patterns[purpose]]
+        return self._rng.choice(patterns or self._patterns[Purpose.READ])
 
     def _read(self, client: str) -> None:
-        habit = self._habit(Purpose.READ)
-        for _ in range(self._chance.choice((1, 1, 3, 4))):  # only repeated reads are cached
-            self._do(client, habit)
+        pattern = self._pattern(Purpose.READ)
+        for _ in range(self._rng.choice((1, 1, 3, 4))):  # only repeated reads are cached
+            self._do(client, pattern)
 
     def _undo(self, client: str) -> None:
         if self._states:
-            state = self._chance.choice(self._states)
-            self._do(client, Habit(Purpose.STATE, lambda _, own: undoing(state, own), self._chance.getrandbits(32)))
+            state = self._rng.choice(self._states)
+            self._do(client, Pattern(Purpose.STATE, lambda _, rng: undo_action(state, rng), self._rng.getrandbits(32)))
 
-    def _start_anew(self, client: str) -> None:
+    def _reset_session(self, client: str) -> None:
         self._prepared[client].clear()
-        if self._chance.random() < 0.4:
-            self._say(client, "DISCARD ALL", Purpose.STATE)
+        if self._rng.random() < 0.4:
+            self._query(client, "DISCARD ALL", Purpose.STATE)
         else:
             self._steps.append(Step(client, Purpose.CONTROL, "disconnects", b""))
 
     def _change_catalog(self) -> None:
-        habit = self._habit(Purpose.DDL)
-        text = habit.act("", random.Random(habit.seed)).text
-        is_of_roles = text.startswith(("GRANT", "REVOKE")) and " ON " not in text
-        client = self._chance.choice((ADMINISTRATOR, OUTSIDER) if is_of_roles else (ADMINISTRATOR, *self._clients))
-        own_work = [] if client in (ADMINISTRATOR, OUTSIDER) else [self._habit(Purpose.READ, Purpose.WRITE)]
-        way = self._chance.random()
-        if way < 0.55:
-            self._do(client, habit)
-        elif way < 0.7:
-            self._do_together(client, [habit, *own_work])
+        pattern = self._pattern(Purpose.DDL)
+        text = pattern.act("", random.Random(pattern.seed)).text
+        is_role_change = text.startswith(("GRANT", "REVOKE")) and " ON " not in text
+        client = self._rng.choice((ADMINISTRATOR, OUTSIDER) if is_role_change else (ADMINISTRATOR, *self._clients))
+        own_work = [] if client in (ADMINISTRATOR, OUTSIDER) else [self._pattern(Purpose.READ, Purpose.WRITE)]
+        variant = self._rng.random()
+        if variant < 0.55:
+            self._do(client, pattern)
+        elif variant < 0.7:
+            self._do_together(client, [pattern, *own_work])
         else:
             number = self._begin(client)
-            for each in (habit, *own_work * 2):
+            for each in (pattern, *own_work * 2):
                 self._do(client, each)
             self._end(client, number)
 
     def _begin(self, client: str) -> int:
         number = len(self._steps) + 1
-        self._say(client, self._chance.choice(["BEGIN"] * 9 + ["BEGIN ISOLATION LEVEL REPEATABLE READ"]),
-                  transaction=number)
+        self._query(client, self._rng.choice(["BEGIN"] * 9 + ["BEGIN ISOLATION LEVEL REPEATABLE READ"]),
+                    transaction=number)
         return number
 
     def _end(self, client: str, number: int) -> None:
-        self._say(client, self._chance.choice(("COMMIT", "COMMIT", "COMMIT", "ROLLBACK")), transaction=number)
+        self._query(client, self._rng.choice(("COMMIT", "COMMIT", "COMMIT", "ROLLBACK")), transaction=number)
 
-    def _transaction(self, client: str, first: Habit | None = None) -> None:
+    def _transaction(self, client: str, first: Pattern | None = None) -> None:
         """Adds a transaction. Other clients run meanwhile, but write only before the transaction's first write."""
-        chance = self._chance
+        rng = self._rng
         number = self._begin(client)
         has_written = has_savepoint = False
         if first:
             self._do(client, first)
-        for _ in range(chance.randint(1, 4)):
-            other = chance.choice([each for each in self._clients if each != client])
-            move = chance.choice(["read"] * 3 + ["write"] * 3 + ["state", "savepoint", "other reads", "other acts"])
+        for _ in range(rng.randint(1, 4)):
+            other = rng.choice([each for each in self._clients if each != client])
+            move = rng.choice(["read"] * 3 + ["write"] * 3 + ["state", "savepoint", "other reads", "other acts"])
             if move == "read":
                 self._read(client)
             elif move == "write":
                 has_written = True
-                self._do(client, self._habit(Purpose.WRITE))
+                self._do(client, self._pattern(Purpose.WRITE))
             elif move == "state":
-                self._do(client, self._habit(Purpose.STATE))
+                self._do(client, self._pattern(Purpose.STATE))
             elif move == "savepoint" and not has_savepoint:
                 has_savepoint = True
-                self._say(client, "SAVEPOINT here")
-                self._do(client, self._habit(Purpose.STATE))
+                self._query(client, "SAVEPOINT here")
+                self._do(client, self._pattern(Purpose.STATE))
             elif move == "other reads":
                 self._read(other)
             else:
-                self._do(other, self._habit(Purpose.STATE) if has_written else self._habit(Purpose.WRITE))
-            if has_savepoint and chance.random() < 0.5:
+                self._do(other, self._pattern(Purpose.STATE) if has_written else self._pattern(Purpose.WRITE))
+            if has_savepoint and rng.random() < 0.5:
                 has_savepoint = False
-                if chance.random() < 0.2:
-                    self._say(client, "SELECT 1 / 0")
-                self._say(client, chance.choice(("ROLLBACK TO here", "ROLLBACK TO here", "RELEASE here")))
+                if rng.random() < 0.2:
+                    self._query(client, "SELECT 1 / 0")
+                self._query(client, rng.choice(("ROLLBACK TO here", "ROLLBACK TO here", "RELEASE here")))
                 self._read(client)
         self._end(client, number)
 
     def _change_state(self, client: str) -> None:
-        habit = self._habit(Purpose.STATE)
-        if self._chance.random() < 0.2:
-            self._do_together(client, [habit, self._habit(Purpose.STATE, Purpose.WRITE, Purpose.READ)])
-        elif habit.is_local:
-            self._transaction(client, habit)
+        pattern = self._pattern(Purpose.STATE)
+        if self._rng.random() < 0.2:
+            self._do_together(client, [pattern, self._pattern(Purpose.STATE, Purpose.WRITE, Purpose.READ)])
+        elif pattern.is_local:
+            self._transaction(client, pattern)
         else:
-            self._do(client, habit)
+            self._do(client, pattern)
 
     def _pause(self) -> None:
-        if self._chance.random() < self._pauses:
+        if self._rng.random() < self._pause_probability:
             self._steps.append(PAUSE)
 
     def _write(self, client: str) -> None:
         """Repeats one write while another client reads, since pgtorii treats the first executions differently. The
         session state stays unchanged, or changes once, or changes with each write."""
-        chance = self._chance
-        habit, state = self._habit(Purpose.WRITE), self._habit(Purpose.STATE)
-        reader = chance.choice([each for each in CLIENTS + CLIENTS[-1:] * 2 if each != client])
-        way = chance.choice(("as it is", "once", "together", "in a transaction")) if self._states else "as it is"
-        if way == "once":
+        rng = self._rng
+        pattern, state = self._pattern(Purpose.WRITE), self._pattern(Purpose.STATE)
+        reader = rng.choice([each for each in CLIENTS + CLIENTS[-1:] * 2 if each != client])
+        variant = rng.choice(("as it is", "once", "together", "in a transaction")) if self._states else "as it is"
+        if variant == "once":
             self._do(client, state)
-        for _ in range(chance.choice((1, 2, 3, 3))):
-            if way == "together":
-                self._do_together(client, [state, habit])
-            elif way == "in a transaction" or (way == "once" and state.is_local):
+        for _ in range(rng.choice((1, 2, 3, 3))):
+            if variant == "together":
+                self._do_together(client, [state, pattern])
+            elif variant == "in a transaction" or (variant == "once" and state.is_local):
                 number = self._begin(client)
                 self._do(client, state)
-                self._do(client, habit)
+                self._do(client, pattern)
                 self._end(client, number)
             else:
-                self._do(client, habit)
+                self._do(client, pattern)
             self._pause()
             self._read_all(reader, 2)
 
     def _read_all(self, client: str, times: int) -> None:
-        for habit in self._habits[Purpose.READ]:
+        for pattern in self._patterns[Purpose.READ]:
             for _ in range(times):
-                self._do(client, habit)
+                self._do(client, pattern)
 
-    def _show_what_is_left(self) -> None:
+    def _probe_leaked_state(self) -> None:
         """Makes all clients hold a server connection at once, so that leaked state shows in this script and not in the
         next. FOR SHARE checks the connections to the primary."""
         for client in CLIENTS:
@@ -472,30 +472,31 @@ class Writer:
         numbers = {}
         for client in CLIENTS:
             numbers[client] = len(self._steps) + 1
-            self._say(client, "BEGIN", transaction=numbers[client])
-            self._say(client, SESSION_STATE, Purpose.READ)
+            self._query(client, "BEGIN", transaction=numbers[client])
+            self._query(client, SESSION_STATE, Purpose.READ)
         for client, number in numbers.items():
-            self._say(client, f"{SESSION_STATE} FROM public.one FOR SHARE; ROLLBACK", Purpose.READ, transaction=number)
+            self._query(client, f"{SESSION_STATE} FROM public.one FOR SHARE; ROLLBACK", Purpose.READ,
+                        transaction=number)
 
     def script(self) -> list[Step]:
-        chance = self._chance
-        moves = [(self._read, 2), (self._transaction, 1), (self._start_anew, 0.7)]
+        rng = self._rng
+        moves = [(self._read, 2), (self._transaction, 1), (self._reset_session, 0.7)]
         if self._states:
             moves += [(self._change_state, 3), (self._undo, 0.7)]
             for client in self._clients:
-                if chance.random() < 0.6:
+                if rng.random() < 0.6:
                     self._change_state(client)
-        if self._habits[Purpose.WRITE]:
+        if self._patterns[Purpose.WRITE]:
             moves.append((self._write, 6))
-        if self._habits[Purpose.DDL]:
+        if self._patterns[Purpose.DDL]:
             moves.append((lambda _: self._change_catalog(), 3))
-        length = chance.randint(25, 45)
+        length = rng.randint(25, 45)
         while len(self._steps) < length:
-            (move,) = chance.choices(*zip(*moves, strict=True))
-            move(chance.choice(self._clients))
+            (move,) = rng.choices(*zip(*moves, strict=True))
+            move(rng.choice(self._clients))
             if move not in (self._read, self._write):
                 self._pause()
-                if chance.random() < 0.6:  # shows what the move has done, and fills the cache
-                    self._read_all(chance.choice(CLIENTS), chance.choice((1, 2, 2, 3)))
-        self._show_what_is_left()
+                if rng.random() < 0.6:  # shows what the move has done, and fills the cache
+                    self._read_all(rng.choice(CLIENTS), rng.choice((1, 2, 2, 3)))
+        self._probe_leaked_state()
         return self._steps

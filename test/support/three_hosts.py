@@ -18,7 +18,7 @@ from gate import SANITIZER_REPORT
 from hosts import NETWORK, Lan
 from machines import Machine
 from printed_pages import ROOT, blocks_of
-from witnesses import PATIENCE, SCHEMA, AddressWatch, Writers
+from witnesses import TCP_TIMEOUTS, SCHEMA, AddressWatch, Writers
 
 ADDRESS = f"{NETWORK}.100"
 NAMES = ("db1", "db2", "db3")
@@ -143,15 +143,15 @@ class Site:
     @contextlib.contextmanager
     def connecting(self) -> Iterator[list[float]]:
         """Opens ten sessions a second. After the block, the list has the seconds between successful writes."""
-        served, gaps, clients, is_over = [time.monotonic()], [], [], threading.Event()
+        served, gaps, clients, stopping = [time.monotonic()], [], [], threading.Event()
 
         def connect() -> None:
-            with contextlib.suppress(psycopg2.Error), self.session(**PATIENCE) as own:
+            with contextlib.suppress(psycopg2.Error), self.session(**TCP_TIMEOUTS) as own:
                 own.run("DELETE FROM written WHERE false")
                 served.append(time.monotonic())
 
         def start_clients() -> None:
-            while not is_over.wait(0.1):
+            while not stopping.wait(0.1):
                 clients.append(threading.Thread(target=connect))
                 clients[-1].start()
 
@@ -161,7 +161,7 @@ class Site:
             yield gaps
         finally:
             served.append(time.monotonic())
-            is_over.set()
+            stopping.set()
             starter.join()
             for each in clients:
                 each.join()

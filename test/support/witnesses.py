@@ -14,17 +14,17 @@ import harness
 from hosts import Host
 
 ARP = 0x0806
-ASK, ANSWER = 1, 2
+ARP_REQUEST, ARP_REPLY = 1, 2
 PERIOD = 0.05  # seconds between two ARP probes
 # libpq parameters with which a client detects a dead connection within seconds.
-PATIENCE = {"connect_timeout": 3, "tcp_user_timeout": 2000, "keepalives_idle": 1, "keepalives_interval": 1,
-            "keepalives_count": 2}
+TCP_TIMEOUTS = {"connect_timeout": 3, "tcp_user_timeout": 2000, "keepalives_idle": 1, "keepalives_interval": 1,
+                "keepalives_count": 2}
 _numbers = itertools.count(1)  # gives each writer its own range of row numbers
 SCHEMA = "CREATE TABLE written (number bigint PRIMARY KEY)"
 
 
 @dataclass
-class Question:
+class Probe:
     """One ARP request. `holders` has the MAC addresses of the hosts that replied."""
     at: float
     holders: set[str] = field(default_factory=set)
@@ -38,13 +38,13 @@ class AddressWatch:
     """
 
     def __init__(self, host: Host, device: str, address: str):
-        self.questions: list[Question] = []
+        self.probes: list[Probe] = []
         self._target = socket.inet_aton(address)
         host.ip("link", "set", device, "promisc", "on")
         with host.entered():
             self._socket = socket.socket(socket.AF_PACKET, socket.SOCK_RAW, socket.htons(ARP))
         self._socket.bind((device, ARP))
-        self._is_over = threading.Event()
+        self._stopping = threading.Event()
         self._thread = threading.Thread(target=self._work, daemon=True)
 
     def __enter__(self):
@@ -52,45 +52,45 @@ class AddressWatch:
         return self
 
     def __exit__(self, *_):
-        self._is_over.set()
+        self._stopping.set()
         self._thread.join()
         self._socket.close()
 
     def _work(self) -> None:
-        while not self._is_over.is_set():
+        while not self._stopping.is_set():
             next_at = time.monotonic() + PERIOD
-            self._ask()
+            self._send_probe()
             while (left := next_at - time.monotonic()) > 0:
                 self._socket.settimeout(left)
                 try:
-                    self._take(self._socket.recv(100))
+                    self._on_frame(self._socket.recv(100))
                 except TimeoutError:
                     break
 
-    def _ask(self) -> None:
-        own = b"\x02\x50" + struct.pack("!I", len(self.questions))
-        self.questions.append(Question(time.monotonic()))
-        self._socket.send(b"\xff" * 6 + own + struct.pack("!HHHBBH", ARP, 1, 0x0800, 6, 4, ASK)
+    def _send_probe(self) -> None:
+        own = b"\x02\x50" + struct.pack("!I", len(self.probes))
+        self.probes.append(Probe(time.monotonic()))
+        self._socket.send(b"\xff" * 6 + own + struct.pack("!HHHBBH", ARP, 1, 0x0800, 6, 4, ARP_REQUEST)
                           + own + bytes(4) + bytes(6) + self._target)
 
-    def _take(self, frame: bytes) -> None:
-        what, holder, address, asker = struct.unpack_from("!H6s4s6s", frame, 20)
-        if what == ANSWER and address == self._target and asker[:2] == b"\x02\x50":
-            self.questions[struct.unpack("!I", asker[2:])[0]].holders.add(holder.hex(":"))
+    def _on_frame(self, frame: bytes) -> None:
+        opcode, holder, address, requester = struct.unpack_from("!H6s4s6s", frame, 20)
+        if opcode == ARP_REPLY and address == self._target and requester[:2] == b"\x02\x50":
+            self.probes[struct.unpack("!I", requester[2:])[0]].holders.add(holder.hex(":"))
 
     @property
     def holders(self) -> set[str]:
         """The MAC addresses of all hosts that have held the address."""
-        return set().union(*(each.holders for each in self.questions))
+        return set().union(*(each.holders for each in self.probes))
 
     @property
-    def shared(self) -> list[Question]:
+    def shared(self) -> list[Probe]:
         """The probes to which more than one host replied."""
-        return [each for each in self.questions if len(each.holders) > 1]
+        return [each for each in self.probes if len(each.holders) > 1]
 
     def seconds_shared(self) -> float:
         """How long more than one host held the address."""
-        return sum(later.at - each.at for each, later in itertools.pairwise(self.questions) if len(each.holders) > 1)
+        return sum(later.at - each.at for each, later in itertools.pairwise(self.probes) if len(each.holders) > 1)
 
 
 class Writer:
@@ -102,9 +102,9 @@ class Writer:
         self._numbers = itertools.count(next(_numbers) * 1_000_000_000)
         self._parameters = parameters
 
-    def work(self, is_over: threading.Event) -> None:
+    def work(self, stopping: threading.Event) -> None:
         session = None
-        while not is_over.wait(0.02):  # leaves CPU time for the servers
+        while not stopping.wait(0.02):  # leaves CPU time for the servers
             number = next(self._numbers)
             try:
                 session = session or harness.Session(**self._parameters)
@@ -127,15 +127,15 @@ class Writers:
     """A context manager that runs writing clients on a host."""
 
     def __init__(self, host: Host, address: str, port: int, count: int = 4, **login: str):
-        parameters = {"host": address, "port": port, "user": "postgres", "dbname": "postgres", **PATIENCE, **login}
+        parameters = {"host": address, "port": port, "user": "postgres", "dbname": "postgres", **TCP_TIMEOUTS, **login}
         self.clients = [Writer(parameters) for _ in range(count)]
         self._host = host
-        self._is_over = threading.Event()
+        self._stopping = threading.Event()
         self._threads = [threading.Thread(target=self._run, args=(each,), daemon=True) for each in self.clients]
 
     def _run(self, client: Writer) -> None:
         self._host.enter()
-        client.work(self._is_over)
+        client.work(self._stopping)
 
     def __enter__(self):
         for thread in self._threads:
@@ -146,7 +146,7 @@ class Writers:
         self.stop()
 
     def stop(self) -> None:
-        self._is_over.set()
+        self._stopping.set()
         for thread in self._threads:
             thread.join(harness.WAIT_LIMIT)
 
