@@ -16,8 +16,8 @@ from .history import Command, Finding, History
 from .observer import Observer
 from .proxies import STARTUP_GRACE, Proxies, is_in_use
 
-PATIENCE = STARTUP_GRACE + 1  # seconds without a write before the administrator looks for a hint
-WAITS_MAX = 7  # so many of these periods without any hint are an outage
+WRITE_TIMEOUT = STARTUP_GRACE + 1  # seconds without a write before the administrator looks for a hint
+WAITS_MAX = 7  # this many timeouts without any hint count as an outage
 ACTIONS_MAX = 8
 PCP_LETTERS = {"promote": "J", "attach": "C", "detach": "D"}
 
@@ -34,7 +34,7 @@ class Administrator:
         self._may_be_paused = False
 
     def command(self, name: str, server: Server, *, switchover: bool = False, is_hinted: bool = False) -> str:
-        """Sends a PCP command to each pgtorii in turn. Returns the error, or an empty string."""
+        """Sends a PCP command to the next pgtorii, round-robin. Returns the error, or an empty string."""
         running = self._proxies.running()
         if not running or server not in self._cluster.backends:
             return "not sent"
@@ -133,7 +133,7 @@ class Administrator:
         return not (self._cluster.scripts and self._cluster.scripts.running())
 
     def wait_for_writes(self, seconds: float, proxies: int = 0) -> bool:
-        """Whether every pgtorii, or this many, acknowledge a new write within that time."""
+        """Returns whether every pgtorii, or `proxies` of them, acknowledge a new write within `seconds`."""
         since, count = time.time(), proxies or len(self._proxies)
         return wait_for(lambda: count <= len({each.snapshot.proxy for each in self._history.writes
                                               if each.row and each.row.time > since and not each.was_canceled}),
@@ -146,7 +146,7 @@ class Administrator:
         while waits < WAITS_MAX and attempts.total() < ACTIONS_MAX:
             self.start_everything()
             self.pause_failover(False)
-            if self.wait_for_writes(PATIENCE):
+            if self.wait_for_writes(WRITE_TIMEOUT):
                 return True
             if not any(each.value("SELECT 1") for each in self._cluster.backends):
                 waits += 1
@@ -162,7 +162,7 @@ class Administrator:
                 attempts[hint] += 1
                 error = self._follow(hint)
                 # A single refusal proves nothing: the state may have changed since the hint was read.
-                if attempts[hint] >= (2 if error else 3) and not self.wait_for_writes(PATIENCE):
+                if attempts[hint] >= (2 if error else 3) and not self.wait_for_writes(WRITE_TIMEOUT):
                     return self._give_up("hint does not work", f'"{hint}": {error or "accepted without effect"}')
             else:
                 waits += 1
@@ -185,7 +185,7 @@ class Administrator:
                 self._history.incidents.append(Finding("gap in the archive", time.time(),
                                                        f"the rejoin of node {server.node} dropped {' '.join(gaps)}"))
             server.boot()
-            if outcome.actions == ["nothing"]:  # It may be a cascading standby.
+            if outcome.actions == ["nothing"]:  # The server may be a cascading standby.
                 return wait_for(lambda: server.replicates(primary, False), 2)
             if wait_for(lambda: server.replicates(primary, False), 30):
                 return True
@@ -229,7 +229,7 @@ class Administrator:
         return bool(self._observer.primary.value("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'SyncRep'"))
 
     def _asks_for_standbys(self) -> bool:
-        if not self._history.expects_reports:  # Such a release has no warning for this, either.
+        if not self._history.expects_reports:  # A release that logs no change of the primary lacks this warning, too.
             return self._commits_wait()
         text = f"commits on node {self._proxies.primary()} wait for synchronous standbys"
         return any(each.level == "WARNING" and text in each.text for each in self._proxies.log(current_processes=True))

@@ -14,7 +14,7 @@ def pending_segments(data_directory: Path) -> list[str]:
 
 
 def needed_segments(segments: list[str], timeline_history: str) -> list[str]:
-    """Those that a recovery along this history file reads from the earlier timelines."""
+    """Returns the segments of earlier timelines that a recovery along this history file reads."""
     def end_of(segment: str) -> int:
         return (int(segment[8:16], 16) << 32) + (int(segment[16:], 16) + 1) * (SEGMENT_MEGABYTES << 20)
     forks = {int(timeline): int(high, 16) << 32 | int(low, 16)

@@ -27,7 +27,7 @@ class Availability:
 
     @contextlib.contextmanager
     def judging(self, event: Event, failing: Server | None, primary: Server):
-        """Surrounds the round of the event. If the cluster is not healthy, it is an ordinary round."""
+        """Checks availability during the event's round, provided that the cluster is healthy beforehand."""
         with contextlib.ExitStack() as stack:
             try:
                 if not wait_for(lambda: self._is_healthy(primary), HEALTH_LIMIT):
@@ -46,7 +46,7 @@ class Availability:
             self._failure = None
 
     def wait_for_recovery(self) -> None:
-        """Called while the failure lasts."""
+        """Waits for writes to resume while the failure lasts, and records the result."""
         failure, history = self._failure, self._cluster.history
         if failure is None:
             return

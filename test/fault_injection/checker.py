@@ -32,7 +32,7 @@ def check(history: History) -> list[Finding]:
 
 
 def excuse_for(failure: SingleFailure) -> str:
-    """Why writes need not resume; empty if they must."""
+    """Returns the reason why writes need not resume, or an empty string if they must."""
     if failure.synchronous_mode != "off":
         return "synchronous_mode is strict" if failure.synchronous_mode == "strict" and failure.lacks_standbys else ""
     if not failure.of_primary:
@@ -185,7 +185,7 @@ class _Checker:
                                                  if each.node == report.new and each.answered >= report.time)])
 
     def _forbidden_takeover(self, snapshot: Snapshot) -> str | None:
-        """Whether pgtorii knew that this node had left the primary's history, and was not asked to use it."""
+        """Returns the kind of fault if pgtorii knew that this node had diverged, and used it without a request."""
         node, time = snapshot.node, snapshot.answered
         if self._was_decided(node, time, by_request=True):
             return None

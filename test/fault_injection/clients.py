@@ -1,4 +1,4 @@
-"""Clients that write and read through pgtorii, or write directly, and record what they are told."""
+"""Clients that write and read through pgtorii, or write directly, and record the results."""
 
 import contextlib
 import itertools
@@ -24,14 +24,14 @@ class Clients:
         self._ids = itertools.count(1)
 
     def tasks(self, ports: list[int]) -> list[tuple]:
-        """Functions with their arguments, each for a thread. Some clients keep their connection, others reconnect."""
+        """Returns a function and its arguments for each thread. Some clients stay connected, others reconnect."""
         self._ports = ports
         proxies = range(len(self._ports)) if len(self._ports) > 1 else (0, 0)
         return [(self._run, proxy, step, 12 if number % 2 else None) for number, proxy in enumerate(proxies)
                 for step in (self._write, self._read)]
 
     def write_directly(self, primary_port) -> None:
-        """Like a scheduled job on the primary's host, it is not affected by a cut link."""
+        """Writes like a scheduled job on the primary's host, which a network partition does not affect."""
         while not self._stopping.wait(2 * PAUSE):
             port, seen = primary_port(), time.monotonic()
             with contextlib.suppress(Failed), Connection(port, "application", TIMEOUT) as connection:
@@ -44,7 +44,7 @@ class Clients:
                             self._history.direct_writes.append(DirectWrite(parse_row(answer.one), time.time()))
 
     def run_batch(self, seconds: float) -> None:
-        """One statement that writes WAL for so long, even after its connection is cut."""
+        """Runs one statement that writes WAL for `seconds`, even after its connection is cut."""
         with contextlib.suppress(Failed), Connection(self._ports[0], "application", seconds) as connection:
             connection.run(f"INSERT INTO batch SELECT repeat('x', 1900) || pg_sleep(0.01) "
                            f"FROM generate_series(1, {int(seconds * 100)})")

@@ -51,7 +51,7 @@ class Server(harness.Server):
         self.node = node
         self.party = cluster.links and cluster.links.party(self.port)
         self.is_frozen = False
-        self.is_destroyed = False  # It does not start again until it is rebuilt.
+        self.is_destroyed = False  # A destroyed server does not start until it is rebuilt.
         self._lock = threading.RLock()
 
     @property
@@ -63,7 +63,7 @@ class Server(harness.Server):
         return (self.directory / "standby.signal").exists()
 
     def launch(self) -> None:
-        """Settings of this server alone are on the command line, because pg_rewind copies the files of another."""
+        """Passes per-server settings on the command line, because pg_rewind overwrites the configuration files."""
         with self._lock:
             if self.is_running or self.is_destroyed:
                 return
@@ -129,7 +129,7 @@ class Server(harness.Server):
             return [connection.run(each) for each in statements][-1].rows
 
     def value(self, sql: str) -> str | None:
-        """None if there is no row, or if the query fails."""
+        """Returns the first value, or None if there is no row or the query fails."""
         try:
             return next((row[0] for row in self.query(sql)), None)
         except Failed:
@@ -166,7 +166,7 @@ class Server(harness.Server):
         self.query("ALTER SYSTEM RESET recovery_min_apply_delay", "SELECT pg_reload_conf()", timeout=harness.WAIT_LIMIT)
 
     def switch_wal(self, segments: int) -> None:
-        """Slowly enough for the standbys to keep up."""
+        """Switches WAL segments, slowly enough for the standbys to keep up."""
         self.query(LOCAL_COMMIT, *["SELECT pg_logical_emit_message(false, '', ''), pg_switch_wal(), pg_sleep(0.1)"]
                    * segments)
 
@@ -208,7 +208,7 @@ class Server(harness.Server):
         return False
 
     def rebuild(self, primary: "Server", is_still_wanted) -> None:
-        """Makes it a standby from a new base backup. The old data is kept until the backup is complete."""
+        """Rebuilds the server as a standby from a base backup. The old data is kept until the backup is complete."""
         self.kill()
         backup = self.directory.with_suffix(".new")
         shutil.rmtree(backup, ignore_errors=True)

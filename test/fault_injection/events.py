@@ -46,7 +46,7 @@ class Events:
         self._cut(event, server, [self._upstream_of(server)])
 
     def cut_from_standby(self, event: Event, server: Server) -> None:
-        """A link that may be needed only after a failover. The option chooses the other standby."""
+        """Cuts a network link that may be needed only after a failover. The option chooses the other standby."""
         others = [each for each in self._cluster.servers if each not in (server, self._observer.primary)]
         if not others:
             raise Failed("there is no other standby")
@@ -186,7 +186,7 @@ class Events:
     # Commands --------------------------------------------------------------------------------------------------------
 
     def promote(self, _: Event, server: Server) -> None:
-        """A stray promotion."""
+        """Promotes a standby without involving pgtorii."""
         if error := self._administrator.promote(server):
             raise Failed(error)
         if not self._proxies.running() and not self._cluster.layout.cascade:

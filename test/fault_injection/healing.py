@@ -140,7 +140,7 @@ class Healing:
         harness.wait_for_end(primary.process)
 
     def _restart(self, server: Server) -> None:
-        """As `systemctl restart` does with the drop-in."""
+        """Restarts the server as `systemctl restart` does with the rejoin drop-in."""
         with contextlib.suppress(AssertionError):  # The server has then been killed.
             server.stop()
         outcome = self._rejoin(server)

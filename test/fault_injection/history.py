@@ -109,5 +109,5 @@ class History:
     incidents: list[Finding] = field(default_factory=list)  # observed directly, such as a crash
 
     def acknowledged(self) -> list[Write]:
-        """In the order of execution."""
+        """Returns the acknowledged writes in the order of execution."""
         return sorted((each for each in self.writes if each.outcome == ACKNOWLEDGED), key=lambda each: each.row.time)

@@ -18,14 +18,14 @@ def write_marker(server: Server) -> None:
 
 class Observer:
     def __init__(self, cluster: Cluster, proxies: Proxies, history: History, note):
-        self.primary = cluster.primary  # the last one that was shown
+        self.primary = cluster.primary  # the last primary that pgtorii showed
         self.markers = 0
         self._cluster = cluster
         self._proxies = proxies
         self._history = history
         self._note = note
         self._excluded_since: dict[int, float] = {}
-        self._marked: set[int] = set()  # postmasters
+        self._marked: set[int] = set()  # the postmaster PIDs of the servers that have a marker row
 
     def poll(self) -> None:
         for proxy in self._proxies:

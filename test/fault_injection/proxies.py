@@ -184,7 +184,7 @@ def is_in_use(view: dict, node: int) -> bool:
 
 
 def agreed_primary(views: list[dict]) -> int | None:
-    """The node that all of them show as the primary, and as up."""
+    """Returns the node that all views show as the primary and as up, or None."""
     nodes = {view.get("primary") for view in views}
     node = nodes.pop() if len(nodes) == 1 else None
     return node if all(is_in_use(view, node) for view in views) else None

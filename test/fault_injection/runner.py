@@ -16,7 +16,7 @@ from .healing import Healing
 from .trial import TEST_ERROR, Trial
 
 TIME_LIMIT = 600  # seconds for one seed
-ROUND_LIMIT = 30  # and for each of its rounds of --heal
+ROUND_LIMIT = 30  # additional seconds for each round of --heal
 COUNTS = ("events", "events skipped", "changes of primary", "reported changes", "promotions by hand", "switchovers",
           "overrides", "refused promotion requests", "hints followed", "script calls", "rebuilt standbys",
           "acknowledged writes", "lost writes", "rolled back writes", "unknown writes", "reads", "reads from standbys",

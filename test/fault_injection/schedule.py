@@ -57,7 +57,7 @@ class Event:
     target: str = ""
     seconds: float = 0
     option: str = ""
-    is_single: bool = False  # It is the only failure of its round, and lasts until writes resume.
+    is_single: bool = False  # The event is the only failure of its round, and lasts until writes resume.
     handicap: str = ""  # During a single failure, a "report" or a "delay" holds up replay on the last standby.
 
     def __str__(self):
@@ -187,7 +187,7 @@ class _Rounds:
                            Event(at, "batch", "", 4)))
 
     def _stray_promotion(self, at: float, target: str) -> Event:
-        """Not with restore_command: every standby would follow the stray timeline, even after a new base backup."""
+        """With restore_command, returns an outage: standbys would follow the stray timeline even after a rebuild."""
         return self._outage(at, target) if self._layout.archive == "restore" else Event(at, "promote", target)
 
     def _everything_off(self, at: float, first: str = "") -> list[Event]:
@@ -298,7 +298,7 @@ class _Rounds:
                 self._outage(self._between(0.3, 3), "current primary")]
 
     def _permanent_loss(self) -> list[Event]:
-        """Starting everything does not end this outage, so it often takes a hint."""
+        """Restarting all servers does not end this outage, so the administrator often has to follow a hint."""
         at, best = self._between(1.5, 2.5), self._pick(("standby 1", self._standby()))
         events = [self._lag(0, each, at + 0.5) for each in self._standbys() if each != best]
         choices = [self._stray_promotion(0, best), Event(0, "disconnect", best, at + 0.5, "2 MB")]

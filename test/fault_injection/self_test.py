@@ -27,8 +27,8 @@ class Story:
         row = Row(number or self._step, node, now)
         for each in (node, *standbys):
             self.tables[each] |= {row}
-        told = (row, Snapshot(now, now, 0, node, self.tables[node])) if outcome == ACKNOWLEDGED else ()
-        self.history.writes.append(Write(row.id, outcome, *told))
+        result = (row, Snapshot(now, now, 0, node, self.tables[node])) if outcome == ACKNOWLEDGED else ()
+        self.history.writes.append(Write(row.id, outcome, *result))
         return self
 
     def write_directly(self, node: int, *standbys: int):

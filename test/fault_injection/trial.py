@@ -94,7 +94,7 @@ class Trial:
         self.findings = checker.check(self._history)
 
     def counts(self) -> Counter:
-        """How much happened, so that a run that proves nothing can be recognized."""
+        """Returns statistics of the run, which reveal a run that exercised too little."""
         history, writes = self._history, self._history.acknowledged()
         final = history.final_primary
         return Counter(f"{each.outcome} writes" for each in history.writes) + self._administrator.counts + Counter({

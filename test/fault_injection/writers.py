@@ -24,7 +24,7 @@ PAUSE = 0.3  # seconds between two writes, except around a fault
 class Writer:
     id: int
     acknowledged: list[int] = field(default_factory=list)
-    unknown: list[int] = field(default_factory=list)  # These failed with another error.
+    unknown: list[int] = field(default_factory=list)  # writes that failed with an error other than 40001
     retries: int = 0
     errors: list[Finding] = field(default_factory=list)
 
@@ -78,7 +78,7 @@ class Writer:
         return True
 
     def check(self, numbers: list[int], counter: int) -> list[tuple[str, str]]:
-        """Compares its record with its rows on one server. Returns the kind and the text of each finding."""
+        """Compares the writer's record with its rows on one server. Returns the kind and text of each finding."""
         found = []
         if self.kind != "UPDATE":
             if lost := set(self.acknowledged) - set(numbers):

@@ -6,7 +6,7 @@ import time
 import harness
 from relay import Relay
 from scenario import Operated, cut, point, prepared, row_count
-from test_moved_transactions import after
+from test_moved_transactions import client_after
 from test_resolve_commits import run
 from wire import FLUSH, SYNC, Wire, ask, cancel_request, message, query
 
@@ -49,8 +49,8 @@ def without_standby(cluster: harness.Cluster, **settings):
             cluster.primary.wait_for_backends(WAITING, 0)
 
 
-def waiting(cluster: harness.Cluster, gate: Operated, forms: list[list]) -> list[Wire]:
-    clients = [after(gate, *form[:-1]).send(form[-1]) for form in forms]
+def start_waiting_commits(cluster: harness.Cluster, gate: Operated, forms: list[list]) -> list[Wire]:
+    clients = [client_after(gate, *form[:-1]).send(form[-1]) for form in forms]
     cluster.primary.wait_for_backends(WAITING, len(forms))
     return clients
 
@@ -79,7 +79,7 @@ def test_a_cancel_request_gives_08007(cluster):
     for settings in ({}, {"pool_mode": "transaction"}, {"resolve_commits": "on"}):
         with without_standby(cluster, **settings) as gate:
             before = row_count(cluster.primary)
-            clients = waiting(cluster, gate, FORMS + [[QUIET, *form] for form in FORMS])
+            clients = start_waiting_commits(cluster, gate, FORMS + [[QUIET, *form] for form in FORMS])
             cancel(gate, clients)
             for client in clients:
                 expect_unknown(client)
@@ -87,38 +87,38 @@ def test_a_cancel_request_gives_08007(cluster):
             assert cluster.primary.count_backends(WAITING) == 0
 
 
-def test_two_phase_commit(cluster):
+def test_a_canceled_two_phase_commit_gives_08007(cluster):
     with without_standby(cluster) as gate:
         for form in (["BEGIN", INSERT, query("PREPARE TRANSACTION 'p'")], [ask("COMMIT PREPARED 'p'")]):
-            clients = waiting(cluster, gate, [form])
+            clients = start_waiting_commits(cluster, gate, [form])
             cancel(gate, clients)
             expect_unknown(*clients)
 
 
-def test_the_session_ends_if_the_request_has_gone_on(cluster):
+def test_the_session_ends_if_the_request_continued_after_the_canceled_commit(cluster):
     forms = [["BEGIN", INSERT, last] for last in (
         query("COMMIT; SELECT 1"), query("COMMIT; BEGIN"), query("COMMIT; COPY t FROM STDIN"),
         query("COMMIT; SELECT repeat('x', 3000000)"), run("COMMIT", "SELECT 1") + SYNC, run("COMMIT") + FLUSH)]
     with without_standby(cluster) as gate:
-        clients = waiting(cluster, gate, forms + [[QUIET, *form] for form in forms])
+        clients = start_waiting_commits(cluster, gate, forms + [[QUIET, *form] for form in forms])
         cancel(gate, clients)
         for client in clients:
             expect_unknown(client, "FATAL")
 
 
-def test_a_cancel_that_bypasses_pgtorii_in_any_language(cluster):
-    with Translating(target=cluster.primary.port) as line, without_standby(cluster, backend_port0=line.port) as gate:
-        clients = waiting(cluster, gate, FORMS[:2] + [[QUIET, *form] for form in FORMS[:2]])
+def test_a_cancel_that_bypasses_pgtorii_is_detected_in_any_language(cluster):
+    with Translating(target=cluster.primary.port) as relay, without_standby(cluster, backend_port0=relay.port) as gate:
+        clients = start_waiting_commits(cluster, gate, FORMS[:2] + [[QUIET, *form] for form in FORMS[:2]])
         time.sleep(0.2)  # without the warning, only a slow commit is checked
         signal_waiting(cluster)
         for client in clients:
             expect_unknown(client)
 
 
-def test_a_terminated_wait_and_a_canceled_barrier(cluster):
+def test_a_terminated_wait_and_a_canceled_barrier_give_08007(cluster):
     for resolves in ("off", "on"):
         with without_standby(cluster, resolve_commits=resolves) as gate:
-            clients = waiting(cluster, gate, [[query(INSERT)], [QUIET, ask(INSERT)]])
+            clients = start_waiting_commits(cluster, gate, [[query(INSERT)], [QUIET, ask(INSERT)]])
             signal_waiting(cluster, "pg_terminate_backend")
             if resolves == "on":
                 cluster.primary.wait_for_backends(f"{WAITING} AND query LIKE 'BEGIN; SET LOCAL%'", 2)
@@ -129,7 +129,7 @@ def test_a_terminated_wait_and_a_canceled_barrier(cluster):
 
 def test_a_confirmed_barrier_gives_success(cluster):
     with without_standby(cluster) as gate:
-        plain, chained = waiting(cluster, gate, [[QUIET, *FORMS[0]], [QUIET, *FORMS[-1]]])
+        plain, chained = start_waiting_commits(cluster, gate, [[QUIET, *FORMS[0]], [QUIET, *FORMS[-1]]])
         time.sleep(0.2)
         signal_waiting(cluster)
         cluster.primary.wait_for_backends(f"{WAITING} AND query LIKE '%pg_logical_emit_message%'", 2)

@@ -12,7 +12,7 @@ POSITION = "SELECT (pg_current_wal_lsn() - '0/0')::bigint"
 
 
 def configure(gate, *servers: harness.Server, hostname: str = "127.0.0.1") -> None:
-    """Writes these as the backends, in this order."""
+    """Writes these servers to pgpool.conf as the backends, in this order."""
     for node, (_, server) in enumerate(itertools.zip_longest(gate.cluster.servers, servers)):
         values = (hostname, server.port, server.name, 1) if server else (None,) * 4
         names = (f"backend_{name}{node}" for name in ("hostname", "port", "application_name", "weight"))
@@ -20,7 +20,7 @@ def configure(gate, *servers: harness.Server, hostname: str = "127.0.0.1") -> No
 
 
 def until_recorded(gate, position: int) -> None:
-    """Waits until pgtorii_ha says that a standby has replayed this far."""
+    """Waits until pgtorii_ha records that a standby has replayed up to this LSN."""
     def replicated() -> int:
         return int([0, *re.findall(r'"replicated":(\d+)', (gate.directory / "pgtorii_ha").read_text())][-1])
     gate.until(lambda: replicated() >= position, "the position is recorded")
@@ -54,7 +54,7 @@ def test_the_synchronous_standby_is_known_after_the_backends_are_reordered():
 
 
 def test_the_former_primary_does_not_take_over_after_a_backend_is_removed():
-    """First a standby, so that the primary gets another id; then the primary itself."""
+    """One case removes a standby, so that the primary gets another ID. The other removes the primary itself."""
     for kept, reason in (((0, 2), "former primary"), ((0, 1), "may have been replaced")):
         with scenario(failover_startup_grace=0) as (servers, gate):
             servers[1].stop()
@@ -94,7 +94,7 @@ def test_a_watchdog_detaches_no_other_server_in_place_of_one_that_is_removed():
 
 
 def test_a_standby_that_was_promoted_for_a_drill_is_no_candidate():
-    """Its timeline has the same number as that of the next primary."""
+    """The standby's timeline has the same number as that of the next primary."""
     with scenario(3, synchronous="ANY 1 (*)", failover_synchronous_guard="off") as (servers, gate):
         drilled = servers[3]
         drilled.stop()
@@ -172,12 +172,12 @@ def test_a_standby_that_refuses_the_probe_gets_no_reads():
         gate.until(lambda: gate.read_ports() == {servers[1].port}, "the standby gets reads")
         servers[1].write_hba("host all monitor 127.0.0.1/32 reject")
         gate.log.wait_for("replication check failed", alive=gate.process)
-        gate.until(lambda: gate.read_ports() == {servers[0].port}, "the primary gets them")
+        gate.until(lambda: gate.read_ports() == {servers[0].port}, "the primary gets the reads")
         gate.restart()
         gate.until_primary(0)
         assert gate.read_ports() == {servers[0].port}
         servers[1].write_hba("host all monitor 127.0.0.1/32 trust")
-        gate.until(lambda: gate.read_ports() == {servers[1].port}, "the standby gets them again")
+        gate.until(lambda: gate.read_ports() == {servers[1].port}, "the standby gets reads again")
 
 
 def test_any_standby_may_be_synchronous_while_the_primary_refuses_the_probe():

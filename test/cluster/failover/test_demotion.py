@@ -43,10 +43,10 @@ def test_two_synchronous_nodes_switch_there_and_back_under_load():
         done, written = threading.Event(), []
 
         def write():
-            with gate.session() as own:
+            with gate.session() as conn:
                 while not done.wait(0.01):
-                    written.append(own.run("INSERT INTO t VALUES (2)"))
-                    own.run("SELECT count(*) FROM t")
+                    written.append(conn.run("INSERT INTO t VALUES (2)"))
+                    conn.run("SELECT count(*) FROM t")
 
         def switch():
             try:
@@ -66,7 +66,7 @@ def test_two_synchronous_nodes_switch_there_and_back_under_load():
         gate.until_primary(1)
 
 
-def test_a_standby_that_was_down_does_not_stay_behind_the_demoted_primary():
+def test_a_standby_that_was_down_follows_the_new_primary_after_a_demotion():
     with restartable(synchronous_mode="strict") as (servers, gate, _):
         servers[2].stop()
         gate.until_down(2)
@@ -80,7 +80,7 @@ def test_a_standby_that_was_down_does_not_stay_behind_the_demoted_primary():
         assert "diverged" not in gate.log.since()
 
 
-def test_without_copies_slots_are_created_and_dropped_and_failover_still_works():
+def test_without_synchronize_slots_a_switchover_creates_and_drops_slots():
     with restartable(synchronous="ANY 1 (*)", synchronize_slots="off") as (servers, gate, restarts):
         for standby in servers[1:]:
             give_slot(standby, servers[0])

@@ -1,11 +1,11 @@
-"""Only a decision changes the primary: servers that are promoted by mistake, come back, or are made again."""
+"""A server that is promoted by mistake, returns or is reinitialized does not become the primary by itself."""
 
 import signal
 
 import harness
 from scenario import PROMOTES, cut, is_standby, point, row_count, scenario
 
-PATIENT = {"health_check_max_retries": 20, "failover_on_backend_error": "off"}
+MANY_RETRIES = {"health_check_max_retries": 20, "failover_on_backend_error": "off"}
 
 
 def make_false_primary(servers, gate) -> None:
@@ -14,8 +14,8 @@ def make_false_primary(servers, gate) -> None:
     gate.write(20)
 
 
-def make_again(server: harness.Server) -> None:
-    """Starts it with an empty data directory."""
+def reinitialize(server: harness.Server) -> None:
+    """Restarts the server with a newly initialized data directory."""
     settings = (server.directory / "postgresql.conf").read_text()
     server.stop()
     harness.shutil.rmtree(server.directory)
@@ -35,7 +35,7 @@ def test_a_false_primary_does_not_win_while_the_primary_is_full():
 
 
 def test_a_false_primary_does_not_win_at_any_restart():
-    for settings in ({}, {**PATIENT, "detach_false_primary": "on"}, {"cluster_manager": "none"}):
+    for settings in ({}, {**MANY_RETRIES, "detach_false_primary": "on"}, {"cluster_manager": "none"}):
         with scenario(auto_promote="off", **settings) as (servers, gate):
             make_false_primary(servers, gate)
             servers[0].stop()
@@ -109,7 +109,7 @@ def test_a_former_primary_that_is_up_first_gets_no_write():
         assert gate.write() == servers[1].port and servers[0].port not in gate.read_ports()
 
 
-def test_a_failover_while_pgtorii_was_not_running():
+def test_a_failover_while_pgtorii_was_down_is_adopted_when_the_old_primary_stops():
     with scenario(auto_promote="off") as (servers, gate):
         gate.stop()
         servers[0].stop()
@@ -123,18 +123,18 @@ def test_a_failover_while_pgtorii_was_not_running():
 
 
 def test_a_primary_that_comes_back_empty_is_replaced():
-    with scenario(**PATIENT) as (servers, gate):
-        make_again(servers[0])
+    with scenario(**MANY_RETRIES) as (servers, gate):
+        reinitialize(servers[0])
         gate.until_primary(1)
         gate.restart("empty")
         assert gate.write() == servers[1].port
 
 
-def test_a_cluster_that_was_made_again_needs_the_option_d_while_a_server_is_down():
+def test_a_reinitialized_cluster_needs_the_option_d_while_a_server_is_down():
     with scenario() as (servers, gate):
         gate.stop()
         servers[2].stop()
-        make_again(servers[0])
+        reinitialize(servers[0])
         servers[1].rejoin(servers[0])
         gate.restart()
         gate.until_blocked("another cluster")
@@ -143,8 +143,8 @@ def test_a_cluster_that_was_made_again_needs_the_option_d_while_a_server_is_down
         gate.until(lambda: gate.read_ports() == {servers[1].port}, "the standby gets reads")
 
 
-def test_retries_take_their_time():
-    """Counted in probes of the standby, which come once a second."""
+def test_no_failover_starts_during_health_check_retries():
+    """Time is measured in probes of the standby, which run once a second."""
     for on_error in ("off", "on"):
         with scenario(1, health_check_max_retries=10, health_check_retry_delay=5,
                       failover_on_backend_error=on_error) as (servers, gate):
@@ -166,10 +166,10 @@ def test_a_primary_that_is_slow_to_shut_down_is_replaced():
             assert ("node 0 (127.0.0.1:%d) is down" % servers[0].port in gate.log.since()) == (on_shutdown == "on")
 
 
-def test_a_session_that_is_told_of_a_shutdown_starts_the_failover():
-    settings = {**PATIENT, "health_check_max_retries": 1000, "failover_on_backend_shutdown": "on"}
-    with scenario(1, **settings) as (servers, gate), gate.session() as own:
-        pid = own.one("INSERT INTO t VALUES (1) RETURNING pg_backend_pid()")
+def test_a_shutdown_error_in_a_session_starts_the_failover():
+    settings = {**MANY_RETRIES, "health_check_max_retries": 1000, "failover_on_backend_shutdown": "on"}
+    with scenario(1, **settings) as (servers, gate), gate.session() as conn:
+        pid = conn.one("INSERT INTO t VALUES (1) RETURNING pg_backend_pid()")
         servers[0].run(f"SELECT pg_terminate_backend({pid})")
         gate.until_probed(servers[0])
         with gate.session() as other:

@@ -17,6 +17,6 @@ def test_a_process_is_killed_while_it_starts_another():
     log = harness.make_directory() / "log"
     for _ in range(10):
         process = harness.start_process([sys.executable, "-c", SPAWNING], log, as_owner=False)
-        harness.wait_until(lambda pid=process.pid: harness.descendants_of(pid), "it has a child")
+        harness.wait_until(lambda pid=process.pid: harness.descendants_of(pid), "the process has a child")
         harness.kill_tree(process)
         assert process.returncode == -9

@@ -15,7 +15,7 @@ HBA = f"local all all trust\nhost all all {ADDRESS}/32 trust\n"
 
 
 def start_instance(team: Team, port: int, rest_port: int, ports: list[int]) -> Gate:
-    """Like a new pod, it has no state from its predecessor."""
+    """Starts an instance that, like a new pod, has no state from its predecessor."""
     no_backends = {f"backend_{name}{node}": None for node in range(len(team.servers))
                    for name in ("hostname", "port", "weight", "application_name")}
     return Gate(team, files={**ACCESS["files"], "pool_hba.conf": HBA}, enable_pool_hba="on", **no_backends,
@@ -29,8 +29,8 @@ def start_instance(team: Team, port: int, rest_port: int, ports: list[int]) -> G
 
 def wait_for_members(team: Team, gates: list[Gate]) -> None:
     def ports_of(gate: Gate) -> set[int]:
-        with gate.session(host=str(gate.directory)) as own:
-            return {int(each["port"]) for each in gate.nodes(own) if each["status"] != "unused"}
+        with gate.session(host=str(gate.directory)) as conn:
+            return {int(each["port"]) for each in gate.nodes(conn) if each["status"] != "unused"}
     wanted = {each.port for each in team.servers}
     harness.wait_until(lambda: all(ports_of(each) == wanted for each in gates), "all instances know the members", 60)
 
@@ -41,8 +41,8 @@ def synchronous_standby(team: Team) -> Member | None:
 
 
 def assert_address_is_checked(balancer: HAProxy) -> None:
-    with wire.Wire(balancer.port, source="127.0.2.2") as stranger:
-        error = stranger.prove("", user="postgres", database="postgres").error
+    with wire.Wire(balancer.port, source="127.0.2.2") as client:
+        error = client.prove("", user="postgres", database="postgres").error
     assert "127.0.2.2" in error["M"] + error.get("D", ""), error
 
 
@@ -52,8 +52,8 @@ def test_standbys_the_primary_and_the_instances_change_under_load():
         leaving = team.add("three")
         harness.wait_until(lambda: synchronous_standby(team), "there is a synchronous standby")
         leader = team.servers[team.leader()]
-        with leader.session() as own:
-            own.run(SCHEMA)
+        with leader.session() as conn:
+            conn.run(SCHEMA)
         gates = [stack.enter_context(start_instance(team, port, harness.hold_port(), ports)) for port in ports]
         balancer = stack.enter_context(HAProxy(gates))
         with BalancedLoad(balancer.port) as load:
@@ -87,15 +87,15 @@ def test_standbys_the_primary_and_the_instances_change_under_load():
             load.wait_for_reads(standby.port)
 
             # The readers must notice what a weaker setting misses.
-            with standby.session() as own:
-                own.run("SELECT pg_wal_replay_pause()")
+            with standby.session() as conn:
+                conn.run("SELECT pg_wal_replay_pause()")
             assert load.take_failures() == set()
             print(f"{load.reads.total()} reads, {sum(each.completed for each in load.writers)} writes, "
                   f"{load.canceler.completed} cancels")
             for each in gates:
                 each.reload(causal_reads="global")
-            with standby.session() as own:
-                own.run("SELECT pg_wal_replay_resume()")
+            with standby.session() as conn:
+                conn.run("SELECT pg_wal_replay_resume()")
             harness.wait_until(lambda: load.stale_reads, "a read is stale")
-        with team.session(team.leader()) as own:
-            assert load.lost_writes(own) == set()
+        with team.session(team.leader()) as conn:
+            assert load.lost_writes(conn) == set()

@@ -1,4 +1,4 @@
-"""What a client is told when the primary is lost under it, message for message; and that a switchover loses nothing."""
+"""The exact messages that a client receives when the primary fails, and switchovers that lose no write."""
 
 import contextlib
 import functools
@@ -14,7 +14,7 @@ from wire import FLUSH, SYNC, bind, close_statement, describe_statement, execute
 
 SCHEMA = "CREATE TABLE t (i int); CREATE TABLE g AS SELECT i FROM generate_series(1, 3000) i"
 WRITTEN = ("BEGIN", "INSERT INTO t VALUES (0)")
-CROWDED = {"files": {"pcp.conf": pcp.CONF}, "pool_mode": "transaction", "num_init_children": 2, "max_pool": 1}
+SMALL_POOL = {"files": {"pcp.conf": pcp.CONF}, "pool_mode": "transaction", "num_init_children": 2, "max_pool": 1}
 COMMITS_IN_THE_MIDDLE = ("CREATE PROCEDURE p(int) LANGUAGE plpgsql AS "
                          "'BEGIN INSERT INTO t VALUES ($1); COMMIT; PERFORM pg_sleep(0.3); END'")
 
@@ -31,59 +31,59 @@ def servers(schema: str = "", **settings):
             yield cluster, gate
 
 
-def client(gate: Gate, *before):
-    own = gate.wire()
+def connect(gate: Gate, *before):
+    client = gate.wire()
     for each in before:
-        own.ask(each if isinstance(each, bytes) else query(each))
-    return own
+        client.ask(each if isinstance(each, bytes) else query(each))
+    return client
 
 
-def lose(cluster: harness.Cluster, gate: Gate, how: signal.Signals = signal.SIGKILL) -> None:
+def fail_primary(cluster: harness.Cluster, gate: Gate, how: signal.Signals = signal.SIGKILL) -> None:
     cluster.primary.stop(how)
     gate.log.wait_for("set new primary node: 1", alive=gate.process)
 
 
 @contextlib.contextmanager
-def lost(*before, **settings):
-    """A client whose primary has died while it was idle behind these statements."""
+def after_failover(*before, **settings):
+    """Yields a client that ran these statements and was idle when the primary failed."""
     with servers(**settings) as (cluster, gate):
-        own = client(gate, *before)
-        lose(cluster, gate)
-        yield own
+        client = connect(gate, *before)
+        fail_primary(cluster, gate)
+        yield client
 
 
 def rows(server: harness.Server) -> list[int]:
-    with server.session() as own:
-        return sorted(i for i, in own.rows("SELECT i FROM t"))
+    with server.session() as client:
+        return sorted(i for i, in client.rows("SELECT i FROM t"))
 
 
-def told(answer) -> tuple:
+def summary(answer) -> tuple:
     return answer.kinds, (answer.error or {}).get("C"), answer.tags, answer.status
 
 
-def test_a_switchover_loses_no_write_that_waited_for_its_turn():
+def test_a_switchover_loses_no_write_that_waited_for_a_pool_slot():
     for _ in range(2):
-        with servers(**CROWDED) as (cluster, gate):
-            over, numbers, confirmed = threading.Event(), itertools.count(1), []
+        with servers(**SMALL_POOL) as (cluster, gate):
+            stop, numbers, confirmed = threading.Event(), itertools.count(1), []
 
-            def read(own, over=over):
-                while not over.is_set():
-                    own.query("SELECT count(*) FROM g a, g b WHERE a.i <= 1500 AND b.i <= 1500")
+            def read(client, stop=stop):
+                while not stop.is_set():
+                    client.query("SELECT count(*) FROM g a, g b WHERE a.i <= 1500 AND b.i <= 1500")
 
-            def write(own, over=over, numbers=numbers, confirmed=confirmed):
-                while not over.is_set():
+            def write(client, stop=stop, numbers=numbers, confirmed=confirmed):
+                while not stop.is_set():
                     number = next(numbers)
-                    if own.query(f"INSERT INTO t VALUES ({number})").error is None:
+                    if client.query(f"INSERT INTO t VALUES ({number})").error is None:
                         confirmed.append(number)
 
-            def switch(over=over, confirmed=confirmed, gate=gate):
+            def switch(stop=stop, confirmed=confirmed, gate=gate):
                 try:
-                    harness.wait_until(lambda: len(confirmed) >= 18, "the writers are at work")
+                    harness.wait_until(lambda: len(confirmed) >= 18, "the writers have started")
                     assert promote(gate, 1)[0] == "d"
                     before = len(confirmed)
-                    harness.wait_until(lambda: len(confirmed) >= before + 12, "the writers go on")
+                    harness.wait_until(lambda: len(confirmed) >= before + 12, "the writers continue")
                 finally:
-                    over.set()
+                    stop.set()
 
             clients = [functools.partial(each, gate.wire()) for each in [read] * 6 + [write] * 6]
             harness.run_in_parallel(switch, *clients)
@@ -92,9 +92,9 @@ def test_a_switchover_loses_no_write_that_waited_for_its_turn():
 
 
 def test_a_switchover_runs_nothing_twice():
-    with servers(COMMITS_IN_THE_MIDDLE, fence_command="sleep 2", **CROWDED) as (cluster, gate):
-        readers = [client(gate, "SELECT 1 FROM g LIMIT 1") for _ in range(2)]
-        writers = [client(gate) for _ in range(16)]
+    with servers(COMMITS_IN_THE_MIDDLE, fence_command="sleep 2", **SMALL_POOL) as (cluster, gate):
+        readers = [connect(gate, "SELECT 1 FROM g LIMIT 1") for _ in range(2)]
+        writers = [connect(gate) for _ in range(16)]
         for each in readers:
             each.send(query("SELECT count(*) FROM g a, g b, (VALUES (1), (2), (3)) c"))
             harness.wait_until_read(each.socket)
@@ -108,143 +108,143 @@ def test_a_switchover_runs_nothing_twice():
 
 def test_a_transaction_that_begins_with_its_first_statement_is_lost_as_a_whole():
     with servers() as (cluster, gate):
-        own = client(gate, "DELETE FROM t")
-        own.send(run("BEGIN") + run("INSERT INTO t VALUES (1)") + run("SELECT pg_sleep(30)") + SYNC,
-                 run("INSERT INTO t VALUES (2)") + SYNC, run("ROLLBACK") + SYNC)
+        client = connect(gate, "DELETE FROM t")
+        client.send(run("BEGIN") + run("INSERT INTO t VALUES (1)") + run("SELECT pg_sleep(30)") + SYNC,
+                    run("INSERT INTO t VALUES (2)") + SYNC, run("ROLLBACK") + SYNC)
         cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
-        lose(cluster, gate, signal.SIGINT)
-        answers = [own.answer() for _ in range(3)]
+        fail_primary(cluster, gate, signal.SIGINT)
+        answers = [client.answer() for _ in range(3)]
         assert [(answer.error or {}).get("C") for answer in answers] == ["40001", "25P02", None]
         assert [answer.status for answer in answers] == ["E", "E", "I"]
         assert rows(cluster.servers[1]) == []
 
 
-def test_pgjdbc_closes_a_statement_and_sends_a_query_behind_it():
-    with lost("BEGIN", parse("SELECT 1", "s") + SYNC) as own:
-        assert told(own.ask(close_statement("s"), query("ROLLBACK"))) == ("3CZ", None, ["ROLLBACK"], "I")
-    with lost(*WRITTEN, parse("SELECT 1", "s") + SYNC) as own:
-        assert own.ask(close_statement("s"), query("COMMIT")).error["C"] == "40001"
+def test_a_lost_transaction_accepts_close_followed_by_query_as_pgjdbc_sends_them():
+    with after_failover("BEGIN", parse("SELECT 1", "s") + SYNC) as client:
+        assert summary(client.ask(close_statement("s"), query("ROLLBACK"))) == ("3CZ", None, ["ROLLBACK"], "I")
+    with after_failover(*WRITTEN, parse("SELECT 1", "s") + SYNC) as client:
+        assert client.ask(close_statement("s"), query("COMMIT")).error["C"] == "40001"
 
 
 def test_a_failed_transaction_is_answered_as_by_the_server():
-    with lost(*WRITTEN) as own:
-        assert own.query("SELECT 1").error["C"] == "40001"
-        got = own.ask(parse("ROLLBACK") + describe_statement() + FLUSH, bind() + execute() + SYNC)
-        assert told(got) == ("1tn2CZ", None, ["ROLLBACK"], "I")
-    with lost(*WRITTEN) as own:
-        assert own.query("ROLLBACK AND CHAIN").status == "T"
-    with lost(*WRITTEN) as own:
-        own.query("SELECT 1")
-        assert told(own.query("ROLLBACK; SELECT 1")) == ("CTDCZ", None, ["ROLLBACK", "SELECT 1"], "I")
-    with lost(*WRITTEN) as own:
-        own.ask(parse("SELECT 1") + function_call(1396, "-5") + SYNC)
-        assert own.query("ROLLBACK").tags == ["ROLLBACK"], "one ReadyForQuery too many"
+    with after_failover(*WRITTEN) as client:
+        assert client.query("SELECT 1").error["C"] == "40001"
+        got = client.ask(parse("ROLLBACK") + describe_statement() + FLUSH, bind() + execute() + SYNC)
+        assert summary(got) == ("1tn2CZ", None, ["ROLLBACK"], "I")
+    with after_failover(*WRITTEN) as client:
+        assert client.query("ROLLBACK AND CHAIN").status == "T"
+    with after_failover(*WRITTEN) as client:
+        client.query("SELECT 1")
+        assert summary(client.query("ROLLBACK; SELECT 1")) == ("CTDCZ", None, ["ROLLBACK", "SELECT 1"], "I")
+    with after_failover(*WRITTEN) as client:
+        client.ask(parse("SELECT 1") + function_call(1396, "-5") + SYNC)
+        assert client.query("ROLLBACK").tags == ["ROLLBACK"], "one ReadyForQuery too many"
 
 
-def test_a_statement_that_was_closed_in_it_is_closed():
-    with lost("BEGIN", parse("SELECT 1", "s") + SYNC) as own:
-        own.query("SELECT 1")
-        assert own.ask(close_statement("s") + SYNC).kinds == "3Z"
-        own.query("ROLLBACK")
-        assert own.ask(parse("SELECT 42", "s") + SYNC).error is None
+def test_a_prepared_statement_can_be_closed_in_a_lost_transaction():
+    with after_failover("BEGIN", parse("SELECT 1", "s") + SYNC) as client:
+        client.query("SELECT 1")
+        assert client.ask(close_statement("s") + SYNC).kinds == "3Z"
+        client.query("ROLLBACK")
+        assert client.ask(parse("SELECT 42", "s") + SYNC).error is None
 
 
-def test_a_transaction_that_had_failed_before():
-    with lost("BEGIN", "SELECT 1/0") as own:
-        assert own.ask(SYNC).status == "E"
-        assert told(own.query("COMMIT")) == ("CZ", None, ["ROLLBACK"], "I")
+def test_a_transaction_that_failed_before_the_failover_stays_aborted():
+    with after_failover("BEGIN", "SELECT 1/0") as client:
+        assert client.ask(SYNC).status == "E"
+        assert summary(client.query("COMMIT")) == ("CZ", None, ["ROLLBACK"], "I")
 
 
-def test_a_savepoint_went_with_its_server():
+def test_savepoints_are_lost_with_their_server():
     for fault in ((), ("SELECT 1/0",)):
-        with lost(*WRITTEN, "SAVEPOINT a", *fault) as own:
+        with after_failover(*WRITTEN, "SAVEPOINT a", *fault) as client:
             for _ in range(2):
-                assert told(own.query("ROLLBACK TO a")) == ("EZ", "40001", [], "E")
-            assert told(own.query("ROLLBACK AND CHAIN")) == ("CZ", None, ["ROLLBACK"], "T")
-            assert own.query("ROLLBACK TO a").error["C"] == "3B001", "another transaction, and nothing was lost in it"
+                assert summary(client.query("ROLLBACK TO a")) == ("EZ", "40001", [], "E")
+            assert summary(client.query("ROLLBACK AND CHAIN")) == ("CZ", None, ["ROLLBACK"], "T")
+            assert client.query("ROLLBACK TO a").error["C"] == "3B001", "the new transaction has lost nothing"
 
 
-def in_doubt(*before, flight: bytes) -> None:
+def check_in_doubt(*before, request: bytes) -> None:
     """The primary has committed and the standby has the WAL: only the answer is missing."""
     with servers() as (cluster, gate):
         cluster.primary.set("synchronous_commit", "local")
         cluster.primary.set("synchronous_standby_names", "standby1")
-        own = client(gate, "SET synchronous_commit = remote_apply", *before)
+        client = connect(gate, "SET synchronous_commit = remote_apply", *before)
         cluster.wait_for_replay()
         cluster.standbys[0].pause_replay()
-        own.send(flight)
+        client.send(request)
         cluster.primary.wait_for_backends("wait_event = 'SyncRep'")
         received = f"SELECT pg_last_wal_receive_lsn() >= '{cluster.primary.one('SELECT pg_current_wal_flush_lsn()')}'"
         harness.wait_until(lambda: cluster.standbys[0].one(received), "the standby has the commit")
-        lose(cluster, gate)
-        error = own.answer().error
+        fail_primary(cluster, gate)
+        error = client.answer().error
         assert rows(cluster.servers[1]) != [] and error["C"] == "08007", error
 
 
-def test_what_may_have_been_committed_is_never_called_rolled_back():
-    in_doubt(*WRITTEN, flight=query("ROLLBACK; INSERT INTO t VALUES (1)"))
-    in_doubt(*WRITTEN, flight=query("INSERT INTO t VALUES (1); COMMIT; /*" + "x" * 70000 + "*/"))
-    in_doubt("CREATE TEMP TABLE x (i int)", *WRITTEN, flight=query("COMMIT"))
+def test_a_possible_commit_is_never_reported_as_rolled_back():
+    check_in_doubt(*WRITTEN, request=query("ROLLBACK; INSERT INTO t VALUES (1)"))
+    check_in_doubt(*WRITTEN, request=query("INSERT INTO t VALUES (1); COMMIT; /*" + "x" * 70000 + "*/"))
+    check_in_doubt("CREATE TEMP TABLE x (i int)", *WRITTEN, request=query("COMMIT"))
 
 
-def test_a_reader_fails_when_the_primary_is_gone():
+def test_an_error_on_a_standby_aborts_the_transaction_while_the_primary_is_down():
     with servers() as (cluster, gate):
-        own = client(gate, "SELECT count(*) FROM g", "BEGIN", "SELECT count(*) FROM g")
+        client = connect(gate, "SELECT count(*) FROM g", "BEGIN", "SELECT count(*) FROM g")
         failing = "SELECT 1 / (count(*) - {}) FROM g a, g b WHERE a.i = 1"
-        own.query(failing.format(0))
+        client.query(failing.format(0))
         with harness.stalled(cluster.standbys[0].one("SELECT pid FROM pg_stat_activity WHERE query ~ '^SELECT 1 /'")):
-            harness.wait_until_read(own.send(query(failing.format(3000))).socket)
+            harness.wait_until_read(client.send(query(failing.format(3000))).socket)
             cluster.primary.stop(signal.SIGKILL)
-        answer = own.answer()
+        answer = client.answer()
         assert answer.kinds.endswith("EZ") and answer.status == "E", answer
 
 
 def test_a_result_ends_with_an_error_between_two_rows():
     with servers(weights=(1, 0)) as (cluster, gate):
-        own = client(gate)
-        own.send(query("SELECT a.i, repeat('x', 300) FROM g a, g b"))
-        own.answer(until="D")
+        client = connect(gate)
+        client.send(query("SELECT a.i, repeat('x', 300) FROM g a, g b"))
+        client.answer(until="D")
         cluster.primary.wait_for_backends("wait_event = 'ClientWrite'")
-        lose(cluster, gate)
-        assert own.answer().error["C"] == "08006"
-        assert own.query("SELECT count(*) FROM g").rows == [("3000",)]
+        fail_primary(cluster, gate)
+        assert client.answer().error["C"] == "08006"
+        assert client.query("SELECT count(*) FROM g").rows == [("3000",)]
 
 
 def test_a_read_is_run_again():
     with servers(weights=(1, 0)) as (cluster, gate):
-        own = client(gate, "SELECT count(*) FROM g a, g b WHERE a.i < 0")
-        # It takes hours on the first primary.
+        client = connect(gate, "SELECT count(*) FROM g a, g b WHERE a.i < 0")
+        # The query takes hours on the first primary.
         factor = f"CASE current_setting('port') WHEN '{cluster.primary.port}' THEN 100000 ELSE 1 END"
         read = f"SELECT count(*) FROM g a, g b, generate_series(1, {factor}) WHERE a.i + b.i > 0"
-        own.query(f"{read} LIMIT 0")
-        own.send(query(read))
+        client.query(f"{read} LIMIT 0")
+        client.send(query(read))
         cluster.primary.wait_for_backends("state = 'active' AND query LIKE '%b.i > 0'")
-        lose(cluster, gate, signal.SIGINT)
-        assert own.answer().rows == [("9000000",)]
+        fail_primary(cluster, gate, signal.SIGINT)
+        assert client.answer().rows == [("9000000",)]
 
 
-def test_what_code_behind_a_table_may_have_left_ends_no_session():
-    with lost(*WRITTEN, pool_mode="transaction") as own:
-        assert own.query("SELECT 1").error["C"] == "40001"
+def test_possible_session_state_from_a_write_does_not_end_the_session_at_a_failover():
+    with after_failover(*WRITTEN, pool_mode="transaction") as client:
+        assert client.query("SELECT 1").error["C"] == "40001"
 
 
-def test_a_rollback_under_way_is_one():
+def test_a_rollback_that_a_failover_interrupts_succeeds():
     with servers() as (cluster, gate):
-        own = client(gate, *WRITTEN)
+        client = connect(gate, *WRITTEN)
         cluster.primary.freeze()
-        own.send(query("ROLLBACK"))
-        harness.wait_until_read(own.socket)
-        lose(cluster, gate)
-        assert told(own.answer()) == ("CZ", None, ["ROLLBACK"], "I")
+        client.send(query("ROLLBACK"))
+        harness.wait_until_read(client.socket)
+        fail_primary(cluster, gate)
+        assert summary(client.answer()) == ("CZ", None, ["ROLLBACK"], "I")
 
 
-def test_nobody_hears_an_error_that_he_has_not_asked_for():
+def test_an_idle_client_gets_the_error_only_with_its_next_request():
     with servers() as (cluster, gate):
-        own = client(gate, "BEGIN")
-        own.send(run("INSERT INTO t VALUES (1)") + FLUSH).answer(until="C")
-        lose(cluster, gate)
-        own.socket.settimeout(1)
+        client = connect(gate, "BEGIN")
+        client.send(run("INSERT INTO t VALUES (1)") + FLUSH).answer(until="C")
+        fail_primary(cluster, gate)
+        client.socket.settimeout(1)
         with contextlib.suppress(TimeoutError):
-            raise AssertionError(f"told without having asked: {own.read()}")
-        own.socket.settimeout(harness.WAIT_LIMIT)
-        assert own.ask(run("INSERT INTO t VALUES (2)") + SYNC).error["C"] == "40001"
+            raise AssertionError(f"told without having asked: {client.read()}")
+        client.socket.settimeout(harness.WAIT_LIMIT)
+        assert client.ask(run("INSERT INTO t VALUES (2)") + SYNC).error["C"] == "40001"

@@ -72,7 +72,7 @@ def test_a_synchronous_standby_that_waits_to_be_attached_is_promoted():
         assert gate.until(gate.primary, "a standby is the primary") == 1
 
 
-def test_a_synchronous_standby_that_is_no_backend_counts():
+def test_a_synchronous_standby_that_is_not_a_backend_blocks_the_failover():
     for names in ("ANY 1 (standby1, standby2)", "ANY 1 (*)"):
         with prepared(harness.Cluster(2), names) as cluster:
             unknown = {f"backend_{name}2": None for name in ("hostname", "port", "weight", "application_name")}
@@ -95,7 +95,7 @@ def test_a_synchronous_standby_that_is_no_backend_is_reported_in_advance():
             assert gate.log.since().count(warning) == 1
 
 
-def test_a_potential_standby_counts_and_an_administrator_can_override():
+def test_a_failed_potential_standby_blocks_the_failover_until_an_override():
     with scenario(synchronous="standby1, standby2", sr_check_period=100) as (servers, gate):
         cut(servers[1])
         gate.write()
@@ -109,7 +109,7 @@ def test_a_potential_standby_counts_and_an_administrator_can_override():
         assert gate.primary() == 1
 
 
-def test_a_standby_that_has_long_been_down_counts_but_holds_back_no_script():
+def test_a_standby_that_has_long_been_down_blocks_auto_promote_but_no_script():
     nameless = {f"backend_application_name{node}": None for node in range(3)}
     for settings in ({}, {**nameless, "sr_check_user": "plain", "auto_promote": "off", "failover_command": PROMOTES}):
         with scenario(synchronous="ANY 1 (*)", **settings) as (servers, gate):
@@ -207,7 +207,7 @@ def test_commits_that_wait_after_a_failover_are_reported():
 
 
 def test_a_primary_that_is_restored_from_a_backup_does_not_outrank_its_standbys():
-    """From a snapshot on the same timeline, and by archive recovery on a new one."""
+    """The primary is restored from a snapshot on the same timeline, or by archive recovery on a new one."""
     for recovers, promotes in ((False, "off"), (True, "off"), (False, "on"), (True, "on")):
         with scenario(1, auto_promote=promotes) as (servers, gate):
             primary, backup = servers[0], gate.cluster.directory / "backup"
@@ -312,7 +312,7 @@ def test_a_slow_restore_command_hides_no_wal():
     check_that_a_slow_restore_command_hides_no_wal()
 
 
-def test_replay_that_stands_still_hides_no_wal_from_a_user_without_rights():
+def test_stalled_replay_hides_no_wal_from_an_unprivileged_user():
     check_that_a_slow_restore_command_hides_no_wal(sr_check_user="plain", auto_promote="off", failover_command=PROMOTES)
 
 
@@ -329,7 +329,7 @@ def test_a_restarted_standby_without_primary_conninfo_blocks_no_failover():
         assert "No synchronous commit is lost" in gate.log.since()
 
 
-def test_commits_that_do_not_wait_are_not_called_safe():
+def test_synchronous_commit_local_is_reported_as_asynchronous():
     with scenario(1, synchronous="*") as (servers, gate):
         servers[0].set("synchronous_commit", "local")
         gate.until_probed(servers[0], 2)

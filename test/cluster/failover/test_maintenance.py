@@ -22,12 +22,12 @@ def test_a_pause_is_shown_survives_restarts_and_leaves_promotion_to_the_administ
         metrics = Web(gate).get("/metrics").text
         assert "\npgtorii_failover_paused 1\n" in metrics and "\npgtorii_failover_in_progress 0\n" in metrics
         assert is_paused(gate) and "automatic failover is paused" in check(gate)
-        with gate.session() as own:
-            assert "pcp_resume_failover" in str(own.rows("SHOW POOL_FAILOVERS"))
+        with gate.session() as conn:
+            assert "pcp_resume_failover" in str(conn.rows("SHOW POOL_FAILOVERS"))
             servers[0].stop()
             gate.until_blocked("paused")
             servers[0].start()
-            assert own.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") == servers[0].port
+            assert conn.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") == servers[0].port
         servers[0].stop()
         gate.until_blocked("paused")
         assert gate.ask("J", 2)[0] == DONE[0]

@@ -1,4 +1,4 @@
-"""A READ COMMITTED transaction that has only read goes on at another server. Any other gets 40001."""
+"""A READ COMMITTED transaction that has only read continues on another server. Any other gets 40001."""
 
 import contextlib
 import itertools
@@ -10,10 +10,10 @@ from scenario import PORT, Operated, cut, kill, prepared, scenario
 from wire import SYNC, Wire, ask, bind, describe_statement, execute, parse, query
 
 READ = "SELECT count(*) FROM t"
-PATIENT = {"weights": (1, 0), "catalog_wait_timeout": "60s"}  # a read whose lookup is late cannot move
+WAIT_FOR_CATALOG = {"weights": (1, 0), "catalog_wait_timeout": "60s"}  # a read whose lookup is late cannot move
 
 
-def after(gate: Operated, *requests: str | bytes, **start_up) -> Wire:
+def client_after(gate: Operated, *requests: str | bytes, **start_up) -> Wire:
     client = gate.wire(**start_up)
     for request in requests:
         answer = client.ask(query(request) if isinstance(request, str) else request)
@@ -23,7 +23,7 @@ def after(gate: Operated, *requests: str | bytes, **start_up) -> Wire:
 
 @contextlib.contextmanager
 def lossless(**settings):
-    """Yields two servers and pgtorii. A failover loses no commit, and the next primary commits alone."""
+    """Yields two servers and pgtorii. A failover loses no commit, and the new primary needs no standby to commit."""
     with prepared(harness.Cluster(1)) as cluster:
         cluster.primary.set("synchronous_standby_names", "standby1")
         with Operated(cluster, **settings) as gate:
@@ -33,12 +33,12 @@ def lossless(**settings):
 
 def test_a_transaction_that_may_have_read_a_lost_commit_fails():
     for settings in ({}, {"pool_mode": "transaction"}, {"backend_clustering_mode": "raw", "waits": False}):
-        with scenario(1, **PATIENT, **settings) as (servers, gate):
+        with scenario(1, **WAIT_FOR_CATALOG, **settings) as (servers, gate):
             cut(servers[1])
             gate.write()
-            readers = [after(gate, *["BEGIN", "COMMIT"] * earlier, "BEGIN", form(READ))
+            readers = [client_after(gate, *["BEGIN", "COMMIT"] * earlier, "BEGIN", form(READ))
                        for earlier in (0, 3) for form in (query, ask)]
-            begun = after(gate, READ, "BEGIN", "SET LOCAL work_mem = '7MB'")
+            begun = client_after(gate, READ, "BEGIN", "SET LOCAL work_mem = '7MB'")
             kill(servers[0])
             gate.until_primary(1)
             for client in readers:
@@ -55,11 +55,13 @@ def test_an_idle_transaction_moves_with_its_settings_and_savepoints():
             servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); GRANT ALL ON t TO plain;
                 ALTER TABLE t ENABLE ROW LEVEL SECURITY;
                 CREATE POLICY own ON t USING (i = current_setting('app.i')::int)""")
-            tenant = after(gate, "BEGIN", "SET LOCAL ROLE plain", ask("SELECT set_config('app.i', $1, true)", "2"),
-                           parse("SELECT i FROM t", "own") + SYNC, READ)
-            writer = after(gate, *["BEGIN", "COMMIT"] * 3, "BEGIN", READ)
-            nested = after(gate, "BEGIN READ ONLY", "SAVEPOINT a", READ, 'SAVEPOINT "B"', "SAVEPOINT c", "RELEASE c")
-            ends = {end: after(gate, "BEGIN", "SET work_mem = '7MB'", READ) for end in ("COMMIT", "ROLLBACK")}
+            tenant = client_after(gate, "BEGIN", "SET LOCAL ROLE plain",
+                                  ask("SELECT set_config('app.i', $1, true)", "2"),
+                                  parse("SELECT i FROM t", "own") + SYNC, READ)
+            writer = client_after(gate, *["BEGIN", "COMMIT"] * 3, "BEGIN", READ)
+            nested = client_after(gate, "BEGIN READ ONLY", "SAVEPOINT a", READ, 'SAVEPOINT "B"',
+                                  "SAVEPOINT c", "RELEASE c")
+            ends = {end: client_after(gate, "BEGIN", "SET work_mem = '7MB'", READ) for end in ("COMMIT", "ROLLBACK")}
             servers[0].stop(how)
 
             assert tenant.ask(bind(statement="own") + execute() + SYNC).rows == [("2",)]
@@ -81,7 +83,7 @@ def test_a_read_under_way_is_run_again():
             if lost == 0:
                 requests |= {query("COMMIT"): "CZ", ask("SET LOCAL work_mem = '7MB'"): "12nCZ",
                              parse("DELETE FROM t", "later") + SYNC: "1Z"}
-            clients = [after(gate, "BEGIN", f"{PORT}, count(*) FROM t") for _ in requests]
+            clients = [client_after(gate, "BEGIN", f"{PORT}, count(*) FROM t") for _ in requests]
             servers[lost].freeze()
             for client, request in zip(clients, requests, strict=True):
                 client.send(request)
@@ -95,14 +97,14 @@ def test_a_read_under_way_is_run_again():
 
 
 def test_role_and_settings_survive_a_loss_at_any_step():
-    who = "SELECT current_user || current_setting('app.i'), count(*) FROM t"
-    steps = ["BEGIN", "SET LOCAL ROLE plain", "SELECT set_config('app.i', '7', true)", who, who, "COMMIT"]
+    identity = "SELECT current_user || current_setting('app.i'), count(*) FROM t"
+    steps = ["BEGIN", "SET LOCAL ROLE plain", "SELECT set_config('app.i', '7', true)", identity, identity, "COMMIT"]
     for mode, lost, weights in (("session", 0, (1, 0)), ("transaction", 0, (1, 0)), ("transaction", 0, (0, 1)),
                                 ("transaction", 1, (0, 1))):
         with lossless(weights=weights, pool_mode=mode, num_init_children=30) as (servers, gate):
             servers[0].cluster.run("GRANT ALL ON t TO plain")
             # After several transactions, BEGIN is deferred.
-            cases = [(after(gate, *map(form, steps * earlier + steps[:step])), form, steps[step:])
+            cases = [(client_after(gate, *map(form, steps * earlier + steps[:step])), form, steps[step:])
                      for step, form, earlier in itertools.product(range(5, -1, -1), (query, ask), (1, 5))]
             servers[lost].freeze()
             for client, form, rest in cases:
@@ -111,16 +113,16 @@ def test_role_and_settings_survive_a_loss_at_any_step():
             servers[lost].stop(signal.SIGKILL)
             for client, form, rest in cases:
                 for sql, answer in zip(rest, [client.answer(), *(client.ask(form(each)) for each in rest[1:])]):
-                    assert not answer.error and (sql != who or answer.rows == [("plain7", "0")]), (rest, answer)
+                    assert not answer.error and (sql != identity or answer.rows == [("plain7", "0")]), (rest, answer)
 
 
-def test_the_loss_of_the_primary_during_a_checkout():
+def test_statements_survive_the_loss_of_the_primary_during_a_checkout():
     other = "SELECT current_setting('app.other', true)"
     with lossless(weights=(1, 0), pool_mode="transaction") as (servers, gate):
-        prepared = after(gate, parse(READ, "s") + describe_statement("s") + SYNC, READ, other)
-        looking_up = after(gate, "BEGIN", READ)  # its next statement waits for the catalog
-        after(gate, "DEALLOCATE ALL", "SET app.other = 1")
-        exchanging = after(gate, "BEGIN")  # its next statement needs a connection without app.other
+        prepared = client_after(gate, parse(READ, "s") + describe_statement("s") + SYNC, READ, other)
+        looking_up = client_after(gate, "BEGIN", READ)  # its next statement waits for the catalog
+        client_after(gate, "DEALLOCATE ALL", "SET app.other = 1")
+        exchanging = client_after(gate, "BEGIN")  # its next statement needs a connection without app.other
         prepared.query("BEGIN")  # its connection has yet to describe the statement
         servers[0].freeze()
         looking_up.send(query("SELECT abs(1)"))
@@ -131,9 +133,9 @@ def test_the_loss_of_the_primary_during_a_checkout():
         assert [each.answer().rows for each in (exchanging, prepared, looking_up)] == [[(None,)], [("0",)], [("1",)]]
 
 
-def test_the_loss_of_the_primary_while_a_statement_is_prepared_again():
-    with lossless(pool_mode="transaction", **PATIENT) as (servers, gate):
-        client = after(gate, f"PREPARE s AS {READ}", "EXECUTE s")
+def test_a_statement_that_is_being_prepared_again_survives_the_loss_of_the_primary():
+    with lossless(pool_mode="transaction", **WAIT_FOR_CATALOG) as (servers, gate):
+        client = client_after(gate, f"PREPARE s AS {READ}", "EXECUTE s")
         servers[0].terminate("SELECT pid FROM pg_stat_activity WHERE application_name <> 'harness'"
                              " AND backend_type = 'client backend'")
         assert client.query("BEGIN").status == "T"
@@ -145,8 +147,8 @@ def test_the_loss_of_the_primary_while_a_statement_is_prepared_again():
 
 
 def test_a_read_is_run_again_while_the_health_check_still_retries():
-    with lossless(failover_on_backend_error="off", health_check_max_retries=100, **PATIENT) as (servers, gate):
-        client = after(gate, "BEGIN", READ)
+    with lossless(failover_on_backend_error="off", health_check_max_retries=100, **WAIT_FOR_CATALOG) as (servers, gate):
+        client = client_after(gate, "BEGIN", READ)
         servers[0].freeze()
         client.send(query(READ))
         gate.primary()
@@ -158,9 +160,9 @@ def test_a_read_is_run_again_while_the_health_check_still_retries():
 
 
 def test_a_transaction_right_after_a_failover_can_move_again():
-    """Without the catalog's facts, its read would count as an unknown function."""
-    with lossless(worker_threads=1, **PATIENT) as (servers, gate):
-        client, looking_up = after(gate, "SELECT 1"), after(gate, "SELECT 1")
+    """Without a catalog lookup, the read would be treated as a call of an unknown function."""
+    with lossless(worker_threads=1, **WAIT_FOR_CATALOG) as (servers, gate):
+        client, looking_up = client_after(gate, "SELECT 1"), client_after(gate, "SELECT 1")
         servers[0].freeze()
         looking_up.send(query("SELECT abs(1)"))
         gate.primary()
@@ -174,7 +176,7 @@ def test_a_transaction_right_after_a_failover_can_move_again():
 def test_a_waiting_write_notices_that_its_server_was_restarted():
     with prepared(harness.Cluster(2)) as cluster, Restarts(cluster) as restarts, \
             Operated(cluster, restart_command=restarts.command) as gate:
-        client = after(gate, "INSERT INTO t VALUES (1)")
+        client = client_after(gate, "INSERT INTO t VALUES (1)")
         stop = cluster.primary.stop
 
         def write_and_stop(*how):
@@ -188,7 +190,7 @@ def test_a_waiting_write_notices_that_its_server_was_restarted():
         assert client.answer().tags == ["INSERT 0 1"]
 
 
-def test_other_transactions_fail():
+def test_transactions_with_writes_locks_or_snapshots_fail_with_40001():
     with lossless(weights=(1, 0), num_init_children=30) as (servers, gate):
         servers[0].cluster.run("""INSERT INTO t VALUES (1), (2); CREATE VIEW locking AS SELECT * FROM t FOR SHARE;
             CREATE FUNCTION locks() RETURNS void STABLE LANGUAGE sql AS 'SELECT pg_advisory_xact_lock(2)';
@@ -198,7 +200,7 @@ def test_other_transactions_fail():
             CREATE FUNCTION calls() RETURNS void STABLE LANGUAGE sql AS 'SELECT writes()';
             CREATE FUNCTION stores() RETURNS oid STABLE LANGUAGE sql AS 'SELECT lo_create(0)';
             ALTER ROLE plain SET default_transaction_isolation = 'repeatable read'""")
-        clients = {each: after(gate, "BEGIN", each, "SELECT 1") for each in (
+        clients = {each: client_after(gate, "BEGIN", each, "SELECT 1") for each in (
             "INSERT INTO t VALUES (3)", "SELECT * FROM t FOR SHARE", "SELECT * FROM locking", "SELECT locks()",
             "SELECT notifies()", "SELECT * FROM notifying", "SELECT calls()", "SELECT stores()",
             "SELECT writes()", "LOCK t IN ACCESS SHARE MODE", "SELECT pg_advisory_xact_lock(1)", "NOTIFY c",
@@ -206,9 +208,10 @@ def test_other_transactions_fail():
             "DECLARE c CURSOR FOR SELECT 1", "SET CONSTRAINTS ALL DEFERRED", "EXPLAIN ANALYZE INSERT INTO t VALUES (3)",
             "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ", "SAVEPOINT s; SET LOCAL work_mem = '7MB'",
             parse("SELECT * FROM t") + bind(portal="p") + execute("p", 1) + SYNC)}
-        clients["the role's level"] = after(gate, "BEGIN", "SELECT 1", user="plain")
-        clients["a level before BEGIN"] = after(gate, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; BEGIN", READ)
-        suspended = after(gate, "BEGIN", parse("SELECT * FROM t") + bind() + execute(rows=1) + SYNC)
+        clients["the role's level"] = client_after(gate, "BEGIN", "SELECT 1", user="plain")
+        clients["a level before BEGIN"] = client_after(gate, "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ; BEGIN",
+                                                       READ)
+        suspended = client_after(gate, "BEGIN", parse("SELECT * FROM t") + bind() + execute(rows=1) + SYNC)
         kill(servers[0])
         gate.until_primary(1)
         assert suspended.ask(execute() + SYNC).error["C"] == "40001"
@@ -217,30 +220,31 @@ def test_other_transactions_fail():
             assert answer.error and answer.error["C"] == "40001" and answer.status == "I", (what, answer)
 
 
-def test_a_write_behind_outdated_facts_is_not_dropped():
+def test_a_write_hidden_by_an_outdated_catalog_cache_is_not_dropped():
     for is_noticed in (False, True):
-        with lossless(worker_threads=1, **PATIENT) as (servers, gate):
+        with lossless(worker_threads=1, **WAIT_FOR_CATALOG) as (servers, gate):
             servers[0].cluster.run("CREATE FUNCTION f() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
             backends = "SELECT pid FROM pg_stat_activity WHERE state = 'idle in transaction'"
-            client = after(gate, "BEGIN", "SELECT f()")
+            client = client_after(gate, "BEGIN", "SELECT f()")
             servers[0].terminate(backends)
             assert client.query("COMMIT").tags == ["COMMIT"]
 
             servers[0].cluster.run("CREATE OR REPLACE FUNCTION f() RETURNS int LANGUAGE sql"
                                    " AS 'INSERT INTO t VALUES (1) RETURNING i'")
-            client = after(gate, "BEGIN", "SELECT f()")
+            client = client_after(gate, "BEGIN", "SELECT f()")
             if is_noticed:
-                after(gate, "CREATE TABLE other ()", READ)
+                client_after(gate, "CREATE TABLE other ()", READ)
             servers[0].terminate(backends)
             answer = client.query("COMMIT")
             assert answer.error and answer.error["C"] == "40001", answer
 
 
-def test_the_default_isolation_level_of_the_lost_server_counts():
+def test_the_default_isolation_level_of_the_failed_server_applies():
     with lossless(weights=(1, 0)) as (servers, gate):
         servers[0].set("default_transaction_isolation", "repeatable read")
         gate.until_probed(servers[0])
-        strict, explicit = after(gate, "BEGIN", READ), after(gate, "BEGIN ISOLATION LEVEL READ COMMITTED", READ)
+        strict, explicit = (client_after(gate, "BEGIN", READ),
+                            client_after(gate, "BEGIN ISOLATION LEVEL READ COMMITTED", READ))
         kill(servers[0])
         assert strict.query(READ).error["C"] == "40001"
         assert explicit.query(READ).one == "0"

@@ -2,14 +2,14 @@
 
 import harness
 from scenario import Operated, cut, kill, prepared, scenario
-from test_false_primaries import make_again
+from test_false_primaries import reinitialize
 from wire import Wire, start_up
 
 INSERT = "INSERT INTO t VALUES (1)"
 FOREVER = 3600
 
 
-def test_a_stopped_primary_that_must_not_fail_over():
+def test_the_error_names_disallow_to_failover_when_the_primary_is_stopped():
     with scenario(1, backend_flag0="DISALLOW_TO_FAILOVER", failover_hold_timeout=1) as (servers, gate):
         servers[0].stop()
         gate.log.wait_for("writes cannot be served")
@@ -20,7 +20,7 @@ def test_a_stopped_primary_that_must_not_fail_over():
         gate.write()
 
 
-def test_a_blocked_failover():
+def test_the_error_explains_a_blocked_failover():
     with scenario(1, failover_hold_timeout=FOREVER) as (servers, gate):
         cut(servers[1])
         servers[0].run("INSERT INTO t SELECT generate_series(1, 100000)")
@@ -32,10 +32,10 @@ def test_a_blocked_failover():
         assert "pcp_promote_node -n 1" in error["H"], error
 
 
-def test_a_server_of_another_cluster():
+def test_the_login_error_names_a_server_of_another_cluster():
     with prepared(harness.Cluster(1)) as cluster, Operated(cluster, failover_hold_timeout=FOREVER) as gate:
         kill(cluster.servers[1])
-        make_again(cluster.primary)
+        reinitialize(cluster.primary)
         gate.until_blocked("another cluster")
         error = Wire(gate.port).send(start_up(user="plain", database="postgres")).answer("E").error
         assert error["M"] == "pgpool is not accepting any new connections", error

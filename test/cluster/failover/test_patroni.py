@@ -1,4 +1,4 @@
-"""Another manager promotes: pgtorii sees it, and its sessions go on."""
+"""Patroni promotes a standby: pgtorii detects the new primary, and sessions continue."""
 
 import shutil
 import subprocess
@@ -16,21 +16,21 @@ TEST_LIMIT = 180  # seconds
 def test_sessions_follow_patroni():
     with Team() as team, Gate(team, cluster_manager="patroni", auto_promote="on", health_check_timeout=2) as gate:
         old = team.leader()
-        with gate.session() as own:
-            own.run("CREATE TABLE t (i int)")
-            own.run("SET work_mem = '5MB'")
-            with team.session(1 - old) as replica:  # nobody waits for it at COMMIT
+        with gate.session() as conn:
+            conn.run("CREATE TABLE t (i int)")
+            conn.run("SET work_mem = '5MB'")
+            with team.session(1 - old) as replica:  # replication is asynchronous
                 harness.wait_until(lambda: replica.one("SELECT to_regclass('t')"), "the replica has the table")
             team.servers[old].kill_server()
             gate.log.wait_for("is no longer the primary", alive=gate.process)
-            own.run("INSERT INTO t VALUES (1)")
-            assert own.one("SHOW work_mem") == "5MB"
+            conn.run("INSERT INTO t VALUES (1)")
+            assert conn.one("SHOW work_mem") == "5MB"
         assert team.leader() == 1 - old
         assert "degeneration" not in gate.log.since() and "promoting" not in gate.log.since()
 
 
 def test_the_rest_api_names_the_leader_and_takes_a_switchover():
-    """By TLS, with a password, with a CA file that changes, and with one address at which nothing listens."""
+    """The test uses TLS, a password, a CA file that changes, and one address at which nothing listens."""
     authority = Authority()
     trusted = shutil.copy(authority.root, harness.make_directory())
     with Team(authority) as team:
@@ -40,8 +40,8 @@ def test_the_rest_api_names_the_leader_and_takes_a_switchover():
                         for port in (harness.hold_port(), *(each.api_port for each in team.servers)))
         with Operated(team, weights=(1, 1), cluster_manager="patroni", patroni_urls=urls, patroni_user="admin",
                       patroni_password="wrong", patroni_ssl_ca_cert=trusted, secret_check_period=1) as gate:
-            with gate.session() as own:
-                own.run(SCHEMA)
+            with gate.session() as conn:
+                conn.run(SCHEMA)
             ports = [each.port for each in team.servers]
             gate.until(lambda: gate.read_ports() == set(ports), "both servers get reads")
             mark = gate.log.mark()
@@ -71,7 +71,7 @@ def test_the_rest_api_names_the_leader_and_takes_a_switchover():
 
 
 def test_a_former_primary_gets_the_leader_lock_back():
-    """It is accepted when an administrator names it, or when the recorded primary has become its standby."""
+    """The former primary is accepted if an administrator names it, or if the recorded primary becomes its standby."""
     for is_named in (True, False):
         with Team() as team:
             old = team.leader()

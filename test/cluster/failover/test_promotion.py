@@ -1,6 +1,6 @@
-"""The primary is lost, or left, under clients at work: another one takes its place, and nobody loses his connection.
+"""Failovers and switchovers under load: a standby becomes the primary, and no client loses its connection.
 
-Each test has a cluster of its own, with synchronous replication, so that what was confirmed is never lost.
+Each test has its own cluster with synchronous replication, so that no acknowledged commit is lost.
 """
 
 import contextlib
@@ -22,12 +22,12 @@ def primary_of(gate: Gate) -> int:
 
 
 @contextlib.contextmanager
-def at_work(clients: int = 32, *, confirmations: int = 1, line: Relay | None = None, **settings):
-    """Yields the cluster, the gate and the load, and balances the ledger at the end. `line`: leads to the primary."""
+def under_load(clients: int = 32, *, confirmations: int = 1, relay: Relay | None = None, **settings):
+    """Yields the cluster, pgtorii and the load, and verifies the ledger at the end. `relay` leads to the primary."""
     with harness.Cluster(2) as cluster:
-        if line:
-            line.target = cluster.primary.port
-            settings["backend_port0"] = line.port
+        if relay:
+            relay.target = cluster.primary.port
+            settings["backend_port0"] = relay.port
         cluster.run(SCHEMA)
         if confirmations:
             names = ", ".join(server.name for server in cluster.servers)
@@ -43,26 +43,25 @@ def at_work(clients: int = 32, *, confirmations: int = 1, line: Relay | None = N
 
 
 def promote(gate: Gate, node: int, letter: str = "J") -> tuple[str, list[str]]:
-    """What pcp_promote_node is told."""
+    """Returns the response that pcp_promote_node would receive."""
     with pcp.Pcp(gate.pcp_port) as admin:
         admin.log_in()
         return admin.ask(letter, f"{node} ", "s")
 
 
-def test_the_primary_is_killed():
-    with at_work() as (cluster, gate, load):
+def test_writes_resume_after_the_primary_is_killed():
+    with under_load() as (cluster, gate, load):
         cluster.primary.stop(signal.SIGKILL)
         load.wait_for_writes()
         gate.log.wait_for("node [12] follows node [12]", alive=gate.process)
 
 
-def test_the_old_primary_comes_back():
-    """As a standby, and then it is the primary again."""
-    with at_work() as (cluster, gate, load):
+def test_the_old_primary_rejoins_as_a_standby_and_is_promoted_again():
+    with under_load() as (cluster, gate, load):
         cluster.primary.stop(signal.SIGKILL)
         load.wait_for_writes()
         cluster.primary.rejoin(cluster.servers[primary_of(gate)])
-        harness.wait_until(lambda: gate.nodes()[0]["status"] in ("up", "waiting"), "it serves", alive=gate.process)
+        harness.wait_until(lambda: gate.nodes()[0]["status"] in ("up", "waiting"), "node 0 is up", alive=gate.process)
         load.wait_for_writes()
         before = load.errors
         assert promote(gate, 0)[0] == "d"
@@ -70,17 +69,16 @@ def test_the_old_primary_comes_back():
         assert primary_of(gate) == 0 and load.errors == before
 
 
-def test_no_packet_reaches_the_primary():
-    """It is well, and nobody of ours hears of it."""
-    with Relay() as line, at_work(line=line) as (cluster, gate, load):
-        line.cut()
+def test_an_unreachable_primary_is_replaced():
+    """The primary keeps running, but pgtorii cannot reach it."""
+    with Relay() as relay, under_load(relay=relay) as (cluster, gate, load):
+        relay.cut()
         gate.log.wait_for("set new primary node: [12]", alive=gate.process)
         load.wait_for_writes()
 
 
-def test_the_primary_freezes_and_thaws():
-    """It goes on where it stood, and is a primary of the past."""
-    with at_work() as (cluster, gate, load):
+def test_a_frozen_primary_is_replaced_and_stays_down_when_it_resumes():
+    with under_load() as (cluster, gate, load):
         cluster.primary.freeze()
         gate.log.wait_for("set new primary node: [12]", alive=gate.process)
         load.wait_for_writes()
@@ -89,8 +87,8 @@ def test_the_primary_freezes_and_thaws():
         assert gate.nodes()[0]["status"] == "down"
 
 
-def test_a_switchover_is_seen_by_nobody():
-    with at_work() as (cluster, gate, load):
+def test_a_switchover_causes_no_client_error():
+    with under_load() as (cluster, gate, load):
         assert promote(gate, 2) == ("d", ["CommandComplete"])
         assert primary_of(gate) == 2
         load.wait_for_writes()
@@ -98,12 +96,12 @@ def test_a_switchover_is_seen_by_nobody():
         assert cluster.servers[2].one("SELECT pg_is_in_recovery()") is False
 
 
-def test_a_switchover_waits_for_nobody_for_ever():
-    with at_work(8) as (cluster, gate, load), gate.session() as slow:
+def test_a_switchover_is_refused_if_a_transaction_does_not_end():
+    with under_load(8) as (cluster, gate, load), gate.session() as slow:
         slow.run("BEGIN")
         slow.run("UPDATE accounts SET value = 1 WHERE id = 199")
-        kind, told = promote(gate, 1)
-        assert kind == "E" and any("a transaction" in text for text in told), told
+        kind, texts = promote(gate, 1)
+        assert kind == "E" and any("a transaction" in text for text in texts), texts
         load.wait_for_writes()
         slow.run("COMMIT")
         assert primary_of(gate) == 0 and load.errors == {}
@@ -111,9 +109,9 @@ def test_a_switchover_waits_for_nobody_for_ever():
                            "both standbys follow the primary again")
 
 
-def test_two_faults_at_once():
-    """Of two standbys one has each commit that was confirmed, and nobody knows which: both must be asked."""
-    with at_work() as (cluster, gate, load):
+def test_a_failover_waits_for_a_synchronous_standby_that_failed_with_the_primary():
+    """Either standby may be the only one with an acknowledged commit, so both must be checked."""
+    with under_load() as (cluster, gate, load):
         cluster.primary.freeze()  # or it may report the standby gone, and then one standby is enough
         cluster.standbys[0].stop(signal.SIGKILL)
         cluster.primary.stop(signal.SIGKILL)
@@ -123,22 +121,21 @@ def test_two_faults_at_once():
         load.wait_for_writes()
 
 
-def test_the_loss_of_standbys_stops_nobody():
-    """With asynchronous replication."""
-    with at_work(confirmations=0) as (cluster, gate, load):
+def test_the_loss_of_asynchronous_standbys_does_not_stop_writes():
+    with under_load(confirmations=0) as (cluster, gate, load):
         for number, standby in enumerate(cluster.standbys, start=1):
             standby.stop(signal.SIGKILL)
             gate.log.wait_for(f"node {number} .* is down", alive=gate.process)
             load.wait_for_writes()
         for standby in cluster.standbys:
             standby.start()
-        harness.wait_until(lambda: all(node["status"] in ("up", "waiting") for node in gate.nodes()), "all serve",
+        harness.wait_until(lambda: all(node["status"] in ("up", "waiting") for node in gate.nodes()), "all are up",
                            alive=gate.process)
         load.wait_for_writes()
         assert primary_of(gate) == 0 and load.errors.keys() <= {"08006"}
 
 
-def test_the_gate_is_killed_in_the_middle():
+def test_a_failover_completes_after_pgtorii_is_killed_during_it():
     with harness.Cluster(2) as cluster:
         cluster.run(SCHEMA)
         with Gate(cluster, **FAST) as gate:
@@ -150,20 +147,20 @@ def test_the_gate_is_killed_in_the_middle():
             gate.log.wait_for("primary node is [12]", mark, alive=gate.process)
             states = [server.one("SELECT pg_is_in_recovery()") for server in cluster.standbys]
             assert sorted(states) == [False, True]
-            with gate.session() as own:
-                own.run("UPDATE accounts SET value = 1")
+            with gate.session() as conn:
+                conn.run("UPDATE accounts SET value = 1")
 
 
-def test_what_is_no_loss_causes_no_failover():
-    with at_work(8) as (cluster, gate, load), gate.session() as idle, gate.session() as busy:
-        with cluster.primary.session() as own:
-            assert own.one(f"SELECT pg_terminate_backend({idle.one(PID)})")
+def test_terminated_backends_and_a_full_primary_cause_no_failover():
+    with under_load(8) as (cluster, gate, load), gate.session() as idle, gate.session() as busy:
+        with cluster.primary.session() as conn:
+            assert conn.one(f"SELECT pg_terminate_backend({idle.one(PID)})")
         harness.signal_each([busy.one(PID)], signal.SIGTERM)
-        crowd = []
+        fillers = []
         with contextlib.suppress(harness.psycopg2.OperationalError):
             while True:
-                crowd.append(cluster.primary.session(user="postgres"))
+                fillers.append(cluster.primary.session(user="postgres"))
         gate.log.wait_for("rejects the health check", alive=gate.process)
-        for each in crowd:
+        for each in fillers:
             each.close()
         assert primary_of(gate) == 0 and "degeneration" not in gate.log.since()

@@ -1,4 +1,4 @@
-"""With resolve_commits, a client whose commit was interrupted hears what has become of it."""
+"""With resolve_commits, a client whose commit was interrupted receives its true outcome."""
 
 import contextlib
 import re
@@ -14,7 +14,7 @@ from wire import FLUSH, SYNC, Answer, Wire, ask, bind, cancel_request, describe_
 
 INSERT = "INSERT INTO t VALUES (1) RETURNING i"
 MARK = "pg_logical_emit_message(true"
-# The replies to a COMMIT or a Sync, and the row of a mark.
+# The replies to a COMMIT or a Sync, and the row of the mark query, which returns the transaction ID and an LSN.
 ACKNOWLEDGMENT = re.compile(rb"\A([123n]\0\0\0\x04|t\0\0\0\x06\0\0|C\0\0\0\x0bCOMMIT\0|S\0\0\0.TimeZone\0UTC.1\0)*"
                             rb"Z\0\0\0\x05I\Z")
 LOOKUP_START = b"C\0\0\0\x0aBEGIN\0C\0\0\0\x08SET\0"
@@ -46,8 +46,8 @@ FORMS = [
 ]
 
 
-class Line(Relay):
-    """Loses what matches `pattern`, except in the transaction of a catalog lookup."""
+class LossyRelay(Relay):
+    """Drops the data that matches `pattern`, except in the transaction of a catalog lookup."""
 
     pattern = None
 
@@ -78,16 +78,16 @@ class Line(Relay):
 
 @contextlib.contextmanager
 def lossy(standbys: int = 1, synchronous: str = "", **settings):
-    """Yields the cluster, pgtorii, and its line to the primary."""
+    """Yields the cluster, pgtorii, and the relay between pgtorii and the primary."""
     settings = {"resolve_commits": "on", "num_init_children": 30, **settings}
-    with (prepared(harness.Cluster(standbys), synchronous) as cluster, Line(cluster.primary.port) as line,
-          Operated(cluster, backend_port0=line.port, weights=(1, *[0] * standbys), **settings) as gate):
+    with (prepared(harness.Cluster(standbys), synchronous) as cluster, LossyRelay(cluster.primary.port) as relay,
+          Operated(cluster, backend_port0=relay.port, weights=(1, *[0] * standbys), **settings) as gate):
         cluster.run(f"CREATE FUNCTION writes() RETURNS int LANGUAGE sql AS '{INSERT}';"
                     "CREATE FUNCTION hides_write() RETURNS int STABLE LANGUAGE sql AS 'SELECT writes()'")
-        yield cluster, gate, line
+        yield cluster, gate, relay
 
 
-def seen(answer: Answer) -> list:
+def outline(answer: Answer) -> list:
     return [(each.kind, {key: each.fields().get(key) for key in "CMP"} if each.kind in "EN" else each.body)
             for each in answer.messages]
 
@@ -107,44 +107,44 @@ def count(server: harness.Server) -> int:
 
 
 def use_transaction_ids(server: harness.Server) -> None:
-    with server.session() as stranger:
+    with server.session() as other:
         for _ in range(100):
-            stranger.run("SELECT txid_current()")
+            other.run("SELECT txid_current()")
 
 
 def test_a_replicated_commit_gets_the_answer_that_was_lost():
     for mode in ("session", "transaction"):
-        with lossy(pool_mode=mode) as (cluster, gate, line):
+        with lossy(pool_mode=mode) as (cluster, gate, relay):
             expected = []
             for form in FORMS:
                 with direct(cluster.primary) as oracle:
-                    expected.append([seen(oracle.ask(request)) for request in form][-1])
-            clients = [line.interrupt(gate.wire(), form) for form in FORMS]
+                    expected.append([outline(oracle.ask(request)) for request in form][-1])
+            clients = [relay.interrupt(gate.wire(), form) for form in FORMS]
             assert not any(client.has_unread() for client in clients[:4])
-            setter = line.interrupt(gate.wire(), [ask(each) for each in (
+            setter = relay.interrupt(gate.wire(), [ask(each) for each in (
                 "BEGIN", "SET work_mem = '7MB'", "SET TIME ZONE 'UTC+1'", "SET LOCAL TIME ZONE 'UTC+2'", INSERT, "END")
             ])
             cluster.wait_for_replay()
             kill(cluster.primary)
             for client, answer in zip(clients, expected, strict=True):
-                assert seen(client.answer()) == answer
+                assert outline(client.answer()) == answer
                 assert client.query("SELECT count(*) FROM t").one == str(2 * len(FORMS) + 1)
             answer = setter.answer()
-            assert ("S", b"TimeZone\0UTC+1\0") in seen(answer)
+            assert ("S", b"TimeZone\0UTC+1\0") in outline(answer)
             assert answer.tags == ["COMMIT"] and setter.query("SHOW work_mem").one == "7MB"
             assert f'commits_total{{outcome="committed"}} {len(FORMS) + 1}\n' in Web(gate).get("/metrics").text
 
 
 def test_a_lost_commit_gets_40001_although_its_id_was_assigned_again():
-    with lossy() as (cluster, gate, line):
+    with lossy() as (cluster, gate, relay):
         old, new = cluster.servers
         chained = gate.wire()
         for sql in ("BEGIN", INSERT, "COMMIT AND CHAIN"):
             chained.query(sql)
         cluster.wait_for_replay()
         cut(new)
-        clients = [line.interrupt(gate.wire(), form) for form in FORMS]
-        clients.append(line.interrupt(chained, [query(INSERT), query("COMMIT")]))
+        clients = [relay.interrupt(gate.wire(), form) for form in FORMS]
+        clients.append(relay.interrupt(chained, [query(INSERT), query("COMMIT")]))
         assert count(old) == len(FORMS) + 2
         with harness.stalled(gate.process.pid):
             kill(old)
@@ -158,19 +158,19 @@ def test_a_lost_commit_gets_40001_although_its_id_was_assigned_again():
 
 
 def test_no_commit_is_sent_before_its_mark_has_arrived():
-    with lossy(auto_promote="off") as (cluster, gate, line):
-        clients = [line.interrupt(gate.wire(), form, MARK_ROW) for form in UNMARKED_FORMS]
-        clients.append(line.interrupt(gate.wire(), [query("DELETE FROM t"), query("DELETE FROM t")]))
+    with lossy(auto_promote="off") as (cluster, gate, relay):
+        clients = [relay.interrupt(gate.wire(), form, MARK_ROW) for form in UNMARKED_FORMS]
+        clients.append(relay.interrupt(gate.wire(), [query("DELETE FROM t"), query("DELETE FROM t")]))
         assert count(cluster.primary) == 0
         kill(cluster.primary)
         for client in clients:
             expect_error(client, "40001")
 
 
-def test_a_restart_without_a_failover():
-    with lossy(0, auto_promote="off") as (cluster, gate, line):
+def test_a_commit_is_resolved_after_a_restart_without_a_failover():
+    with lossy(0, auto_promote="off") as (cluster, gate, relay):
         for number, how in enumerate((signal.SIGQUIT, signal.SIGINT), 1):
-            client = line.interrupt(gate.wire(), [query(INSERT)])
+            client = relay.interrupt(gate.wire(), [query(INSERT)])
             cluster.primary.stop(how)
             gate.until_down(0)
             cluster.primary.start()
@@ -179,10 +179,10 @@ def test_a_restart_without_a_failover():
 
 def test_after_two_changes_the_outcome_is_unknown():
     for how in (signal.SIGQUIT, signal.SIGINT):
-        with lossy() as (cluster, gate, line):
+        with lossy() as (cluster, gate, relay):
             old, new = cluster.servers
             cut(new)
-            client = line.interrupt(gate.wire(), [query(INSERT)])
+            client = relay.interrupt(gate.wire(), [query(INSERT)])
             with harness.stalled(gate.process.pid):
                 kill(old)
                 new.promote()
@@ -196,41 +196,41 @@ def test_after_two_changes_the_outcome_is_unknown():
 
 
 def test_success_waits_for_a_synchronous_standby():
-    with lossy(synchronous="*", failover_hold_timeout=60) as (cluster, gate, line):
+    with lossy(synchronous="*", failover_hold_timeout=60) as (cluster, gate, relay):
         old, new = cluster.servers
-        patient, impatient = (line.interrupt(gate.wire(), [query(INSERT)]) for _ in range(2))
+        waiting, canceled = (relay.interrupt(gate.wire(), [query(INSERT)]) for _ in range(2))
         kill(old)
         gate.until(lambda: new.count_backends("wait_event = 'SyncRep'") == 2, "both wait for a standby")
-        assert not patient.has_unread()
-        Wire(gate.port).send(cancel_request(impatient.pid, impatient.secret))
-        expect_error(impatient, "08007", "no synchronous standby")
+        assert not waiting.has_unread()
+        Wire(gate.port).send(cancel_request(canceled.pid, canceled.secret))
+        expect_error(canceled, "08007", "no synchronous standby")
         old.rejoin(new)
-        assert patient.answer().tags == ["INSERT 0 1"]
+        assert waiting.answer().tags == ["INSERT 0 1"]
 
 
 def test_without_a_primary_the_outcome_is_unknown():
-    with lossy(auto_promote="off", failover_hold_timeout=1) as (cluster, gate, line):
-        client = line.interrupt(gate.wire(), [query(INSERT)])
+    with lossy(auto_promote="off", failover_hold_timeout=1) as (cluster, gate, relay):
+        client = relay.interrupt(gate.wire(), [query(INSERT)])
         kill(cluster.primary)
         expect_error(client, "08007", "No primary")
 
 
-def test_what_the_transaction_id_does_not_prove_stays_unknown():
-    with lossy() as (cluster, gate, line):
+def test_effects_that_the_transaction_id_does_not_prove_stay_unknown():
+    with lossy() as (cluster, gate, relay):
         cluster.run(f"""CREATE UNLOGGED TABLE u (i int); CREATE EXTENSION postgres_fdw;
             CREATE SERVER s FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '{cluster.primary.port}');
             CREATE USER MAPPING FOR postgres SERVER s OPTIONS (user 'postgres');
             CREATE FOREIGN TABLE f (i int) SERVER s OPTIONS (table_name 't');
             CREATE PROCEDURE p() LANGUAGE plpgsql AS 'BEGIN INSERT INTO t VALUES (1); COMMIT; END'""")
-        cases = [(line.interrupt(gate.wire(), form, pattern), words) for form, pattern, words in (
+        cases = [(relay.interrupt(gate.wire(), form, pattern), words) for form, pattern, words in (
             ([query("INSERT INTO u VALUES (1)")], ACKNOWLEDGMENT, "unlogged"),
             ([query("INSERT INTO f VALUES (1)")], ACKNOWLEDGMENT, "foreign"),
             ([query("BEGIN"), query("NOTIFY c"), query("COMMIT")], ACKNOWLEDGMENT, "notifications"),
             ([ask("CALL p()")], re.compile(b"CALL\0Z"), "kind of request"),
             ([query(f"{INSERT}; {INSERT}")], re.compile(b"INSERT 0 1\0Z"), "kind of request"),
             ([query("BEGIN"), ask(INSERT), run("END", INSERT) + SYNC], re.compile(b"COMMIT\0"), "kind of request"))]
-        plain = line.interrupt(gate.wire(), [query(INSERT)])
-        pinned = line.interrupt(gate.wire(), [query("SELECT pg_advisory_lock(1)"), query(INSERT)])
+        plain = relay.interrupt(gate.wire(), [query(INSERT)])
+        pinned = relay.interrupt(gate.wire(), [query("SELECT pg_advisory_lock(1)"), query(INSERT)])
         cluster.wait_for_replay()
         kill(cluster.primary)
         for client, words in cases:
@@ -244,12 +244,12 @@ def test_a_terminated_request_that_may_have_committed_is_not_called_retryable():
         for sql, sqlstate, rows in (("INSERT INTO t SELECT 1 FROM pg_sleep(60)", "57P01", 0),
                                     (f"BEGIN; {INSERT}; COMMIT; SELECT pg_sleep(60)", "08007", 1)):
             client = gate.wire().send(query(sql))
-            harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "it sleeps")
+            harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "the request sleeps")
             cluster.primary.terminate("SELECT pid FROM pg_stat_activity WHERE wait_event = 'PgSleep'")
             assert (client.answer().error["C"], count(cluster.primary)) == (sqlstate, rows)
 
 
-def test_marks_are_invisible_to_clients_and_spare_reads():
+def test_mark_queries_are_invisible_to_clients_and_not_sent_for_reads():
     requests = [form(sql) for form in (query, ask) for sql in (
         "INSERT INTO d VALUES (1), (1) RETURNING i", "INSERT INTO d VALUES (2)", "DELETE FROM d",
         "INSERT INTO t VALUES ($1)", "INSERT INTO t VALUES (1 / 0)", "INSERT INTO t VALUES (nothing)",
@@ -265,9 +265,9 @@ def test_marks_are_invisible_to_clients_and_spare_reads():
             CREATE FUNCTION drops() RETURNS void LANGUAGE plpgsql AS 'BEGIN DEALLOCATE ALL; END';
             CREATE CONSTRAINT TRIGGER late AFTER INSERT ON d INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION tell()""")
         with direct(cluster.primary) as oracle, gate.wire() as client:
-            expected = [seen(oracle.ask(request)) for request in requests]
+            expected = [outline(oracle.ask(request)) for request in requests]
             for request, answer in zip(requests, expected, strict=True):
-                assert seen(client.ask(request)) == answer, request
+                assert outline(client.ask(request)) == answer, request
             for statements, marks in ((["SELECT * FROM d", "BEGIN", "SELECT * FROM d", "COMMIT"], 0),
                                       (["BEGIN", INSERT, INSERT, "COMMIT"], 1)):
                 start = cluster.primary.log.mark()

@@ -1,4 +1,7 @@
-"""A primary that is half alive: the standbys are sealed before they are compared, and none follows past the fork."""
+"""Failover from a primary that still writes.
+
+The standbys are sealed (cut off from that primary) before they are compared, so none follows it past the timeline fork.
+"""
 
 import contextlib
 import itertools
@@ -24,7 +27,7 @@ def numbers(server: harness.Server) -> set[int]:
 
 @contextlib.contextmanager
 def half_alive(primary: harness.Server):
-    """It accepts no connection, while two direct clients go on. Yields the synchronous commits that it acknowledged."""
+    """Stalls the postmaster while two direct clients keep writing. Yields the acknowledged synchronous commits."""
     acknowledged = set()
 
     def write(own: harness.Session, values, done: set[int]) -> None:
@@ -75,7 +78,7 @@ def test_blocked_replay_keeps_neither_the_wal_receiver_nor_commits_waiting():
         assert "which blocked WAL replay" in gate.log.since()
 
 
-def test_a_script_without_the_guard_is_not_called_safe():
+def test_a_script_without_the_guard_is_not_reported_as_safe():
     with scenario(synchronous=ANY, auto_promote="off", failover_command=PROMOTES, **QUICK) as (servers, gate):
         before = conninfo(servers[2])
         with half_alive(servers[0]):
@@ -195,7 +198,7 @@ def test_the_candidate_fetches_wal_from_a_detached_standby():
         assert numbers(servers[1]) == {1, 2} and PROVEN in gate.log.since() and gate.is_down(2)
 
 
-def test_a_retired_name_holds_back_no_script_and_a_parameter_overrides_it():
+def test_an_obsolete_standby_name_blocks_only_auto_promote_with_the_guard():
     names = "ANY 1 (standby1, retired)"
     with scenario(1, synchronous=names, auto_promote="off", failover_command=PROMOTES) as (servers, gate):
         kill(servers[0])

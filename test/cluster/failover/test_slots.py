@@ -14,7 +14,7 @@ NAMES = ("pgtorii_node0", "standby1", "standby2")
 
 @contextlib.contextmanager
 def with_slots(synchronous: str = "", is_logical: bool = False, **settings):
-    """Three servers whose WAL only slots retain."""
+    """Yields three servers that retain WAL only through slots, pgtorii, and the provider of restart_command."""
     with prepared(harness.Cluster(2), synchronous) as cluster, Restarts(cluster) as restarts:
         if is_logical and cluster.major < 17:
             raise harness.NotApplicable("failover slots require PostgreSQL 17")
@@ -41,7 +41,7 @@ def until_copied(gate: Operated, *nodes: int) -> None:
 
 
 def recycle_wal(primary: harness.Server, *standbys: harness.Server) -> None:
-    """Moves on by three segments, with checkpoints and restartpoints."""
+    """Advances the WAL by three segments, with checkpoints and restartpoints."""
     for _ in range(3):
         for sql in ("INSERT INTO t VALUES (0)", "SELECT pg_switch_wal()", "CHECKPOINT"):
             primary.run(sql)
@@ -124,7 +124,7 @@ def test_invalid_slots_are_replaced_when_their_standby_returns():
         gate.stop()
         for server in servers[:2]:
             server.set("max_slot_wal_keep_size", "16MB")
-        # It has all the WAL, as if from an archive, while its slot falls behind.
+        # Node 2 gets all the WAL, as if from an archive, while its slot falls behind.
         servers[2].set("primary_slot_name", "")
         gate.cluster.wait_for_replay()
         harness.wait_until(lambda: not slot(servers[0], NAMES[2], "active"), "the slot is unused")
@@ -138,7 +138,7 @@ def test_invalid_slots_are_replaced_when_their_standby_returns():
         servers[2].stop()
         gate.until(lambda: not slot(servers[0], NAMES[2], "active"), "the slot is unused")
         servers[0].run(f"SELECT pg_drop_replication_slot('{NAMES[2]}')")
-        gate.until(lambda: NAMES[2] not in slots(servers[1]), "the copy goes with the primary's slot")
+        gate.until(lambda: NAMES[2] not in slots(servers[1]), "the copy is dropped with the primary's slot")
 
 
 def test_a_canceled_switchover_leaves_only_copies_on_the_candidate():

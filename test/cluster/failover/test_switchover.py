@@ -24,7 +24,7 @@ def check(gate: Operated) -> str:
     return subprocess.run([gate.program, "check", "-f", gate.conf], capture_output=True, text=True, check=False).stdout
 
 
-def test_the_synchronous_standby_is_not_the_candidate():
+def test_a_switchover_to_an_asynchronous_standby_loses_no_commit():
     with scenario(synchronous="standby1") as (servers, gate):
         gate.write()
         assert gate.ask("J", 2) == DONE
@@ -48,7 +48,7 @@ def test_a_candidate_that_could_not_commit_is_refused():
             assert "commits will wait" in check(gate)
 
 
-def test_a_primary_that_hangs_is_no_crash():
+def test_a_switchover_from_a_hanging_primary_is_refused_but_a_detach_works():
     with scenario(auto_promote="off", failover_command=PROMOTES, health_check_timeout=100) as (servers, gate):
         with harness.stalled(servers[0].process.pid):
             assert "pcp_detach_node -n 0" in gate.refusal("J", 1)
@@ -56,7 +56,7 @@ def test_a_primary_that_hangs_is_no_crash():
             gate.until_primary(1)
 
 
-def test_a_candidate_whose_replay_is_held_up_is_not_told_to_promote():
+def test_a_candidate_whose_replay_is_blocked_is_not_promoted():
     with scenario() as (servers, gate):
         with blocked_replay(servers[0], servers[1]):
             assert "did not replay" in gate.refusal("J", 1)
@@ -67,7 +67,7 @@ def test_a_candidate_whose_replay_is_held_up_is_not_told_to_promote():
         assert [step["name"] for step in gate.events()[-1]["steps"]] == ["checking"]
 
 
-def test_the_candidate_is_cascaded():
+def test_a_switchover_to_a_cascaded_standby_repoints_its_upstream():
     with scenario() as (servers, gate):
         give_slot(servers[1], servers[0])
         point(servers[2], servers[1].port)
@@ -76,7 +76,7 @@ def test_the_candidate_is_cascaded():
         harness.wait_until(lambda: row_count(servers[1]) == 1, "node 1 follows")
 
 
-def test_a_candidate_that_refuses_replication_on_the_same_port():
+def test_a_switchover_is_undone_if_a_candidate_with_the_same_port_refuses_replication():
     with prepared(harness.Cluster(2)) as cluster, contextlib.ExitStack() as relays:
         port, settings = harness.hold_port(), {}
         for node, server in enumerate(cluster.servers):
@@ -137,7 +137,8 @@ def test_the_old_primary_is_read_only_until_it_is_a_standby():
         (servers[0].directory / "standby.signal").touch()
         servers[0].start()
         assert "pg_rewind" in gate.refusal("C", 0)
-        harness.wait_until(lambda: servers[0].one("SHOW default_transaction_read_only") == "off", "it is reset")
+        harness.wait_until(lambda: servers[0].one("SHOW default_transaction_read_only") == "off",
+                           "the setting is reset")
         assert "pgtorii" not in (servers[0].directory / "postgresql.auto.conf").read_text()
 
 
@@ -209,7 +210,7 @@ def test_the_standby_with_the_failover_slots_is_preferred():
             assert any("lacks 1 of the logical failover slots" in each["detail"] for each in gate.events())
 
 
-def test_a_request_that_waits_for_an_equal_one_is_refused():
+def test_a_duplicate_concurrent_switchover_request_is_refused():
     with scenario(fence_command="sleep 2") as (servers, gate), ThreadPoolExecutor() as threads:
         first = threads.submit(gate.ask, "J", 1)
         gate.log.wait_for("execute command", alive=gate.process)
@@ -217,7 +218,7 @@ def test_a_request_that_waits_for_an_equal_one_is_refused():
         assert first.result() == DONE
 
 
-def test_synchronous_standbys_that_nothing_would_move_do_not_count():
+def test_a_switchover_is_refused_if_nothing_would_repoint_the_synchronous_standbys():
     with scenario(synchronous="*", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
         assert "follow_primary_command" in gate.refusal("J", 1)
         assert gate.write() == servers[0].port

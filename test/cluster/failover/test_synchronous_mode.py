@@ -13,7 +13,7 @@ def required_count(gate: Operated) -> int:
 
 
 def until_listed(gate: Operated, primary: harness.Server, *standbys: harness.Server, count: int = 1) -> None:
-    """Returns when the server has that list, and the state file relies on it."""
+    """Waits until synchronous_standby_names lists these standbys, and the state file records no pending change."""
     wanted = "ANY {} ({})".format(count, ", ".join(f'"{each.name}"' for each in standbys))
     gate.until(lambda: primary.one("SHOW synchronous_standby_names") == wanted and required_count(gate) == count
                and gate.primary() == gate.cluster.servers.index(primary)

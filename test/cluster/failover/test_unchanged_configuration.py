@@ -1,10 +1,10 @@
-"""What Pgpool-II or an earlier release did with the same configuration."""
+"""A configuration or state file from Pgpool-II or an earlier release keeps its behavior."""
 
 import shutil
 from pathlib import Path
 
 from scenario import PROMOTES, kill, scenario, wait_for_sender
-from test_false_primaries import make_again
+from test_false_primaries import reinitialize
 
 EARLIER_FILES = Path(__file__).parent.parent / "watchdog" / "earlier_files"
 
@@ -24,7 +24,7 @@ def test_the_primary_of_a_version_1_file_is_replaced():
 def test_a_cluster_that_was_initialized_again_is_served():
     with scenario(1) as (servers, gate):
         gate.stop()
-        make_again(servers[0])
+        reinitialize(servers[0])
         servers[1].rejoin(servers[0])
         gate.start()
         assert gate.one("SELECT inet_server_port() FROM txid_current()") == servers[0].port

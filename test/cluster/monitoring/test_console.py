@@ -1,4 +1,4 @@
-"""PgBouncer's console: its monitors and its users' habits."""
+"""The PgBouncer-compatible admin console, as monitoring tools and administrators use it."""
 
 import contextlib
 import os
@@ -52,9 +52,9 @@ def served(standbys: int = 0, **settings):
 
 
 def test_the_tables_have_the_columns_of_pgbouncer():
-    """Those of a PgBouncer that runs beside it."""
-    with served() as (cluster, gate), gate.session() as own:
-        own.one("SELECT 1")
+    """The columns are compared with those of a running PgBouncer."""
+    with served() as (cluster, gate), gate.session() as conn:
+        conn.one("SELECT 1")
         directory, port = harness.make_directory(), harness.hold_port()
         (directory / "users").write_text('"admin" "secret"\n')
         (directory / "b.ini").write_text(
@@ -84,34 +84,34 @@ def test_the_tables_have_the_columns_of_pgbouncer():
             harness.kill_tree(bouncer)
 
 
-def test_what_the_tables_say():
-    with served() as (_, gate), gate.session() as own:
-        own.run("BEGIN")
-        own.run("SELECT 1")
+def test_pools_stats_and_servers_show_an_open_transaction():
+    with served() as (_, gate), gate.session() as conn:
+        conn.run("BEGIN")
+        conn.run("SELECT 1")
         console = Console(gate)
         [pool] = [each for each in console.ask("SHOW POOLS;") if each["database"] == "postgres"]
         assert (pool["cl_active"], pool["sv_active"], pool["pool_mode"]) == (1, 1, "transaction")
         [stats] = [each for each in console.ask("show stats") if each["database"] == "postgres"]
         assert stats["total_query_count"] == 2 and stats["total_received"] > 0
         assert [each["user"] for each in console.ask("SHOW SERVERS") if each["state"] == "active"] == ["postgres"]
-        own.run("ROLLBACK")
+        conn.run("ROLLBACK")
 
 
-def test_who_may_do_what():
+def test_only_admin_users_and_stats_users_have_access():
     with served() as (_, gate):
         assert Console(gate, "watcher").refusal("PAUSE") == "admin access needed"
         assert Console(gate, "watcher").ask("SHOW VERSION")[0]["version"].startswith("PgBouncer 1.18.0")
-        for user, password, said in (("other", "secret", "not allowed"), ("admin", "guess", "authentication failed"),
-                                     ("nobody", "secret", "authentication failed")):
+        for user, password, message in (("other", "secret", "not allowed"), ("admin", "guess", "authentication failed"),
+                                        ("nobody", "secret", "authentication failed")):
             try:
                 Console(gate, user, password)
             except psycopg2.OperationalError as error:
-                assert said in str(error), error
+                assert message in str(error), error
             else:
                 raise AssertionError(f"{user} got in")
 
 
-def test_what_it_does_not_know():
+def test_invalid_commands_get_the_errors_of_pgbouncer():
     with served() as (_, gate):
         console = Console(gate)
         assert console.refusal("SELECT 1") == "invalid command 'SELECT 1', use SHOW HELP;"
@@ -129,39 +129,39 @@ def test_pause_holds_transactions_and_resume_lets_them_go():
         busy.run("BEGIN")
         pause = threading.Thread(target=console.ask, args=("PAUSE",))
         pause.start()
-        harness.wait_until(lambda: any(each["paused"] for each in helper.ask("SHOW DATABASES")), "it is paused")
-        told = []
-        held = threading.Thread(target=lambda: told.append(idle.one("SELECT 2")))
+        harness.wait_until(lambda: any(each["paused"] for each in helper.ask("SHOW DATABASES")), "the pause begins")
+        results = []
+        held = threading.Thread(target=lambda: results.append(idle.one("SELECT 2")))
         held.start()
         assert busy.one("SELECT 3") == 3
         assert pause.is_alive()
         busy.run("COMMIT")
         pause.join()
-        assert helper.ask("SHOW SERVERS") == [] and held.is_alive() and not told
+        assert helper.ask("SHOW SERVERS") == [] and held.is_alive() and not results
         assert helper.refusal("PAUSE") == "already suspended/paused"
         helper.ask("RESUME")
         held.join()
-        assert told == [2]
+        assert results == [2]
 
 
-def test_kill_and_reconnect():
-    with served() as (_, gate), gate.session() as own:
+def test_kill_ends_sessions_and_reconnect_replaces_server_connections():
+    with served() as (_, gate), gate.session() as conn:
         console = Console(gate)
-        before = own.one("SELECT pg_backend_pid() + 0")
+        before = conn.one("SELECT pg_backend_pid() + 0")
         console.ask("RECONNECT")
-        assert own.one("SELECT pg_backend_pid() + 0") != before
+        assert conn.one("SELECT pg_backend_pid() + 0") != before
         console.ask("KILL postgres")
         with contextlib.suppress(psycopg2.OperationalError):
-            own.one("SELECT 1")
+            conn.one("SELECT 1")
             raise AssertionError("the session goes on")
         console.ask("RESUME postgres")
         assert gate.one("SELECT 1") == 1
         assert console.ask("RELOAD") == [{"tag": "RELOAD"}]
 
 
-def test_the_exporter_of_debian():
-    with served() as (_, gate), gate.session() as own:
-        own.one("SELECT 1")
+def test_debians_pgbouncer_exporter_reads_the_console():
+    with served() as (_, gate), gate.session() as conn:
+        conn.one("SELECT 1")
         directory, port = harness.make_directory(), harness.hold_port()
         # Debian 12 and 13 have different programs of this name.
         if "--pgbouncer-user" in subprocess.getoutput("prometheus-pgbouncer-exporter --help"):
@@ -186,34 +186,34 @@ def test_the_exporter_of_debian():
         assert all(re.search(each, text) for each in expected), text
 
 
-def paused_by(console: Console, command: str = "PAUSE", is_cancelled: bool = False) -> threading.Thread:
-    """PAUSE in a thread of its own; returns when it holds."""
+def start_pause(console: Console, command: str = "PAUSE", is_cancelled: bool = False) -> threading.Thread:
+    """Runs PAUSE in a new thread, and returns when the pause is in effect."""
     thread = threading.Thread(target=console.refusal if is_cancelled else console.ask, args=(command,))
     thread.start()
     harness.wait_until(lambda: "pgtorii_paused 1" in Web(console.gate, None).get("/metrics").text, "it is paused")
     return thread
 
 
-def test_a_session_that_keeps_its_connection_goes_on():
-    """By session pooling, or since it is pinned: PAUSE waits for its end."""
+def test_pause_waits_for_a_session_that_keeps_its_server_connection():
+    """The session keeps the connection because of session pooling, or because it is pinned."""
     for mode, before in (("session", "SELECT 1"), ("transaction", "CREATE TEMP TABLE t (i int)")):
         with served(pool_mode=mode) as (_, gate):
-            own = gate.session()
-            own.run(before)
-            pause = paused_by(Console(gate))
-            assert own.one("SELECT 2") == 2 and pause.is_alive()
-            own.close()
+            conn = gate.session()
+            conn.run(before)
+            pause = start_pause(Console(gate))
+            assert conn.one("SELECT 2") == 2 and pause.is_alive()
+            conn.close()
             pause.join()
 
 
-def test_what_waits_in_a_pipeline_keeps_no_connection():
+def test_a_pipelined_query_holds_no_server_connection_during_a_pause():
     with served() as (cluster, gate):
         client, console = gate.wire(), Console(gate)
         with cluster.primary.session() as holder:
             holder.run("SELECT pg_advisory_lock(1)")
             client.send(wire.query("SELECT pg_advisory_xact_lock(1)") + wire.query("SELECT 2"))
             cluster.primary.wait_for_backends("wait_event = 'advisory'")
-            pause = paused_by(console)
+            pause = start_pause(console)
         pause.join()
         assert client.answer().tags == ["SELECT 1"]
         console.ask("RESUME")
@@ -228,43 +228,43 @@ def test_a_paused_database_disturbs_no_other():
             busy.run("BEGIN")
             busy.run("SELECT 1")
             console = Console(gate)
-            pause = paused_by(console, "PAUSE postgres", is_cancelled=True)
+            pause = start_pause(console, "PAUSE postgres", is_cancelled=True)
             assert {other.one("SELECT pg_backend_pid() + 0") for _ in range(50)} == {pid}
             console.connection.cancel()
             pause.join()
             harness.wait_until(lambda: "pgtorii_paused 0" in Web(gate, None).get("/metrics").text,
-                               "who cancels it undoes it")
-            for command, said in (("PAUSE other", "no such database: other"),
-                                  ("KILL nosuch", "no such database: nosuch"),
-                                  ("PAUSE pgbouncer", "cannot pause admin db: pgbouncer")):
-                assert console.refusal(command) == said
+                               "the cancel request ends the pause")
+            for command, message in (("PAUSE other", "no such database: other"),
+                                     ("KILL nosuch", "no such database: nosuch"),
+                                     ("PAUSE pgbouncer", "cannot pause admin db: pgbouncer")):
+                assert console.refusal(command) == message
             console.ask("PAUSE Other")
             gate.log.wait_for('console user "admin" asks to pause Other', alive=gate.process)
 
 
-def test_it_stops_while_it_is_paused():
+def test_a_shutdown_ends_a_pause():
     with served() as (_, gate):
         held, console = gate.wire(), Console(gate)
         held.query("SELECT 1")
         console.ask("PAUSE")
         held.send(wire.query("SELECT 1"))
         gate.process.send_signal(signal.SIGTERM)
-        assert held.answer().error is None, "nobody can resume it any more"
+        assert held.answer().error is None, "a shutdown must release the waiting clients"
         held.close()
         console.connection.close()
         harness.wait_for_end(gate.process)
 
 
-def test_an_administrator_gets_into_a_full_house():
+def test_the_console_is_available_at_max_client_connections():
     with served(max_client_connections=2) as (_, gate), gate.session(), gate.session():
         assert Console(gate).ask("SHOW VERSION")
 
 
-def test_answers_without_a_server_are_counted():
-    with served(memory_cache_enabled="on") as (_, gate), gate.session() as own:
+def test_queries_answered_without_a_server_are_counted():
+    with served(memory_cache_enabled="on") as (_, gate), gate.session() as conn:
         for _ in range(20):
-            own.one("SELECT 1")
-        assert int(own.rows("SHOW POOL_CACHE")[0][0]) > 0
+            conn.one("SELECT 1")
+        assert int(conn.rows("SHOW POOL_CACHE")[0][0]) > 0
         row = next(each for each in Console(gate).ask("SHOW STATS") if each["database"] == "postgres")
         assert (row["total_query_count"], row["total_xact_count"]) == (21, 21), row
 

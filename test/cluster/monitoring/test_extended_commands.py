@@ -117,18 +117,18 @@ def steps(show: str, unknown: str) -> list[bytes]:
 def test_random_requests_are_answered_as_postgresql_answers_its_own_show(cluster):
     pairs = list(zip(steps("SHOW POOL_VERSION", "PGPOOL SHOW none"), steps("SHOW port", "SHOW none"), strict=True))
     for seed, setup in enumerate(SETUPS):
-        draw = random.Random(seed)
+        rng = random.Random(seed)
         with Gate(cluster, **setup) as gate, gate.wire() as client, wire.Wire(cluster.primary.port) as direct:
             direct.log_in(user="postgres")
             for _ in range(300):
-                requests = [draw.choices(pairs, k=draw.randint(1, 4)) + [(SYNC, SYNC)]
-                            for _ in range(draw.randint(1, 2))]
+                requests = [rng.choices(pairs, k=rng.randint(1, 4)) + [(SYNC, SYNC)]
+                            for _ in range(rng.randint(1, 2))]
                 for side, each in enumerate((client, direct)):
                     each.send(*(pair[side] for request in requests for pair in request))
                 for request in requests:
                     found, wanted = outline(client.answer()), outline(direct.answer())
                     assert found == wanted, (setup, [pair[0] for pair in request])
-                if wanted[2] == "E" and draw.random() < 0.6:
+                if wanted[2] == "E" and rng.random() < 0.6:
                     assert client.query("COMMIT").tags == direct.query("COMMIT").tags
 
 
@@ -163,7 +163,7 @@ def test_pipelines_of_commands_take_turns(cluster):
 
 
 def test_unread_descriptions_do_not_pile_up(cluster):
-    environment = {"ASAN_OPTIONS": "quarantine_size_mb=1"}  # it would retain 256 MB of freed memory
+    environment = {"ASAN_OPTIONS": "quarantine_size_mb=1"}  # ASan would retain 256 MB of freed memory
     with Gate(cluster, environment=environment, worker_threads=1) as gate, gate.wire() as client, gate.wire() as other:
         types = struct.pack("!H", 30000) + 30000 * struct.pack("!I", 25)
         assert not client.ask(wire.message(b"P", b"\0SHOW POOL_VERSION\0" + types), SYNC).error

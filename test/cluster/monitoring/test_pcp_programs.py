@@ -1,6 +1,6 @@
-"""Each program of PCP beside Debian's, asking the same of the same server; pg_md5 and pg_enc besides.
+"""Compares each PCP program with Debian's on the same requests and server. Also compares pg_md5 and pg_enc.
 
-Debian's programs are 4.3.5 or 4.6.1. What may differ is in docs/differences.md, and shown here.
+Debian's programs are 4.3.5 or 4.6.1. docs/differences.md lists the permitted differences, which are tested here.
 """
 
 import contextlib
@@ -24,23 +24,23 @@ from run import Skip
 STANDBYS = 1
 USER, PASSWORD = "postgres", "secret"
 PCP_CONF = f"{USER}:5ebe2294ecd0e0f08eab7690d2a6ee69\n"
-DEBIANS = Path("/usr/sbin")
+DEBIAN_BIN = Path("/usr/sbin")
 
 
 # Servers -------------------------------------------------------------------------------------------------------------
 
 @dataclass(frozen=True)
-class Place:
-    """Where a server listens for PCP and for clients, and its process."""
+class Target:
+    """A running pooler: its PCP port, its client port and its process."""
     port: int
     client_port: int
     directory: Path
-    closed: int = 0  # a port where nobody listens
+    closed: int = 0  # a port without a listener
     process: subprocess.Popen | None = None
-    log: harness.LogFile | None = None  # if it replaces its PCP process after each change of a node
+    log: harness.LogFile | None = None  # set if the pooler replaces its PCP process after each change of a node
 
     def settle(self, mark: int) -> None:
-        """Returns when a change since `mark` is over: a command that comes too early may lose its connection."""
+        """Waits until a node change after `mark` is complete. An earlier command could lose its connection."""
         if self.log:
             self.log.wait_for("fork a new PCP child", mark, alive=self.process)
 
@@ -52,83 +52,83 @@ def debians_pgpool(cluster, **settings):
     port = harness.hold_port()
     flags = {f"backend_flag{node}": "ALLOW_TO_FAILOVER" for node in range(len(cluster.servers))}
     with Pgpool(cluster, files={"pcp.conf": PCP_CONF}, pcp_port=port, **flags, **settings) as pgpool:
-        place = Place(port, pgpool.port, pgpool.directory, harness.hold_port(), pgpool.process, pgpool.log)
-        harness.wait_until(lambda: told(DEBIANS, place, "pcp_node_count").code == 0, "it listens for PCP")
-        yield place
+        target = Target(port, pgpool.port, pgpool.directory, harness.hold_port(), pgpool.process, pgpool.log)
+        harness.wait_until(lambda: run_pcp(DEBIAN_BIN, target, "pcp_node_count").code == 0, "PCP responds")
+        yield target
 
 
 @contextlib.contextmanager
 def our_gate(cluster, **settings):
-    """It speaks to programs of Debian's version."""
+    """Starts a pgtorii that uses the PCP version of Debian's programs."""
     version = "{}.{}".format(*Pgpool.version())
     with Gate(cluster, files={"pcp.conf": PCP_CONF}, pcp_client_version=version, num_init_children=4, max_pool=1,
               **settings) as gate:
-        yield Place(gate.pcp_port, gate.port, gate.directory, harness.hold_port(), gate.process)
+        yield Target(gate.pcp_port, gate.port, gate.directory, harness.hold_port(), gate.process)
 
 
-# Each is asked everything below by both sets of programs.
+# Both sets of programs send all requests below to each of these servers.
 SERVERS = (debians_pgpool, our_gate)
 
 
 # Programs ------------------------------------------------------------------------------------------------------------
 
 @dataclass(frozen=True)
-class Told:
-    """What a program has said."""
+class Output:
+    """The output and exit status of a program."""
     out: str
     err: str
     code: int
 
 
-def call(command: list, typed: str = "", **environment) -> Told:
+def call(command: list, typed: str = "", **environment) -> Output:
     done = subprocess.run([str(word) for word in command], input=typed, capture_output=True, text=True,
                           env={**os.environ, **environment}, timeout=harness.WAIT_LIMIT)
-    out = re.sub(r"\(\d+:\d\d before ", "(0:00 before ", done.stdout)  # the time until a process ends goes on
+    out = re.sub(r"\(\d+:\d\d before ", "(0:00 before ", done.stdout)  # masks the countdown to a process's exit
     err = re.sub(" +\n", "\n", done.stderr.replace(f"{command[0]}:", f"{command[0].name}:"))  # getopt's name for it
-    return Told(out, err, done.returncode)
+    return Output(out, err, done.returncode)
 
 
-def told(programs: Path, place: Place, name: str, words: str = "") -> Told:
-    """`words` may begin with `only`: then the program is not told where the server is."""
-    passwords = place.directory / "pcppass"
+def run_pcp(programs: Path, target: Target, name: str, args: str = "") -> Output:
+    """Runs a PCP program. If `args` begins with `only`, no connection options are added."""
+    passwords = target.directory / "pcppass"
     if not passwords.exists():
         passwords.touch(mode=0o600)
         passwords.write_text(f"*:*:{USER}:{PASSWORD}\n")
-    given = shlex.split(words.format(port=place.port, directory=place.directory, closed=place.closed))
+    given = shlex.split(args.format(port=target.port, directory=target.directory, closed=target.closed))
     if given[:1] == ["only"]:
         given.pop(0)
     else:
-        given[:0] = ["-h", "127.0.0.1", "-p", place.port, "-U", USER, "-w"]
+        given[:0] = ["-h", "127.0.0.1", "-p", target.port, "-U", USER, "-w"]
     return call([programs / name, *given], PCPPASSFILE=str(passwords))
 
 
-def ours() -> Path:
+def our_bin() -> Path:
     return Gate.program.parent
 
 
-def as_documented(theirs: Told) -> Told:
-    """PROG-EXIT: what has failed ends with 1."""
+def as_documented(theirs: Output) -> Output:
+    """Applies the difference PROG-EXIT: a program that fails exits with status 1."""
     has_failed = re.search(r"^(ERROR|FATAL|pcp_\w+: Invalid)", theirs.err, re.MULTILINE)
     return replace(theirs, code=1 if has_failed else theirs.code)
 
 
-def unlike(theirs: Told, own: Told) -> str:
-    """The lines in which they differ: "-" of Pgpool-II's, "+" of ours."""
+def diff(theirs: Output, own: Output) -> str:
+    """Returns the lines that differ: "-" marks those of Pgpool-II, and "+" those of pgtorii."""
     texts = [f"{each.out}\n--\n{each.err}\n-- {each.code}".splitlines() for each in (theirs, own)]
     return "\n".join(difflib.unified_diff(*texts, lineterm="", n=1))
 
 
-def check_same(place: Place, name: str, words: str) -> None:
-    """Seconds are counted in some answers, so it may take another try."""
+def check_same(target: Target, name: str, args: str) -> None:
+    """Compares the two programs. Some output contains elapsed seconds, so a mismatch is retried."""
     for _ in range(3):
-        theirs, own = as_documented(told(DEBIANS, place, name, words)), told(ours(), place, name, words)
+        theirs, own = as_documented(run_pcp(DEBIAN_BIN, target, name, args)), run_pcp(our_bin(), target, name, args)
         if theirs == own:
             return
-    raise AssertionError(f"{name} {words}:\n{unlike(theirs, own)}")
+    raise AssertionError(f"{name} {args}:\n{diff(theirs, own)}")
 
 
-# Questions, right and wrong. None changes the server.
-ASKED = {
+# Valid and invalid requests. None of them changes the server.
+REQUESTS = {
     "pcp_node_count": ("", "-v", "--verb", "-d", "extra", "-n 1", "-m s", "--bogus", "--ver", "-p 80", "-p 70000",
                        "-p x", "-U nobody", "-h {directory}", "-h {directory} -d", "-h {directory}/none", "-p {closed}",
                        "only -h 127.0.0.1 -p {port} -w -U " + USER + " --password=x"),
@@ -148,64 +148,64 @@ ASKED = {
 }
 
 
-def test_questions_are_answered_alike(cluster):
+def test_both_sets_of_programs_print_the_same_for_read_only_requests(cluster):
     for start in SERVERS:
-        with start(cluster) as place, wire.Wire(place.client_port) as client:
+        with start(cluster) as target, wire.Wire(target.client_port) as client:
             client.log_in(user="postgres", database="postgres").query("SELECT 1")  # for pcp_proc_info
-            for name, all_words in ASKED.items():
-                for words in all_words:
-                    check_same(place, name, words)
+            for name, cases in REQUESTS.items():
+                for args in cases:
+                    check_same(target, name, args)
 
 
-def figures_aside(text: str) -> str:
-    """Ports, process ids, moments and weights belong to a server."""
+def mask_values(text: str) -> str:
+    """Masks the ports, process IDs, timestamps and weights, which differ between servers."""
     text = re.sub(r"\d+-\d+-\d+ \d+:\d+:\d+", "(moment)", text)
     return re.sub(r"(/[\w.-]+)+/pgtorii-\w+", "(directory)",
                   re.sub(r"(?<![\d.])\d+\.\d+(?![\d.])|\d{4,}", "(figure)", text))
 
 
-# Where Pgpool-II has processes, there are sessions; what is said of parameters is worded anew.
-OF_SERVERS_OWN = ("pcp_proc_count", "pcp_proc_info", "pcp_pool_status")
+# pgtorii lists sessions where Pgpool-II lists processes, and has its own descriptions of parameters.
+SERVER_SPECIFIC = ("pcp_proc_count", "pcp_proc_info", "pcp_pool_status")
 
 
-def test_both_servers_tell_the_same(cluster):
+def test_pgtorii_and_pgpool_return_the_same_responses(cluster):
     checks = {"sr_check_period": 1, "health_check_period": 1, "health_check_user": "postgres",
               **{f"backend_application_name{number}": each.name for number, each in enumerate(cluster.servers)}}
     with debians_pgpool(cluster, **checks) as theirs, our_gate(cluster, **checks) as own, \
             wire.Wire(theirs.client_port) as one, wire.Wire(own.client_port) as other:
-        for client in (one, other):  # which makes waiting nodes those that are up
+        for client in (one, other):  # a query changes the node status from "waiting" to "up"
             client.log_in(user="postgres", database="postgres")
             client.query("SELECT 1")
 
-        def heard_from(place: Place, name: str, words: str) -> Told:
-            heard = told(DEBIANS, place, name, words)
+        def output_of(target: Target, name: str, args: str) -> Output:
+            output = run_pcp(DEBIAN_BIN, target, name, args)
             if name == "pcp_health_check_stats":
-                return replace(heard, out=re.sub(r"\d+", "(figure)", heard.out))
-            # The highest node there is, where Pgpool-II tells the highest there may be. The length of an error
-            # packet: Pgpool-II's names a file of its source.
-            heard = replace(heard, err=re.sub(r"\[0 and \d+\]", "[0 and (figure)]", heard.err))
-            return replace(heard, out=re.sub(r'(tos="E", len=)\d+', r"\1", figures_aside(heard.out)))
+                return replace(output, out=re.sub(r"\d+", "(figure)", output.out))
+            # pgtorii reports the highest existing node ID, and Pgpool-II the highest possible one. Error packets
+            # differ in length, because those of Pgpool-II name a source file.
+            output = replace(output, err=re.sub(r"\[0 and \d+\]", "[0 and (figure)]", output.err))
+            return replace(output, out=re.sub(r'(tos="E", len=)\d+', r"\1", mask_values(output.out)))
 
-        def is_same(name: str, words: str) -> bool:
-            return heard_from(theirs, name, words) == heard_from(own, name, words)
-        for name, all_words in ASKED.items():
-            for words in all_words:
-                if name not in OF_SERVERS_OWN and "{directory}" not in words:
-                    harness.wait_until(lambda asked=(name, words): is_same(*asked), f"{name} {words}: "
-                                       f"{heard_from(theirs, name, words)} is {heard_from(own, name, words)}", 10)
+        def is_same(name: str, args: str) -> bool:
+            return output_of(theirs, name, args) == output_of(own, name, args)
+        for name, cases in REQUESTS.items():
+            for args in cases:
+                if name not in SERVER_SPECIFIC and "{directory}" not in args:
+                    harness.wait_until(lambda request=(name, args): is_same(*request), f"{name} {args}: "
+                                       f"{output_of(theirs, name, args)} is {output_of(own, name, args)}", 10)
 
 
-def test_deeds_are_told_alike(cluster):
-    """Each set of programs has a server of its own, and does the same to it."""
-    def story(programs: Path, place: Place) -> list[tuple]:
-        heard = []
+def test_both_sets_of_programs_print_the_same_for_commands(cluster):
+    """Each set of programs runs the same commands against its own server."""
+    def run_commands(programs: Path, target: Target) -> list[tuple]:
+        output = []
 
-        def do(name: str, words: str = "", changes_node: bool = False) -> None:
-            mark = place.log.mark() if place.log else 0
-            heard.append((name, words, told(programs, place, name, words)))
+        def do(name: str, args: str = "", changes_node: bool = False) -> None:
+            mark = target.log.mark() if target.log else 0
+            output.append((name, args, run_pcp(programs, target, name, args)))
             if changes_node:
-                place.settle(mark)
-        # First: later 4.3.5 may wait for clients that have gone.
+                target.settle(mark)
+        # This comes first, because later on 4.3.5 may wait for clients that have disconnected.
         do("pcp_detach_node", "--gracefully --node-id=1", changes_node=True)
         do("pcp_detach_node", "1")
         do("pcp_attach_node", "-n 1 -v", changes_node=True)
@@ -216,32 +216,32 @@ def test_deeds_are_told_alike(cluster):
         do("pcp_reload_config", "--scope=local -d")
         do("pcp_promote_node", "1", changes_node=True)
         do("pcp_stop_pgpool", "-m fast -s l")
-        harness.wait_for_end(place.process)
-        return heard
+        harness.wait_for_end(target.process)
+        return output
 
     for start in SERVERS:
-        with start(cluster) as place:
-            theirs = [(*asked, as_documented(answer)) for *asked, answer in story(DEBIANS, place)]
-        with start(cluster) as place:
-            own = [tuple(each) for each in story(ours(), place)]
-        for expected, heard in zip(theirs, own, strict=True):
-            assert tuple(expected) == heard, f"{expected[:2]}:\n{unlike(expected[-1], heard[-1])}"
+        with start(cluster) as target:
+            theirs = [(*request, as_documented(answer)) for *request, answer in run_commands(DEBIAN_BIN, target)]
+        with start(cluster) as target:
+            own = [tuple(each) for each in run_commands(our_bin(), target)]
+        for expected, output in zip(theirs, own, strict=True):
+            assert tuple(expected) == output, f"{expected[:2]}:\n{diff(expected[-1], output[-1])}"
 
 
-def test_a_password_that_no_file_has_is_asked_for(cluster):
-    with debians_pgpool(cluster) as place:
-        count = [ours() / "pcp_node_count", "-h", "127.0.0.1", "-p", place.port, "-U", USER]
+def test_programs_prompt_for_a_password_that_is_in_no_file(cluster):
+    with debians_pgpool(cluster) as target:
+        count = [our_bin() / "pcp_node_count", "-h", "127.0.0.1", "-p", target.port, "-U", USER]
         assert call(count, typed=f"{PASSWORD}\n", PCPPASSFILE="/nonexistent").out == "2\n"
         assert "authentication failed" in call([*count, "-w"], typed=f"{PASSWORD}\n", PCPPASSFILE="/nonexistent").err
-        known = str(place.directory / "pcppass")
+        known = str(target.directory / "pcppass")
         assert call(count, typed="wrong\n", PCPPASSFILE=known).out == "2\n"
         assert "authentication failed" in call([*count, "-W"], typed="wrong\n", PCPPASSFILE=known).err
 
 
 # Differences ---------------------------------------------------------------------------------------------------------
 
-# Name on the page: program, words, what ours says instead.
-OTHERWISE = (
+# The name of the difference, the program, its arguments, and the text that only our program prints.
+DIFFERENCES = (
     ("PROG-NUMBER", "pcp_node_info", "x", 'Invalid node-id "x"'),
     ("PROG-NUMBER", "pcp_node_info", "1x", 'Invalid node-id "1x"'),
     ("PROG-NUMBER", "pcp_node_info", "200", 'Invalid node-id "200"'),
@@ -253,13 +253,13 @@ OTHERWISE = (
 
 
 def test_programs_differ_where_the_page_says_so(cluster):
-    with debians_pgpool(cluster) as place:
-        for name, program, words, wanted in OTHERWISE:
-            theirs, own = told(DEBIANS, place, program, words), told(ours(), place, program, words)
-            assert wanted in own.err and wanted not in theirs.err, (name, program, words, theirs, own)
+    with debians_pgpool(cluster) as target:
+        for name, program, args, wanted in DIFFERENCES:
+            theirs, own = run_pcp(DEBIAN_BIN, target, program, args), run_pcp(our_bin(), target, program, args)
+            assert wanted in own.err and wanted not in theirs.err, (name, program, args, theirs, own)
         # PROG-EXIT
-        assert [told(each, place, "pcp_node_info", "7").code for each in (DEBIANS, ours())] == [0, 1]
-    shown = {"PROG-EXIT", "PROG-MD5", *(each[0] for each in OTHERWISE)}
+        assert [run_pcp(each, target, "pcp_node_info", "7").code for each in (DEBIAN_BIN, our_bin())] == [0, 1]
+    shown = {"PROG-EXIT", "PROG-MD5", *(each[0] for each in DIFFERENCES)}
     assert shown == differences.program_rows(), shown ^ differences.program_rows()
 
 
@@ -279,21 +279,21 @@ def test_pg_md5_and_pg_enc_print_and_write_alike():
         "pg_enc": ("-K key secret", "-k key secret", "--key-file=key --input-file=pairs", "-k key -m -u alice secret",
                    "-k key --update-pass -i pairs", "-K other -m -u x secret"),
     }
-    for name, all_words in calls.items():
-        for words in all_words:
-            heard = []
-            for programs in (DEBIANS, ours()):
+    for name, cases in calls.items():
+        for args in cases:
+            output = []
+            for programs in (DEBIAN_BIN, our_bin()):
                 conf = directory / programs.name / "pgpool.conf"
                 conf.parent.mkdir(exist_ok=True)
                 conf.write_text("pool_passwd = 'pool_passwd'\n")  # pg_enc knows no other name
-                given = [directory / word if word in ("pairs", "key") and "-K" not in words else word
-                         for word in re.split(r"[ =]", words)]
-                heard.append((call([programs / name, "-f", conf, *given]),
-                              (conf.parent / "pool_passwd").read_text() if "-m" in words else ""))
-            assert heard[0] == heard[1], f"{name} {words}\nPgpool-II: {heard[0]}\npgtorii:   {heard[1]}"
+                given = [directory / word if word in ("pairs", "key") and "-K" not in args else word
+                         for word in re.split(r"[ =]", args)]
+                output.append((call([programs / name, "-f", conf, *given]),
+                               (conf.parent / "pool_passwd").read_text() if "-m" in args else ""))
+            assert output[0] == output[1], f"{name} {args}\nPgpool-II: {output[0]}\npgtorii:   {output[1]}"
     # PROG-MD5
-    for name, words, code in (("pg_md5", "--bogus", 0), ("pg_md5", "my secret", 0), ("pg_md5", "''", 0)):
-        assert [call([each / name, *shlex.split(words)]).code for each in (DEBIANS, ours())] == [code, 1], words
+    for name, args, code in (("pg_md5", "--bogus", 0), ("pg_md5", "my secret", 0), ("pg_md5", "''", 0)):
+        assert [call([each / name, *shlex.split(args)]).code for each in (DEBIAN_BIN, our_bin())] == [code, 1], args
 
 
 # Answers from a record -----------------------------------------------------------------------------------------------
@@ -305,7 +305,7 @@ def packet(letter: str, *texts: str) -> bytes:
 
 LOGIN = (b"m\0\0\0\x08salt", packet("r", "AuthenticationOK"))
 
-# Of Debian's Pgpool-II with a watchdog, which can't be had on loopback alone.
+# Recorded from Debian's Pgpool-II with a watchdog, which cannot run on loopback alone.
 WATCHDOG = ('{"RemoteNodeCount":1,"MemberRemoteNodeCount":1,"NodesRequireForQuorum":2,"QuorumStatus":-1,'
             '"AliveNodeCount":0,"Escalated":0,'
             '"LeaderNodeName":"127.0.0.1:9999 Linux db1","LeaderHostName":"127.0.0.1","NodeCount":2,'
@@ -318,9 +318,9 @@ WATCHDOG = ('{"RemoteNodeCount":1,"MemberRemoteNodeCount":1,"NodesRequireForQuor
 
 @contextlib.contextmanager
 def recorded(*answers: bytes):
-    """A server that answers each packet of each client with the next of these, and then hangs up."""
+    """Yields a mock server that replies to each packet with the next of `answers`, and then disconnects."""
     def serve(listener: socket.socket) -> None:
-        with contextlib.suppress(OSError):  # the end
+        with contextlib.suppress(OSError):  # raised when the listener is shut down
             while True:
                 client, _ = listener.accept()
                 with client, contextlib.suppress(ConnectionError):
@@ -329,20 +329,20 @@ def recorded(*answers: bytes):
                             client.sendall(answer)
     with socket.create_server(("127.0.0.1", 0)) as listener:
         threading.Thread(target=serve, args=(listener,), daemon=True).start()
-        yield Place(listener.getsockname()[1], 0, harness.make_directory())
+        yield Target(listener.getsockname()[1], 0, harness.make_directory())
         listener.shutdown(socket.SHUT_RDWR)
 
 
 def test_a_watchdog_is_shown_alike():
-    with recorded(*LOGIN, packet("w", "CommandComplete", WATCHDOG)) as place:
-        for words in ("", "-v", "0 --verbose"):
-            check_same(place, "pcp_watchdog_info", words)
+    with recorded(*LOGIN, packet("w", "CommandComplete", WATCHDOG)) as target:
+        for args in ("", "-v", "0 --verbose"):
+            check_same(target, "pcp_watchdog_info", args)
 
 
 def test_a_server_that_hangs_up_is_an_error():
     answers = (*LOGIN, packet("l", "CommandComplete", "2"))
     for count in range(len(answers)):
         for rest in (b"", answers[count][:3], answers[count][:-1]):
-            with recorded(*answers[:count], rest) as place:
-                heard = told(ours(), place, "pcp_node_count")
-                assert heard == Told("", "ERROR: unable to read data from socket.\n", 1), (count, rest, heard)
+            with recorded(*answers[:count], rest) as target:
+                output = run_pcp(our_bin(), target, "pcp_node_count")
+                assert output == Output("", "ERROR: unable to read data from socket.\n", 1), (count, rest, output)

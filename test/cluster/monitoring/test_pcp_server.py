@@ -1,4 +1,4 @@
-"""PCP as a server: its sockets, who gets in, what commands do, and clients that behave badly."""
+"""The PCP server: sockets, authentication, commands, and misbehaving clients."""
 
 import contextlib
 import errno
@@ -12,7 +12,7 @@ from pcp import CONF, PASSWORD, USER, Pcp, digest, packet, packet_of
 
 STANDBYS = 1
 FILES = {"pcp.conf": CONF}
-GUESTS_MAX = 50
+CLIENTS_MAX = 50
 
 
 def admin(gate: Gate) -> Pcp:
@@ -27,14 +27,14 @@ def fatal(message: str, detail: str) -> tuple[str, list[str]]:
     return error(message, detail, "FATAL")
 
 
-def serves(gate: Gate) -> None:
-    """Neither SQL nor PCP has suffered."""
+def assert_serves(gate: Gate) -> None:
+    """Checks that both SQL and PCP still work."""
     assert gate.one("SELECT 1") == 1
     with admin(gate) as client:
         assert client.ask("L") == ("l", ["CommandComplete", "2"])
 
 
-def test_sockets(cluster):
+def test_pcp_listens_on_all_configured_sockets_and_removes_them_at_exit(cluster):
     directories = [harness.make_directory() for _ in range(2)]
     port = harness.hold_port()
     with Gate(cluster, files=FILES, pcp_port=port, pcp_listen_addresses="localhost",
@@ -60,7 +60,7 @@ def test_a_port_that_is_taken_is_a_warning(cluster):
                 client.log_in()
 
 
-def test_who_gets_in(cluster):
+def test_only_users_in_pcp_conf_can_log_in(cluster):
     with Gate(cluster, files=FILES) as gate:
         wrong = "username and/or password does not match"
         for user, password in ((USER, "other"), ("nobody", PASSWORD), (USER, ""), ("", "")):
@@ -70,7 +70,7 @@ def test_who_gets_in(cluster):
         with Pcp(gate.pcp_port) as client:
             assert client.ask("L") == fatal("authentication failed for new PCP connection", "connection not authorized")
             assert client.read() == ("", [])
-        # The file counts as it is now.
+        # Changes to the file apply without a reload.
         gate.write_files({"pcp.conf": f"{USER}:{digest('new')}\nann:{digest('a')}\nann:{digest('b')}\n"})
         with Pcp(gate.pcp_port) as client:
             assert client.prove(USER, PASSWORD)[0] == "E"
@@ -84,8 +84,8 @@ def test_who_gets_in(cluster):
                 "failed to authenticate PCP user", f"could not open {conf}. reason: No such file or directory")
 
 
-def test_what_runs(cluster):
-    """As Pgpool-II's pcp_proc_info tells it."""
+def test_proc_info_shows_the_running_statement(cluster):
+    """The format is that of Pgpool-II's pcp_proc_info."""
     with Gate(cluster, files=FILES, num_init_children=2, max_pool=1) as gate, gate.wire() as busy, \
             admin(gate) as client:
         busy.send(wire.query("SELECT pg_sleep(600) FROM pg_class"))
@@ -96,7 +96,7 @@ def test_what_runs(cluster):
             rows = [client.read()[1][1:] for _ in range(int(count))]
             assert client.read() == ("p", ["CommandComplete"])
             return [row for row in rows if row[20]]
-        (row,) = harness.wait_until(running, "it runs")
+        (row,) = harness.wait_until(running, "the statement runs")
         assert row[0] == str(busy.pid) and row[5:7] == ["postgres", "postgres"]
         assert row[15:17] == ["1", "Execute command"]
         assert row[18:] == ["127.0.0.1", str(busy.socket.getsockname()[1]), "SELECT pg_sleep(600) FROM pg_class"]
@@ -104,7 +104,7 @@ def test_what_runs(cluster):
         assert client.ask("P", "1") == error("informing process info failed", "invalid process ID : 1")
 
 
-def test_a_log_file_is_begun_anew(cluster):
+def test_log_rotation_opens_a_new_file(cluster):
     with Gate(cluster, files=FILES) as gate, admin(gate) as client:
         assert client.send(packet_of("V", b"l")).read() == error(
             "process log rotation request failed", "logging_collector is disabled")
@@ -128,12 +128,12 @@ def test_reload_and_stop(cluster):
             assert gate.one("PGPOOL SHOW client_idle_limit") == "77s"
             bad = client.send(packet_of("T", b"q")).read()
             assert bad == error("PCP: error while processing shutdown request", 'invalid shutdown mode "q"')
-            staying = gate.wire()
+            idle = gate.wire()
             assert client.send(packet_of("T", mode.encode())).read() == ("t", ["CommandComplete"])
             if mode == "s":
-                # It waits for its clients. An administrator who does not want to can still say so.
+                # A smart shutdown waits for clients. The administrator can still request a fast one.
                 gate.log.wait_for("asks to stop")
-                assert staying.query("SELECT 1").one == "1"
+                assert idle.query("SELECT 1").one == "1"
                 assert client.send(packet_of("T", b"f")).read() == ("t", ["CommandComplete"])
             assert harness.wait_for_end(gate.process) == 0
 
@@ -150,13 +150,13 @@ def test_a_server_is_detached_and_attached(cluster):
         assert client.query(PORT).one == primary
         assert pcp.ask("I", "1")[1] == ["ArraySize", "1"] and pcp.read()[1][3] == "3" and pcp.read()[1] == DONE
         assert pcp.ask("C", "1") == ("c", DONE)
-        harness.wait_until(lambda: gate.one(PORT) == int(standby), "it is back")
+        harness.wait_until(lambda: gate.one(PORT) == int(standby), "the standby gets reads again")
         for letter in "CDd":
             assert pcp.ask(letter, "2")[0] == "E"
         assert pcp.ask("H", "1")[1][:5] == ["CommandComplete", "1", "127.0.0.1", standby, "up"]
 
 
-def test_a_graceful_detach_cuts_nobody_off(cluster):
+def test_a_graceful_detach_interrupts_no_transaction(cluster):
     primary, standby = (str(each.port) for each in cluster.servers)
     with Gate(cluster, files=FILES, recovery_timeout=2) as gate, admin(gate) as pcp, \
             gate.wire() as busy, gate.wire() as idle:
@@ -165,9 +165,9 @@ def test_a_graceful_detach_cuts_nobody_off(cluster):
         assert busy.query(PORT).one == standby
         assert pcp.ask("d", "1") == error("node 1 was not detached",
                                           "Sessions still have connections to it after recovery_timeout.")
-        harness.wait_until(lambda: gate.one(PORT) == int(standby), "it serves as before")
+        harness.wait_until(lambda: gate.one(PORT) == int(standby), "the standby still gets reads")
         pcp.send(packet("d", "1"))
-        harness.wait_until(lambda: idle.query(PORT).one == primary, "who has nothing there leaves it")
+        harness.wait_until(lambda: idle.query(PORT).one == primary, "the idle session leaves the standby")
         assert busy.query(PORT).one == standby
         busy.query("COMMIT")
         assert pcp.read() == ("d", DONE)
@@ -177,7 +177,7 @@ def test_a_graceful_detach_cuts_nobody_off(cluster):
 
 # Clients that behave badly -------------------------------------------------------------------------------------------
 
-def test_what_is_no_pcp_ends_the_connection(cluster):
+def test_an_invalid_packet_ends_the_connection(cluster):
     with Gate(cluster, files=FILES) as gate:
         for bytes_ in (b"GET / HTTP/1.1\r\n\r\n", b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc\x03\x03", b"M\0\0\0\0",
                        b"M\xff\xff\xff\xff", b"R\x7f\xff\xff\xff" + b"x" * 10000, wire.start_up(user="x")):
@@ -187,80 +187,80 @@ def test_what_is_no_pcp_ends_the_connection(cluster):
                 assert client.read() == ("", [])
         with admin(gate) as client:
             assert client.ask("Q", "SELECT 1") == fatal("PCP processing request", 'unknown PCP packet type "Q"')
-        serves(gate)
+        assert_serves(gate)
 
 
-def test_half_a_request_holds_up_nobody(cluster):
+def test_an_incomplete_request_blocks_no_other_client(cluster):
     with Gate(cluster, files=FILES, authentication_timeout=2) as gate:
-        halves = [Pcp(gate.pcp_port).send(part) for part in (b"", b"M", b"M\0\0\0", packet("R", USER)[:-2])]
+        incomplete = [Pcp(gate.pcp_port).send(part) for part in (b"", b"M", b"M\0\0\0", packet("R", USER)[:-2])]
         waiting = admin(gate).send(packet("I", "1")[:-1])
-        serves(gate)
-        for client in halves:
-            assert client.read() == ("", []), "a client that does not log in in time has to go"
-        # One that has logged in may take its time.
+        assert_serves(gate)
+        for client in incomplete:
+            assert client.read() == ("", []), "a client that does not log in in time is disconnected"
+        # The timeout does not apply to an authenticated client.
         assert waiting.send(b"\0").read() == ("i", ["ArraySize", "1"])
 
 
 def test_a_flood_leaves_room_for_the_administrator(cluster):
     with Gate(cluster, files=FILES) as gate, admin(gate) as early:
-        serves(gate)
+        assert_serves(gate)
         before = gate.fds()
         flood = []
-        for _ in range(20 * GUESTS_MAX):
+        for _ in range(20 * CLIENTS_MAX):
             with contextlib.suppress(OSError):
                 flood.append(Pcp(gate.pcp_port))
-        serves(gate)
-        harness.wait_until(lambda: gate.fds() <= before + GUESTS_MAX, "all but a few are gone")
+        assert_serves(gate)
+        harness.wait_until(lambda: gate.fds() <= before + CLIENTS_MAX, "the excess connections are closed")
         assert early.ask("L") == ("l", ["CommandComplete", "2"])
         for client in flood:
             client.close()
-        harness.wait_until(lambda: gate.fds() <= before, "they are forgotten")
+        harness.wait_until(lambda: gate.fds() <= before, "all their sockets are closed")
 
 
-def test_administrators_that_stay_make_room(cluster):
+def test_idle_admin_clients_are_evicted_for_new_ones(cluster):
     with Gate(cluster, files=FILES) as gate:
-        staying = [admin(gate) for _ in range(GUESTS_MAX)]
-        staying[0].ask("L")
+        idle = [admin(gate) for _ in range(CLIENTS_MAX)]
+        idle[0].ask("L")
         with admin(gate):
-            assert staying[1].read() == ("", []), "the one that was silent longest has to go"
-            assert staying[0].ask("L")[0] == staying[-1].ask("L")[0] == "l"
+            assert idle[1].read() == ("", []), "the client that was idle longest is disconnected"
+            assert idle[0].ask("L")[0] == idle[-1].ask("L")[0] == "l"
 
 
-def test_one_that_does_not_read_or_stop_asking(cluster):
+def test_a_client_that_never_reads_blocks_no_other_and_uses_bounded_memory(cluster):
     with Gate(cluster, files=FILES, num_init_children=200, max_pool=4) as gate:
         busy = [admin(gate) for _ in range(5)]
         for client in busy:
             client.socket.setblocking(False)
-            questions = packet("P", "0") * 1000
+            requests = packet("P", "0") * 1000
             with contextlib.suppress(BlockingIOError):
                 while True:
-                    questions = questions[client.socket.send(questions):] or packet("P", "0") * 1000
-        serves(gate)
+                    requests = requests[client.socket.send(requests):] or packet("P", "0") * 1000
+        assert_serves(gate)
         memory = gate.rss()
         harness.wait_until(lambda: gate.one("SELECT 1") == 1, "others are served")
         assert gate.sanitizer or gate.rss() < memory + 2 ** 24  # a sanitizer keeps memory for itself
         for client in busy:
             client.close()
-        serves(gate)
+        assert_serves(gate)
 
 
-def test_strangers_that_never_stop_talking(cluster):
-    """Salts cost nothing to ask for, and must not cost others their turn."""
+def test_unauthenticated_clients_cannot_starve_others(cluster):
+    """Requests for a salt need no login, so a flood of them must not block other clients."""
     with Gate(cluster, files=FILES) as gate:
-        talking = [Pcp(gate.pcp_port) for _ in range(3)]
+        flooders = [Pcp(gate.pcp_port) for _ in range(3)]
 
-        def ask_on(client: Pcp) -> None:
+        def request_salts(client: Pcp) -> None:
             for _ in range(300):
                 client.send(packet("M") * 100)
                 client.socket.recv(10000)
 
-        def use_it() -> None:
+        def check_service() -> None:
             for _ in range(20):
-                serves(gate)
-        harness.run_in_parallel(use_it, *(lambda client=client: ask_on(client) for client in talking))
+                assert_serves(gate)
+        harness.run_in_parallel(check_service, *(lambda client=client: request_salts(client) for client in flooders))
 
 
-def test_it_stops_while_clients_are_there(cluster):
+def test_pgtorii_stops_while_pcp_clients_are_connected(cluster):
     with Gate(cluster, files=FILES) as gate:
         clients = [admin(gate).send(packet("P", "0"), packet("I", "-1")[:3]) for _ in range(10)]
         clients += [Pcp(gate.pcp_port) for _ in range(10)]

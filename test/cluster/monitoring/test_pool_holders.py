@@ -1,4 +1,4 @@
-"""Who holds a full pool: REST's sessions, cancel and terminate, the log and the metrics of pools."""
+"""Finding the sessions that hold a full pool: the REST session list, cancel and terminate, the log and the metrics."""
 
 import re
 
@@ -52,7 +52,7 @@ def test_the_holder_is_found_logged_and_terminated():
             assert answer.status == 200 and "user=" not in answer.text and "pgtorii_max_wait_seconds" in answer.text
         gate.log.wait_for("REST: authentication failed")
 
-        harness.wait_until(lambda: sessions(rest)["waiter"]["state_seconds"] > 4, "it has waited on")
+        harness.wait_until(lambda: sessions(rest)["waiter"]["state_seconds"] > 4, "the client has waited for 4 s")
         assert gate.log.since().count("connection pool is full") == 1
         path = f"/api/sessions/{held['pid']}/terminate"
         assert Web(gate, READER).post(path).status == 403 and Web(gate, None).post(path).status == 401
@@ -73,7 +73,7 @@ def test_running_and_waiting_statements_are_canceled():
         rest = Web(gate)
         sleeper.query("CREATE TEMP TABLE scratch (n int)")
         sleeper.send(wire.query("SELECT pg_sleep(60)"))
-        harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "it runs")
+        harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "the statement runs")
         waiter.send(wire.query("SELECT 1 + 1"))
         harness.wait_until(lambda: sessions(rest)["waiter"]["waiting_for"] == "pool", "the other one waits")
         listed = sessions(rest)
@@ -93,7 +93,7 @@ def test_terminating_stops_a_write_on_the_server_even_if_its_client_is_gone():
         for state in ("active", "leaving"):
             with gate.wire(application_name=state) as writer:
                 writer.send(wire.query("INSERT INTO note SELECT 1 FROM pg_sleep(60)"))
-                harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "it runs")
+                harness.wait_until(lambda: cluster.primary.count_backends("wait_event = 'PgSleep'"), "the INSERT runs")
                 if state == "leaving":
                     writer.abort()
                 harness.wait_until(lambda s=state: sessions(rest)[s]["state"] == s, f"it is {state}")
@@ -103,8 +103,8 @@ def test_terminating_stops_a_write_on_the_server_even_if_its_client_is_gone():
                 if state == "active":
                     assert writer.answer().error["C"] == "08007"
                 harness.wait_until(lambda: not cluster.primary.count_backends("wait_event = 'PgSleep'"), "it stops")
-        with gate.session() as own:
-            assert own.one("SELECT count(*) FROM note") == 0
+        with gate.session() as conn:
+            assert conn.one("SELECT count(*) FROM note") == 0
 
 
 def test_logins_that_wait_are_counted_and_add_no_labels():
@@ -131,7 +131,7 @@ def test_a_pipeline_shows_its_unanswered_statements_and_its_open_transaction():
         holder.send(update, wire.FLUSH)
         holder.answer("C")
         blocked.send(begin, update, insert, wire.SYNC)
-        harness.wait_until(lambda: cluster.primary.count_backends("wait_event_type = 'Lock'"), "it waits for the row")
+        harness.wait_until(lambda: cluster.primary.count_backends("wait_event_type = 'Lock'"), "the UPDATE waits")
         listed = [(name, each["state"], each["statement"], each["last_statement"])
                   for name, each in sessions(rest).items()]
         assert listed == [("holder", "idle in transaction", "", statements[1]),

@@ -1,4 +1,4 @@
-"""The list of current problems: a fault appears with its cause and remedy, and goes when it is repaired."""
+"""The list of current problems: a fault appears with its cause and remedy, and disappears when it is repaired."""
 
 import contextlib
 import json
@@ -53,11 +53,11 @@ def expect(rest: Web, *wanted: tuple) -> dict[tuple, dict]:
     """Waits until exactly these codes and nodes are listed."""
     seen = [{}]
 
-    def is_so() -> bool:
+    def matches() -> bool:
         seen[0] = listed(rest)
         return set(seen[0]) == set(wanted)
     try:
-        harness.wait_until(is_so, f"the problems are {wanted}")
+        harness.wait_until(matches, f"the problems are {wanted}")
     except AssertionError as failure:
         raise AssertionError(f"{failure}, but {seen[0]}") from None
     assert all(each["detail"] and each["hint"] for each in seen[0].values()), seen
@@ -107,7 +107,7 @@ def test_each_breakage_is_on_the_page_in_status_and_in_an_alert(cluster):
                 assert problem["message"] in shown and problem["hint"] in shown, shown
                 breakages.assert_alert(rest.get("/metrics").text, code)
                 assert rest.get("/api/overview").json["degraded"]
-                # check tries equal logins once, as sr_check_user.
+                # `pgtorii check` tries identical credentials only once, as sr_check_user.
                 assert problem["hint"].replace("auth_password", "sr_check_password") in check(gate)
             expect(rest)
             harness.wait_until(lambda: not breakages.codes_on_page(page), "the page shows no problem")
@@ -138,12 +138,12 @@ def test_a_problem_is_listed_after_one_check_and_logged_once(cluster):
         assert log.count("WARNING:  problem") == log.count("is resolved") == 2, log
 
 
-def test_it_is_not_ready_only_while_no_client_can_log_in(cluster):
+def test_readyz_fails_only_while_no_client_can_log_in(cluster):
     with with_scram(cluster) as gate, with_scram(cluster, "app:TEXTapp\n") as stored, with_scram(cluster) as busy:
         rest = Web(gate)
         assert can_log_in(busy)  # its lookup connection stays open
         with breakages.rejected_own_role(cluster.primary):
-            harness.wait_until(lambda: rest.get("/readyz").text == "clients cannot log in\n", "it is not ready")
+            harness.wait_until(lambda: rest.get("/readyz").text == "clients cannot log in\n", "/readyz fails")
             for each, is_ready in ((busy, True), (stored, True), (gate, False)):
                 problem = expect(Web(each), *LOGINS)["auth_user_login_failed", 0]
                 assert "password authentication failed" in problem["detail"] and "auth_password" in problem["hint"]
@@ -155,7 +155,7 @@ def test_it_is_not_ready_only_while_no_client_can_log_in(cluster):
     cluster.wait_for_replay()
 
 
-def test_other_faults_of_the_own_role(cluster):
+def test_faults_of_the_pgtorii_role_are_listed(cluster):
     query = {("auth_query_failed", 0)}
     with with_scram(cluster) as gate:
         rest = Web(gate)
@@ -175,7 +175,7 @@ def test_other_faults_of_the_own_role(cluster):
         expect(rest)
 
 
-def test_faults_of_replication_and_failover():
+def test_faults_of_replication_and_failover_are_listed():
     with harness.Cluster(1) as cluster, \
             Gate(cluster, **web.ACCESS, **FAST, delay_threshold=100_000, fence_command="false") as gate:
         primary, standby = cluster.servers
@@ -197,7 +197,7 @@ def test_faults_of_replication_and_failover():
         expect(rest, ("node_down", 0), ("no_primary", None), ("failover_blocked", None))
 
 
-def test_faults_of_the_configuration(cluster):
+def test_faults_of_the_configuration_are_listed(cluster):
     authority = certificates.Authority()
     old, new = authority.issue("old", expired=True), authority.issue("new")
     with Gate(cluster, **web.ACCESS, ssl="on", ssl_cert=old.certificate, ssl_key=old.key) as gate:
@@ -214,7 +214,7 @@ def test_faults_of_the_configuration(cluster):
             expect(rest)
 
 
-def test_standbys_with_default_names():
+def test_replication_state_is_shown_for_standbys_with_default_names():
     unnamed = {f"backend_application_name{node}": None for node in range(3)}
     with harness.Cluster(2) as cluster:
         for standby in cluster.standbys:
@@ -230,10 +230,10 @@ def test_standbys_with_default_names():
             assert [each["name"] for each in servers] == [f"127.0.0.1:{each.port}" for each in cluster.servers]
             cluster.primary.set("synchronous_standby_names", "*")
             harness.wait_until(lambda: [each["synchronous"] for each in rest.get("/api/servers").json["servers"]]
-                               == [False, True, False], "it is synchronous")
+                               == [False, True, False], "node 1 is synchronous")
 
 
-def test_the_former_primary_after_a_switchover():
+def test_the_former_primary_is_listed_as_a_problem_until_it_rejoins():
     with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS, **FAST) as gate:
         old, new = cluster.servers
         rest = Web(gate)
@@ -249,12 +249,12 @@ def test_the_former_primary_after_a_switchover():
 
         def shown() -> list:
             return [rest.get("/api/servers").json["servers"][0][key] for key in ("reason", "role", "delay_bytes")]
-        harness.wait_until(lambda: shown() == ["unreachable", "unknown", None], "it is shown as unreachable")
+        harness.wait_until(lambda: shown() == ["unreachable", "unknown", None], "node 0 is shown as unreachable")
         old.rejoin(new)
         expect(rest)
 
 
-def test_a_read_only_primary_and_rules_that_admit_nobody(cluster):
+def test_a_read_only_primary_and_rules_that_reject_all_clients_are_listed(cluster):
     with with_scram(cluster) as gate:
         rest = Web(gate)
         cluster.primary.set("default_transaction_read_only", "on")
@@ -268,7 +268,7 @@ def test_a_read_only_primary_and_rules_that_admit_nobody(cluster):
         assert rest.get("/readyz").status == 503
 
 
-def test_a_typo_in_the_configuration_of_a_standby(cluster):
+def test_a_typo_in_the_configuration_of_a_standby_is_listed(cluster):
     file = cluster.standbys[0].directory / "postgresql.conf"
     text = file.read_text()
     with Gate(cluster, files={"pcp.conf": pcp.CONF}, auto_promote="on") as gate:

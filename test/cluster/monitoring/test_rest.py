@@ -1,4 +1,4 @@
-"""REST: what it tells, whom it obeys, and what it refuses."""
+"""The REST API: responses, authorization, and invalid requests."""
 
 import contextlib
 import email.utils
@@ -21,13 +21,13 @@ def served(standbys: int = 1, **settings):
         yield cluster, gate
 
 
-def test_everything_that_it_tells_is_as_its_document_says():
-    with served(pool_mode="transaction") as (_, gate), gate.session() as own:
-        own.run("CREATE TEMP TABLE t (i int)")
-        own.one("SELECT 1")
-        asked = Web(gate)
-        paths = [path for path, what in asked.document["paths"].items() if "get" in what]
-        answers = {path: asked.get(path) for path in paths}
+def test_all_get_responses_match_the_openapi_document():
+    with served(pool_mode="transaction") as (_, gate), gate.session() as conn:
+        conn.run("CREATE TEMP TABLE t (i int)")
+        conn.one("SELECT 1")
+        rest = Web(gate)
+        paths = [path for path, methods in rest.document["paths"].items() if "get" in methods]
+        answers = {path: rest.get(path) for path in paths}
         assert {answer.status for answer in answers.values()} == {200}, answers
         servers = answers["/api/servers"].json
         assert servers["primary"] == 0
@@ -39,16 +39,16 @@ def test_everything_that_it_tells_is_as_its_document_says():
         assert "pgtorii_server_up" in answers["/metrics"].text
 
 
-def test_a_parameter_with_its_place_and_what_a_reload_would_make_of_it():
+def test_a_parameter_shows_its_source_line_and_its_value_after_a_reload():
     with served(client_idle_limit=77, listen_backlog_multiplier=20) as (_, gate):
         gate.write_conf(client_idle_limit=78, listen_backlog_multiplier=21)
-        told = {each["name"]: each for each in Web(gate).get("/api/parameters").json["parameters"]}
-        idle, places = told["client_idle_limit"], told["listen_backlog_multiplier"]
+        by_name = {each["name"]: each for each in Web(gate).get("/api/parameters").json["parameters"]}
+        idle, backlog = by_name["client_idle_limit"], by_name["listen_backlog_multiplier"]
         assert (idle["value"], idle["after_reload"], idle["needs_restart"]) == ("77s", "78s", False)
-        assert (places["value"], places["after_reload"], places["needs_restart"]) == ("20", "20", True)
+        assert (backlog["value"], backlog["after_reload"], backlog["needs_restart"]) == ("20", "20", True)
         lines = gate.conf.read_text().splitlines()
         assert lines[idle["line"] - 1].startswith("client_idle_limit") and idle["file"] == str(gate.conf)
-        assert told["rest_act_token"]["value"] == "*****"
+        assert by_name["rest_act_token"]["value"] == "*****"
 
 
 def test_a_reload_that_would_be_refused_announces_no_change():
@@ -94,9 +94,9 @@ def test_pending_changes_exclude_access_rules_with_an_error():
 
 def test_reading_and_acting_are_different_rights():
     with served() as (_, gate):
-        stranger, reader, user = Web(gate, None), Web(gate, READER), Web(gate, USER)
-        assert stranger.get("/metrics").status == 200
-        assert stranger.get("/api/servers").status == 401
+        anonymous, reader, user = Web(gate, None), Web(gate, READER), Web(gate, USER)
+        assert anonymous.get("/metrics").status == 200
+        assert anonymous.get("/api/servers").status == 401
         assert reader.get("/api/servers").status == 200
         assert reader.post("/api/servers/1/detach").status == 403
         assert Web(gate, web.basic("postgres", "guessed")).post("/api/servers/1/detach").status == 401
@@ -107,7 +107,7 @@ def test_reading_and_acting_are_different_rights():
         gate.log.wait_for('REST user "postgres" asks to detach node 1', alive=gate.process)
 
 
-def test_a_page_of_another_site_moves_nothing():
+def test_cross_site_requests_are_refused():
     with served() as (_, gate):
         user = Web(gate)
         for fields in ({"Origin": "http://evil.example"}, {"Origin": "null"}, {"Sec_Fetch_Site": "cross-site"},
@@ -119,9 +119,9 @@ def test_a_page_of_another_site_moves_nothing():
 def test_links_load_balancers_and_proxies_are_served():
     with served(0) as (_, gate):
         def ask(method: str, target: str, **fields: str) -> web.Answer:
-            line = http.client.HTTPConnection("127.0.0.1", gate.rest_port, timeout=harness.WAIT_LIMIT)
-            line.request(method, target, headers={name.replace("_", "-"): value for name, value in fields.items()})
-            return web.Answer(line.getresponse())
+            conn = http.client.HTTPConnection("127.0.0.1", gate.rest_port, timeout=harness.WAIT_LIMIT)
+            conn.request(method, target, headers={name.replace("_", "-"): value for name, value in fields.items()})
+            return web.Answer(conn.getresponse())
         link = {"Sec_Fetch_Site": "same-site", "Sec_Fetch_Mode": "navigate", "Authorization": USER}
         assert ask("GET", "/", **link).status == 200
         assert ask("POST", "/api/reload", **link).status == ask("GET", "/api/sessions", **link).status == 403
@@ -130,7 +130,7 @@ def test_links_load_balancers_and_proxies_are_served():
         assert email.utils.parsedate_to_datetime(ask("GET", "/nothing").fields["Date"]).tzname() == "UTC"
 
 
-def test_what_can_not_be_done_is_told():
+def test_impossible_requests_get_an_error_status():
     with served() as (_, gate):
         user = Web(gate)
         refused = user.post("/api/servers/0/promote")
@@ -140,17 +140,17 @@ def test_what_can_not_be_done_is_told():
         assert user.get("/api/sessions?limit=many").status == 400
 
 
-def test_a_switchover_and_its_record():
-    with served(2, **FAST) as (_, gate), gate.session() as own:
+def test_a_switchover_is_recorded_as_an_event():
+    with served(2, **FAST) as (_, gate), gate.session() as conn:
         user = Web(gate)
         assert user.post("/api/servers/2/promote").status == 200
         assert user.get("/api/servers").json["primary"] == 2
-        assert own.one("SELECT pg_is_in_recovery()") is False
+        assert conn.one("SELECT pg_is_in_recovery()") is False
         event = user.get("/api/events").json["events"][-1]
         assert (event["kind"], event["server"], event["new_primary"], event["outcome"]) == ("switchover", 0, 2, "done")
 
 
-def test_where_a_statement_would_go():
+def test_the_route_endpoint_explains_a_statement():
     with served() as (_, gate):
         user = Web(gate, READER)
         assert user.post("/api/route", {"sql": "SELECT 1"}).json["target"] == "balanced"
@@ -158,7 +158,7 @@ def test_where_a_statement_would_go():
         assert user.post("/api/route", {"sql": "("}).json["reason"] == "unparsed"
 
 
-def test_an_orchestrator_hears_when_clients_should_go_elsewhere():
+def test_readyz_fails_while_draining_or_without_a_server():
     with served(0) as (cluster, gate):
         user = Web(gate)
         assert user.get("/readyz").status == 200
@@ -166,25 +166,25 @@ def test_an_orchestrator_hears_when_clients_should_go_elsewhere():
         assert user.get("/readyz").text == "draining\n"
         assert user.post("/api/drain", {"drain": False}).status == 200
         cluster.primary.stop()
-        harness.wait_until(lambda: user.get("/readyz").status == 503, "it knows that there is no server")
+        harness.wait_until(lambda: user.get("/readyz").status == 503, "pgtorii notices that no server is up")
         assert user.get("/livez").status == 200
         cluster.primary.start()
 
 
 def raw(gate: Gate, request: bytes) -> bytes:
-    """All that comes back until the server closes the connection."""
-    with socket.create_connection(("127.0.0.1", gate.rest_port), timeout=harness.WAIT_LIMIT) as line:
+    """Sends the bytes, and returns everything received until the server closes the connection."""
+    with socket.create_connection(("127.0.0.1", gate.rest_port), timeout=harness.WAIT_LIMIT) as conn:
         with contextlib.suppress(ConnectionError):
-            line.sendall(request)
-        told = b""
+            conn.sendall(request)
+        received = b""
         with contextlib.suppress(ConnectionError):
-            while part := line.recv(65536):
-                told += part
-        return told
+            while part := conn.recv(65536):
+                received += part
+        return received
 
 
-def test_what_is_no_request_is_refused_and_harms_nobody():
-    with served() as (_, gate), gate.session() as own:
+def test_malformed_requests_are_refused_without_affecting_sessions():
+    with served() as (_, gate), gate.session() as conn:
         head = b"POST /api/reload HTTP/1.1\r\nHost: x\r\n"
         for request, status in (
                 (b"\x16\x03\x01\x02\x00\x01\x00\r\n\r\n", b"400"),
@@ -198,15 +198,15 @@ def test_what_is_no_request_is_refused_and_harms_nobody():
                 (b"DELETE /api/servers HTTP/1.0\r\n\r\n", b"405")):
             assert raw(gate, request).startswith(b"HTTP/1.1 " + status), (request[:60], raw(gate, request)[:200])
         assert raw(gate, b"HEAD /livez HTTP/1.0\r\n\r\n").endswith(b"\r\n\r\n")
-        assert own.one("SELECT 1") == 1
+        assert conn.one("SELECT 1") == 1
 
 
-def test_a_crowd_of_silent_clients_keeps_nobody_out():
-    with served() as (_, gate), contextlib.ExitStack() as crowd:
+def test_many_idle_connections_do_not_lock_out_an_administrator():
+    with served() as (_, gate), contextlib.ExitStack() as stack:
         for number in range(150):
-            line = crowd.enter_context(socket.create_connection(("127.0.0.1", gate.rest_port)))
+            conn = stack.enter_context(socket.create_connection(("127.0.0.1", gate.rest_port)))
             if number % 2:
-                line.sendall(b"GET /metrics HTTP/1.1\r\n")
+                conn.sendall(b"GET /metrics HTTP/1.1\r\n")
             if number % 25 == 0:
                 time.sleep(0.05)
         harness.wait_until(lambda: _is_served(gate), "an administrator is served")
@@ -221,32 +221,32 @@ def _is_served(gate: Gate) -> bool:
 
 def test_a_taken_port_is_a_warning():
     with harness.Cluster(0) as cluster, socket.create_server(("127.0.0.1", 0)) as taken:
-        with Gate(cluster, rest_port=taken.getsockname()[1]) as gate, gate.session() as own:
-            assert own.one("SELECT 1") == 1
+        with Gate(cluster, rest_port=taken.getsockname()[1]) as gate, gate.session() as conn:
+            assert conn.one("SELECT 1") == 1
             gate.log.wait_for("WARNING:  REST: could not bind", alive=gate.process)
 
 
-def test_https_with_the_certificate_of_clients():
+def test_https_uses_the_certificate_in_ssl_cert():
     authority = certificates.Authority()
-    shown = authority.issue("localhost", "DNS:localhost")
-    with served(ssl="on", ssl_cert=shown.certificate, ssl_key=shown.key, rest_ssl="on") as (_, gate):
+    issued = authority.issue("localhost", "DNS:localhost")
+    with served(ssl="on", ssl_cert=issued.certificate, ssl_key=issued.key, rest_ssl="on") as (_, gate):
         trust = ssl.create_default_context(cafile=str(authority.root))
         trust.set_alpn_protocols(["http/1.1"])
-        line = http.client.HTTPSConnection("localhost", gate.rest_port, timeout=harness.WAIT_LIMIT, context=trust)
+        conn = http.client.HTTPSConnection("localhost", gate.rest_port, timeout=harness.WAIT_LIMIT, context=trust)
         for _ in range(2):
-            line.request("GET", "/api/sessions", headers={"Authorization": USER})
-            assert line.getresponse().read().startswith(b'{"total"')
+            conn.request("GET", "/api/sessions", headers={"Authorization": USER})
+            assert conn.getresponse().read().startswith(b'{"total"')
         assert raw(gate, b"GET / HTTP/1.0\r\n\r\n") == b"", "plain text is no TLS"
 
 
-def test_without_a_certificate_there_is_no_https_and_nothing_in_its_place():
+def test_rest_ssl_without_a_certificate_does_not_fall_back_to_http():
     with harness.Cluster(0) as cluster, Gate(cluster, rest_ssl="on") as gate:
         gate.log.wait_for("WARNING:  REST: not listening: rest_ssl is on, but no certificate", alive=gate.process)
-        with socket.socket() as line:
-            assert line.connect_ex(("127.0.0.1", gate.rest_port)) != 0
+        with socket.socket() as conn:
+            assert conn.connect_ex(("127.0.0.1", gate.rest_port)) != 0
 
 
-def test_a_request_that_never_ends_is_cut_off_and_harms_nobody():
+def test_an_incomplete_request_times_out_and_blocks_no_other():
     with served() as (_, gate), socket.create_connection(("127.0.0.1", gate.rest_port)) as slow:
         slow.settimeout(30)  # an idle connection may stay for longer
         slow.sendall(b"POST /api/reload HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{")

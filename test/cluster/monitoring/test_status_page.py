@@ -1,6 +1,6 @@
-"""The status page in Debian's Chromium: an administrator looks at it, and changes the primary.
+"""The status page in Debian's Chromium: an administrator views it, and changes the primary.
 
-With PGTORII_SCREENSHOT, a path, the page is kept as a picture there.
+If PGTORII_SCREENSHOT is set to a path, a screenshot is saved there.
 """
 
 import contextlib
@@ -40,7 +40,7 @@ def roles(page) -> list[str]:
 
 
 def press(page, button: str) -> None:
-    """At once: the page may be drawn anew between a look and a click."""
+    """Finds and clicks the button in one script, because the page could be redrawn between two steps."""
     page.execute_script("document.querySelector(arguments[0]).click()", button)
 
 
@@ -51,13 +51,13 @@ def log_in(page, password: str) -> None:
 
 
 def test_an_administrator_logs_in_and_changes_the_primary():
-    with harness.Cluster(2) as cluster, Gate(cluster, **{**web.ACCESS, **FAST}) as gate, gate.session() as own:
+    with harness.Cluster(2) as cluster, Gate(cluster, **{**web.ACCESS, **FAST}) as gate, gate.session() as conn:
         with browser() as page:
             page.get(f"http://127.0.0.1:{gate.rest_port}/")
-            harness.wait_until(lambda: page.find_element(By.ID, "login").is_displayed(), "it asks who is there")
+            harness.wait_until(lambda: page.find_element(By.ID, "login").is_displayed(), "the login form is shown")
             assert not page.find_element(By.ID, "inside").is_displayed()
             log_in(page, "guessed")
-            harness.wait_until(lambda: page.find_element(By.ID, "denied").text, "it has refused a guess")
+            harness.wait_until(lambda: page.find_element(By.ID, "denied").text, "the wrong password is refused")
             page.find_element(By.ID, "user").clear()
             log_in(page, pcp.PASSWORD)
             harness.wait_until(lambda: roles(page) == ["primary", "standby", "standby"], "the servers are shown")
@@ -65,19 +65,19 @@ def test_an_administrator_logs_in_and_changes_the_primary():
             assert "Promote 127.0.0.1" in page.find_element(By.ID, "asked").text
             page.find_element(By.ID, "no").click()
             for _ in range(20):
-                own.one("SELECT 1")
+                conn.one("SELECT 1")
             assert roles(page)[0] == "primary"
             press(page, "[data-id='1'] .actions button")
             page.find_element(By.ID, "yes").click()
             harness.wait_until(lambda: roles(page)[1] == "primary", "the page shows the new primary")
-            harness.wait_until(lambda: "switchover" in page.find_element(By.ID, "events").text, "and what has happened")
-            assert own.one("SELECT pg_is_in_recovery()") is False
+            harness.wait_until(lambda: "switchover" in page.find_element(By.ID, "events").text, "the event is listed")
+            assert conn.one("SELECT pg_is_in_recovery()") is False
             page.find_element(By.ID, "sql").send_keys("SELECT 1")
             page.find_element(By.CSS_SELECTOR, "#explain button").click()
-            harness.wait_until(lambda: "balanced" in page.find_element(By.ID, "answer").text, "where a query would go")
+            harness.wait_until(lambda: "balanced" in page.find_element(By.ID, "answer").text, "the route is shown")
             # A 401 is logged as an error by the browser itself.
-            complaints = [each for each in page.get_log("browser") if "401" not in each["message"]]
-            assert not complaints, complaints
+            errors = [each for each in page.get_log("browser") if "401" not in each["message"]]
+            assert not errors, errors
 
 
 def test_a_login_during_a_refresh_is_not_refused():
@@ -93,7 +93,7 @@ def test_a_login_during_a_refresh_is_not_refused():
         assert (roles(page), denied.text) == (["primary"], "")
 
 
-def test_it_fits_a_telephone():
+def test_the_page_fits_a_phone_screen():
     with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS) as gate, browser(500, 800) as page:
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)
@@ -114,7 +114,7 @@ def test_a_blocked_failover_is_shown_while_it_lasts():
         cluster.primary.stop()
         banner = page.find_element(By.ID, "blocked")
         harness.wait_until(lambda: "fence_command has failed" in banner.text and "pcp_promote_node -n 1" in banner.text,
-                           "the page gives the cause and the way out")
+                           "the page shows the cause and the remedy")
         assert web.Web(gate).post("/api/servers/1/promote").status == 200
         harness.wait_until(lambda: roles(page)[1] == "primary" and not banner.text, "the failover has ended")
 
@@ -159,10 +159,10 @@ def test_an_administrator_frees_a_starved_pool_and_finds_the_slow_query():
         assert "SELECT count(*), pg_sleep($1) FROM orders WHERE id > $2" in rows_of(page, "#queries")[0]
 
         cluster.standbys[1].stop()
-        harness.wait_until(lambda: "degraded" in page.find_element(By.ID, "ready").text, "the head says so")
+        harness.wait_until(lambda: "degraded" in page.find_element(By.ID, "ready").text, "the header shows degraded")
         assert re.findall(r"Node (\d)", page.find_element(By.ID, "servers").text) == ["0", "1", "2"]
-        complaints = [each for each in page.get_log("browser") if "401" not in each["message"]]
-        assert not complaints, complaints
+        errors = [each for each in page.get_log("browser") if "401" not in each["message"]]
+        assert not errors, errors
 
 
 def texts_of(page, selector: str) -> list[str]:
@@ -211,7 +211,7 @@ def test_the_plots_show_what_happened_before_the_page_was_opened():
             gate.wire() as holder, gate.wire() as waiter, browser() as page:
         api = web.Web(gate)
 
-        def is_troubled() -> set[bool]:
+        def symptoms() -> set[bool]:
             samples = api.get("/api/samples").json
             return {any(samples["waiting_clients"][-1:]), any(samples["servers"][1]["lag"][-1:])}
 
@@ -219,11 +219,11 @@ def test_the_plots_show_what_happened_before_the_page_was_opened():
         holder.query("CREATE TABLE t (i int)")
         holder.query("BEGIN; DELETE FROM t")
         waiter.send(wire.query("DELETE FROM t"))
-        harness.wait_until(lambda: is_troubled() == {True}, "a sample has the waiter and the lag")
+        harness.wait_until(lambda: symptoms() == {True}, "a sample has the waiter and the lag")
         holder.query("COMMIT")
         assert not waiter.answer().error
         cluster.standbys[0].run("SELECT pg_wal_replay_resume()")
-        harness.wait_until(lambda: is_troubled() == {False}, "a sample has neither")
+        harness.wait_until(lambda: symptoms() == {False}, "a sample has neither")
 
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)
@@ -238,7 +238,7 @@ def test_stale_data_is_not_shown_as_ready():
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)
         head = page.find_element(By.ID, "ready")
-        harness.wait_until(lambda: "ready" in head.text, "it is ready")
+        harness.wait_until(lambda: "ready" in head.text, "the header shows ready")
         with harness.stalled(gate.process.pid):
             harness.wait_until(lambda: "ready" not in head.text, "the page notices that its requests hang")
             assert "last updated" in head.text and texts_of(page, "#inside.stale")

@@ -1,4 +1,4 @@
-"""A stop tells each client the truth about its transaction, and a restart harms nobody."""
+"""A shutdown reports the true outcome of each transaction, and a restart refuses no connection."""
 
 import itertools
 import signal
@@ -14,7 +14,7 @@ from gate import Gate
 from test_console import USERS, Console
 
 STANDBYS = 0
-PATIENT = 600  # seconds of shutdown_timeout: no test waits for them
+LONG_TIMEOUT = 600  # a shutdown_timeout, in seconds, that no test reaches
 MODES = ("session", "transaction")
 numbers = itertools.count(1)
 
@@ -31,7 +31,7 @@ def block(cluster, client: wire.Wire, holder: harness.Session, request: bytes) -
     """Sends a request that waits for the table until `holder` ends its transaction."""
     holder.run("BEGIN; LOCK t")
     client.send(request)
-    harness.wait_until(lambda: cluster.primary.count_backends("wait_event_type = 'Lock'"), "it waits for the lock")
+    harness.wait_until(lambda: cluster.primary.count_backends("wait_event_type = 'Lock'"), "the request is blocked")
 
 
 def wait_until_nothing_runs(cluster) -> None:
@@ -40,7 +40,7 @@ def wait_until_nothing_runs(cluster) -> None:
 
 def test_open_transactions_finish_and_idle_clients_are_closed(cluster):
     for mode in MODES:
-        with Gate(cluster, shutdown_timeout=PATIENT, pool_mode=mode) as gate, cluster.primary.session() as holder:
+        with Gate(cluster, shutdown_timeout=LONG_TIMEOUT, pool_mode=mode) as gate, cluster.primary.session() as holder:
             idle, open_, running = gate.wire(), gate.wire(), gate.wire()
             first, second, third, pipelined = itertools.islice(numbers, 4)
             open_.query("BEGIN")
@@ -59,7 +59,7 @@ def test_open_transactions_finish_and_idle_clients_are_closed(cluster):
         assert [rows_with(cluster, each) for each in (first, second, third, pipelined)] == [1, 1, 0, 1]
 
 
-def test_a_write_that_is_cut_short_is_cancelled_and_never_told_57p01(cluster):
+def test_an_interrupted_write_is_cancelled_and_never_gets_57p01(cluster):
     def by_limit(gate):
         gate.process.send_signal(signal.SIGINT)
 
@@ -72,7 +72,7 @@ def test_a_write_that_is_cut_short_is_cancelled_and_never_told_57p01(cluster):
         subprocess.run([gate.program, "-f", gate.conf, "-m", "fast", "stop"], check=True, capture_output=True,
                        timeout=harness.WAIT_LIMIT)
 
-    for end, limit in ((by_limit, 1), (by_second_signal, PATIENT), (by_command, PATIENT)):
+    for end, limit in ((by_limit, 1), (by_second_signal, LONG_TIMEOUT), (by_command, LONG_TIMEOUT)):
         for form in (wire.query, wire.ask):
             number = next(numbers)
             with Gate(cluster, **USERS, shutdown_timeout=limit) as gate, cluster.primary.session() as holder:
@@ -97,7 +97,7 @@ def test_kill_does_not_claim_that_a_write_has_failed(cluster):
         harness.wait_until(lambda: rows_with(cluster, number) == 1, "the write is committed")
 
 
-def test_reads_and_open_transactions_are_cancelled_and_told_57p01(cluster):
+def test_reads_and_open_transactions_are_cancelled_with_57p01(cluster):
     number = next(numbers)
     for before, statement in (("SELECT 1", "SELECT count(*) FROM t"), ("BEGIN", f"INSERT INTO t VALUES ({number})")):
         with Gate(cluster, shutdown_timeout=0) as gate, cluster.primary.session() as holder:
@@ -118,7 +118,7 @@ def test_ten_restarts_refuse_no_connection_and_write_no_row_twice(cluster):
         insert = f"INSERT INTO written SELECT {writer}, {{}} FROM pg_sleep(0.05)"
         while not stop.is_set():
             try:
-                own = gate.session()
+                conn = gate.session()
             except psycopg2.Error as error:
                 failures.append(error)
                 return
@@ -126,16 +126,16 @@ def test_ten_restarts_refuse_no_connection_and_write_no_row_twice(cluster):
                 while not stop.is_set():
                     statements = [insert.format(counts[writer])]
                     for each in statements if writer % 2 else ["BEGIN", *statements, "COMMIT"]:
-                        own.run(each)
+                        conn.run(each)
                     counts[writer] += 1
             except psycopg2.Error as error:
                 if error.pgcode not in (None, "57P01"):
                     failures.append(error)
-            own.close()
+            conn.close()
 
     with socket.create_server(("127.0.0.1", harness.hold_port()), backlog=128) as kept, \
-            Gate(cluster, port=kept.getsockname()[1], given=kept, shutdown_timeout=PATIENT, pool_mode="transaction",
-                 num_init_children=20) as gate:
+            Gate(cluster, port=kept.getsockname()[1], given=kept, shutdown_timeout=LONG_TIMEOUT,
+                 pool_mode="transaction", num_init_children=20) as gate:
         writers = [threading.Thread(target=write, args=(gate, each), daemon=True) for each in range(len(counts))]
         for each in writers:
             each.start()
@@ -155,6 +155,6 @@ def test_ten_restarts_refuse_no_connection_and_write_no_row_twice(cluster):
         for each in writers:
             each.join(harness.WAIT_LIMIT)
     assert not failures, failures
-    with cluster.primary.session() as own:
-        assert own.rows("SELECT writer, i FROM written ORDER BY 1, 2") == [
+    with cluster.primary.session() as conn:
+        assert conn.rows("SELECT writer, i FROM written ORDER BY 1, 2") == [
             (writer, i) for writer, count in enumerate(counts) for i in range(count)]

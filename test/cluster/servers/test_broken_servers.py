@@ -1,4 +1,4 @@
-"""A server that responds may be broken, and one that resets a connection may be well."""
+"""A server that responds may be broken, and one that resets a connection may be healthy."""
 
 import contextlib
 import os
@@ -21,23 +21,23 @@ def hanging_wal(server: harness.Server):
     """Stops a backend during commit_delay, when it holds the lock that every WAL write needs."""
     server.set("fsync", "on")
     commits = wire.query("DO $$ BEGIN LOOP INSERT INTO t VALUES (0); COMMIT; END LOOP; END $$")
-    with wire.Wire(server.port).log_in(user="postgres", database="postgres") as holder, server.session() as own:
+    with wire.Wire(server.port).log_in(user="postgres", database="postgres") as holder, server.session() as conn:
         pid = int(holder.query("SELECT pg_backend_pid()").one)
         holder.query("SET commit_delay = 100000; SET commit_siblings = 0")
         holder.send(commits)
-        own.run("SET synchronous_commit = off")
+        conn.run("SET synchronous_commit = off")
 
         def is_stopped_with_lock() -> bool:
             harness.freeze_tree(pid)
-            end = own.one("SELECT pg_logical_emit_message(true, 'test', '')")
+            end = conn.one("SELECT pg_logical_emit_message(true, 'test', '')")
             state = (f"SELECT CASE WHEN pg_current_wal_flush_lsn() >= '{end}' THEN 'flushed'"
                      " WHEN wait_event_type = 'LWLock' AND wait_event = 'WALWrite' THEN 'hangs' END"
                      " FROM pg_stat_activity WHERE backend_type = 'walwriter'")
-            if harness.wait_until(lambda: own.one(state), "the WAL writer has run") == "hangs":
+            if harness.wait_until(lambda: conn.one(state), "the WAL writer has run") == "hangs":
                 return True
             os.kill(pid, signal.SIGCONT)
             return False
-        harness.wait_until(lambda: own.one("SELECT count(*) FROM t WHERE i = 0"), "the loop runs")
+        harness.wait_until(lambda: conn.one("SELECT count(*) FROM t WHERE i = 0"), "the loop runs")
         harness.wait_until(is_stopped_with_lock, "WAL writes hang")
         try:
             yield
@@ -98,11 +98,11 @@ def test_errors_of_the_check_user_cause_no_failover():
 
 
 def test_the_crash_of_one_backend_during_a_probe_causes_no_failover():
-    with scenario(1, health_check_period=0, health_check_timeout=60) as (servers, gate), servers[0].session() as own:
-        pid = own.one("SELECT pg_backend_pid()")
+    with scenario(1, health_check_period=0, health_check_timeout=60) as (servers, gate), servers[0].session() as conn:
+        pid = conn.one("SELECT pg_backend_pid()")
         waiting = "SELECT count(*) FROM pg_locks WHERE NOT granted"
-        own.run("BEGIN; LOCK pg_db_role_setting")
-        gate.until(lambda: own.one(waiting), "a probe is logging in")
+        conn.run("BEGIN; LOCK pg_db_role_setting")
+        gate.until(lambda: conn.one(waiting), "a probe is logging in")
         os.kill(pid, signal.SIGKILL)
         servers[0].log.wait_for("reinitializing")
         gate.until_probed(servers[0], 2)
@@ -147,12 +147,12 @@ def test_hanging_wal_writes_raise_an_event_by_default():
 
 
 def test_a_full_disk_raises_an_event_by_default():
-    with small_data_disk() as (cluster, ballast), Operated(cluster) as gate, gate.session() as own:
-        own.fails("53100", "DO $$ BEGIN RAISE disk_full; END $$")
+    with small_data_disk() as (cluster, ballast), Operated(cluster) as gate, gate.session() as conn:
+        conn.fails("53100", "DO $$ BEGIN RAISE disk_full; END $$")
         gate.until_probed(cluster.primary, 2)
         assert not gate.events()
         fill(ballast)
-        own.fails("53100", "INSERT INTO t SELECT generate_series(1, 100000)")
+        conn.fails("53100", "INSERT INTO t SELECT generate_series(1, 100000)")
         assert "No space left on device" in gate.until(lambda: write_failure(gate), "the event is open")
         ballast.unlink()
         gate.until(lambda: not write_failure(gate), "the event is closed")

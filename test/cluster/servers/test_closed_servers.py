@@ -1,6 +1,6 @@
-"""Servers that are there and let nobody in: they start, recover, end, or are full.
+"""Servers that run but reject connections, because they are starting, recovering, shutting down or full.
 
-They speak of themselves then, and not of the client.
+Such an error describes the state of the server, and is not the client's fault.
 """
 
 import contextlib
@@ -17,11 +17,11 @@ MODES = ("session", "transaction")
 
 
 @contextlib.contextmanager
-def ending(server: harness.Server):
-    """A smart shutdown, which lasts as long as somebody is there: to the end of the `with`. Then it has ended."""
+def shutting_down(server: harness.Server):
+    """Keeps the server in a smart shutdown during the `with` block, and lets it stop afterwards."""
     with server.session() as last:
         server.process.send_signal(signal.SIGTERM)
-        harness.wait_until(lambda: refusal_of(server) == "57P03", f"{server.name} lets nobody in")
+        harness.wait_until(lambda: refusal_of(server) == "57P03", f"{server.name} rejects connections")
         yield
         assert last.one("SELECT 1") == 1
     server.stop()
@@ -29,7 +29,7 @@ def ending(server: harness.Server):
 
 @contextlib.contextmanager
 def recovering(server: harness.Server):
-    """A crash, and a recovery that waits for a file of its archive to the end of the `with`."""
+    """Crashes the server. Its recovery waits for an archived file until the `with` block ends."""
     (server.directory / "held").touch()
     (server.directory / "recovery.signal").touch()
     with (server.directory / "postgresql.auto.conf").open("a") as file:
@@ -45,7 +45,7 @@ def recovering(server: harness.Server):
 
 
 def refusal_of(server: harness.Server, **parameters) -> str:
-    """The SQLSTATE by which it refuses a client; nothing, if it lets him in or isn't there."""
+    """Returns the SQLSTATE of a refused login, or "" if the server accepts the login or is not running."""
     with contextlib.suppress(ConnectionRefusedError), wire.Wire(server.port) as client:
         answer = client.send(wire.start_up(**{"user": "postgres", "database": "postgres", **parameters})).answer()
         return answer.error["C"] if answer.error else ""
@@ -59,23 +59,23 @@ def new_cluster() -> harness.Cluster:
     return cluster
 
 
-def check_reader(gate: Gate, **who) -> None:
-    """A new client gets in, is told that it can write here, and reads."""
-    with gate.wire(user="reader", **who) as client:
-        told = "off" if gate.cluster.major >= 14 else None  # earlier servers report neither
-        assert client.parameters.get("in_hot_standby") == told
-        assert client.parameters.get("default_transaction_read_only") == told
+def check_reader(gate: Gate, **parameters) -> None:
+    """Checks that a new client can log in, sees the parameters of a writable server, and can read."""
+    with gate.wire(user="reader", **parameters) as client:
+        expected = "off" if gate.cluster.major >= 14 else None  # earlier servers report neither
+        assert client.parameters.get("in_hot_standby") == expected
+        assert client.parameters.get("default_transaction_read_only") == expected
         for _ in range(3):
             assert client.query(PORT).one in [str(server.port) for server in gate.cluster.standbys]
             assert client.query("SELECT count(*) FROM t").rows
 
 
-def test_readers_get_in_while_the_primary_ends_and_writers_wait_for_its_return():
+def test_readers_log_in_while_the_primary_shuts_down_and_writers_wait_for_its_return():
     for mode in MODES:
         with new_cluster() as cluster, \
                 Gate(cluster, weights=(1, 1, 1), pool_mode=mode) as gate, gate.wire() as connected:
             assert connected.query("SELECT 1").one == "1"
-            with ending(cluster.primary):
+            with shutting_down(cluster.primary):
                 check_reader(gate)
                 check_reader(gate, application_name="another")
                 check_reader(gate, work_mem="5MB")
@@ -103,23 +103,23 @@ def test_a_recovery_of_the_primary_stops_only_writers():
             assert cluster.primary.one("SELECT count(*) FROM t") == 2
 
 
-def test_a_standby_tells_new_clients_what_holds_at_the_primary():
-    """Drivers that look for a server to write to go by it."""
+def test_a_login_on_a_standby_reports_the_read_only_setting_of_the_primary():
+    """Drivers use default_transaction_read_only to find a writable server."""
     with new_cluster() as cluster:
         if cluster.major < 14:
             raise harness.NotApplicable("servers report default_transaction_read_only since PostgreSQL 14")
         cluster.run("ALTER ROLE writer SET default_transaction_read_only = on")
-        with Gate(cluster) as gate, ending(cluster.primary), gate.wire(user="writer") as client:
-            assert client.parameters["default_transaction_read_only"] == "on", "wherever he is"
+        with Gate(cluster) as gate, shutting_down(cluster.primary), gate.wire(user="writer") as client:
+            assert client.parameters["default_transaction_read_only"] == "on", "a role's setting applies on any server"
         cluster.primary.start()
         for server in cluster.standbys:
             server.set("default_transaction_read_only", "on")
-        with Gate(cluster) as gate, ending(cluster.primary):
+        with Gate(cluster) as gate, shutting_down(cluster.primary):
             check_reader(gate)
 
 
-def test_a_server_that_ends_has_not_to_wait_for_idle_connections():
-    """A smart shutdown is over when the last client has gone, and nobody uses these."""
+def test_idle_server_connections_do_not_block_a_smart_shutdown():
+    """A smart shutdown waits for all connections, so pgtorii must close the idle ones."""
     for mode in MODES:
         with new_cluster() as cluster, Gate(cluster, weights=(1, 0, 0), pool_mode=mode) as gate:
             for number in range(3):
@@ -128,7 +128,7 @@ def test_a_server_that_ends_has_not_to_wait_for_idle_connections():
             harness.wait_for_end(cluster.primary.process)
 
 
-def test_a_standby_that_ends_has_not_to_wait_for_clients_that_are_idle():
+def test_idle_clients_do_not_block_the_smart_shutdown_of_a_standby():
     with new_cluster() as cluster, Gate(cluster, weights=(0, 1, 0)) as gate, gate.wire() as client, \
             gate.wire() as busy:
         standby = cluster.standbys[0]
@@ -136,15 +136,15 @@ def test_a_standby_that_ends_has_not_to_wait_for_clients_that_are_idle():
         busy.query("BEGIN")
         assert busy.query(PORT).one == str(standby.port)
         standby.process.send_signal(signal.SIGTERM)
-        harness.wait_until(lambda: client.query(PORT).one == str(cluster.primary.port), "who is idle has left")
+        harness.wait_until(lambda: client.query(PORT).one == str(cluster.primary.port), "the idle client has moved")
         assert busy.query(PORT).one == str(standby.port)
         busy.query("COMMIT")
         harness.wait_for_end(standby.process)
         assert client.query(PORT).one == busy.query(PORT).one == str(cluster.primary.port)
 
 
-def test_a_standby_starts_without_disturbing_anybody():
-    """With hot_standby = off it says 57P03 for as long as it runs."""
+def test_a_starting_standby_disturbs_no_client():
+    """With hot_standby = off, the standby returns 57P03 for as long as it runs."""
     for mode in MODES:
         with new_cluster() as cluster:
             closed, other = cluster.standbys
@@ -152,7 +152,7 @@ def test_a_standby_starts_without_disturbing_anybody():
             with (closed.directory / "postgresql.auto.conf").open("a") as file:
                 file.write("hot_standby = off\n")
             closed.launch()
-            harness.wait_until(lambda: refusal_of(closed) == "57P03", "it starts")
+            harness.wait_until(lambda: refusal_of(closed) == "57P03", "the standby is starting")
             with Gate(cluster, waits=False, weights=(0, 1, 1), pool_mode=mode) as gate:
                 gate.wait_for_primary(0)
                 for number in range(10):
@@ -161,7 +161,7 @@ def test_a_standby_starts_without_disturbing_anybody():
 
 
 def test_a_primary_that_is_full_keeps_no_reader_out():
-    """Its limit for a role counts its own connections; the standbys count theirs."""
+    """Each server applies the connection limit of a role to its own connections only."""
     for mode in MODES:
         with new_cluster() as cluster, Gate(cluster, weights=(1, 1, 1), pool_mode=mode) as gate:
             limit = 8
@@ -179,25 +179,25 @@ def test_a_primary_that_is_full_keeps_no_reader_out():
             assert writer.answer().tags == ["INSERT 0 1"], "there is room again"
 
 
-def test_who_proves_himself_to_a_server_does_so_at_the_primary():
-    """That link is all that he gets: on a standby he could never write."""
+def test_pass_through_authentication_uses_the_primary():
+    """The client gets no other server connection, so on a standby it could never write."""
     for mode in MODES:
         with new_cluster() as cluster:
             for server in cluster.servers:
                 server.write_hba("host all salted 127.0.0.1/32 scram-sha-256", "host all reader 127.0.0.1/32 trust")
             with Gate(cluster, pool_mode=mode) as gate:
-                with ending(cluster.primary):
+                with shutting_down(cluster.primary):
                     check_reader(gate)
                     client = wire.Wire(gate.port)
                     client.send(wire.start_up(user="salted", database="postgres"))
                     check_reader(gate, work_mem="5MB")
                 cluster.primary.start()
                 client.abort()
-                with gate.session(user="salted", password="right") as own:
-                    assert own.run("INSERT INTO t VALUES (1)") == "INSERT 0 1"
+                with gate.session(user="salted", password="right") as conn:
+                    assert conn.run("INSERT INTO t VALUES (1)") == "INSERT 0 1"
 
 
-def test_a_standby_knows_the_users_while_the_primary_lets_nobody_in():
+def test_auth_query_runs_on_a_standby_while_the_primary_rejects_connections():
     query = "SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1"
     hba = "host all postgres all trust\nhost all all all scram-sha-256\n"
     for mode in MODES:
@@ -205,8 +205,8 @@ def test_a_standby_knows_the_users_while_the_primary_lets_nobody_in():
             for server in cluster.servers:
                 server.write_hba("host all salted 127.0.0.1/32 scram-sha-256")
             with Gate(cluster, files={"pool_hba.conf": hba}, enable_pool_hba="on", auth_query=query, auth_delay=0,
-                      pool_mode=mode) as gate, ending(cluster.primary):
-                with gate.session(user="salted", password="right") as own:
-                    assert own.one(PORT) != cluster.primary.port
+                      pool_mode=mode) as gate, shutting_down(cluster.primary):
+                with gate.session(user="salted", password="right") as conn:
+                    assert conn.one(PORT) != cluster.primary.port
                 with wire.Wire(gate.port) as client:
                     assert client.prove("wrong", user="salted", database="postgres").error["C"] == "28P01"

@@ -1,4 +1,4 @@
-"""Servers that an administrator takes out and brings back, while clients are there."""
+"""Detaching and attaching servers while clients are connected."""
 
 import harness
 import pcp
@@ -19,7 +19,7 @@ def new_cluster(standbys: int = 1) -> harness.Cluster:
 
 
 class Managed(Gate):
-    """A gate with an administrator."""
+    """A pgtorii with methods that detach and attach nodes through PCP."""
 
     def __init__(self, cluster: harness.Cluster, **settings):
         super().__init__(cluster, files=FILES, **settings)
@@ -36,17 +36,17 @@ class Managed(Gate):
 
 
 def test_idle_sessions_lose_nothing():
-    with new_cluster() as cluster, Managed(cluster, weights=(0, 1)) as gate, gate.session() as own:
-        own.run("SET work_mem TO '7MB'")
-        own.run("PREPARE port AS SELECT inet_server_port(), current_setting('work_mem')")
-        assert own.rows("EXECUTE port") == [(cluster.standbys[0].port, "7MB")]
+    with new_cluster() as cluster, Managed(cluster, weights=(0, 1)) as gate, gate.session() as conn:
+        conn.run("SET work_mem TO '7MB'")
+        conn.run("PREPARE port AS SELECT inet_server_port(), current_setting('work_mem')")
+        assert conn.rows("EXECUTE port") == [(cluster.standbys[0].port, "7MB")]
         gate.detach(1)
-        assert own.rows("EXECUTE port") == [(cluster.primary.port, "7MB")]
+        assert conn.rows("EXECUTE port") == [(cluster.primary.port, "7MB")]
         gate.attach(1)
         gate.detach(0)
-        assert own.rows("EXECUTE port") == [(cluster.standbys[0].port, "7MB")]
+        assert conn.rows("EXECUTE port") == [(cluster.standbys[0].port, "7MB")]
         gate.attach(0)
-        own.run("INSERT INTO t VALUES (2)")
+        conn.run("INSERT INTO t VALUES (2)")
 
 
 def test_nothing_is_written_while_the_primary_is_detached():
@@ -58,7 +58,7 @@ def test_nothing_is_written_while_the_primary_is_detached():
         client.send(wire.query("INSERT INTO t VALUES (2)"))
         assert reader.one(PORT) == cluster.standbys[0].port
         assert cluster.primary.one("SELECT count(*) FROM t") == 1
-        # It may even be stopped meanwhile: no other server takes its place.
+        # The detached primary may even be stopped: no other server replaces it.
         cluster.primary.stop()
         cluster.primary.start()
         assert gate.nodes(reader)[0]["status"] == "down"
@@ -67,23 +67,23 @@ def test_nothing_is_written_while_the_primary_is_detached():
 
 
 def test_a_standby_that_is_promoted_takes_the_place_of_a_detached_primary():
-    with new_cluster() as cluster, Managed(cluster) as gate, gate.session() as own:
+    with new_cluster() as cluster, Managed(cluster) as gate, gate.session() as conn:
         gate.detach(0)
         cluster.standbys[0].promote()
-        gate.wait_for_primary(1, own)
-        assert own.one(ON_PRIMARY) == cluster.standbys[0].port
+        gate.wait_for_primary(1, conn)
+        assert conn.one(ON_PRIMARY) == cluster.standbys[0].port
         assert "former primary on an old timeline" in " ".join(gate.ask("C", 0))
-        assert gate.nodes(own)[0]["status"] == "down"
+        assert gate.nodes(conn)[0]["status"] == "down"
 
 
-def test_what_is_detached_stays_so_over_a_restart():
+def test_a_node_stays_detached_across_a_restart():
     with new_cluster() as cluster, Managed(cluster) as gate:
         gate.detach(1)
         file = gate.directory / "pgpool_status"
-        harness.wait_until(lambda: file.exists() and file.read_text() == "up\ndown a\n", "it is kept")
+        harness.wait_until(lambda: file.exists() and file.read_text() == "up\ndown a\n", "the status is saved")
         gate.stop()
         gate.start()
         assert gate.nodes()[1]["status"] == "down"
         assert gate.one(PORT) == cluster.primary.port
         gate.attach(1)
-        harness.wait_until(lambda: gate.one(PORT) == cluster.standbys[0].port, "it serves again")
+        harness.wait_until(lambda: gate.one(PORT) == cluster.standbys[0].port, "the standby gets reads again")

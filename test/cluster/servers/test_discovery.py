@@ -42,7 +42,7 @@ class Discovering(Operated):
         return {each["name"]: each for each in Web(self).get("/api/servers").json["servers"]}
 
     def until_serving(self, *names: str) -> None:
-        """Returns when these are all nodes, and none of them is down."""
+        """Waits until pgtorii has exactly these nodes, and none of them is down."""
         self.until(lambda: {name: each["reason"] for name, each in self.servers().items()} == dict.fromkeys(names),
                    f"the nodes are {names}")
 
@@ -113,7 +113,7 @@ def foreign_standby(cluster: harness.Cluster, sql: str = "") -> harness.Server:
 
 
 def by_query(primary: harness.Server, port: int) -> dict:
-    """The settings with which the primary lists one server."""
+    """Returns settings whose discovery query lists one server, at `port`."""
     return {**WRITER, "backend_port0": primary.port, "backend_discovery": "query",
             "backend_discovery_query": f"SELECT '127.0.0.1' AS host, {port} AS port"}
 
@@ -150,11 +150,11 @@ def test_standbys_come_and_go_under_load():
         with Discovering(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="session", num_init_children=30,
                          backend_ssl_mode="verify-full", backend_ssl_ca_cert=authority.root) as gate:
             gate.until_serving("127.0.0.1", "standby1")
-            with causal_load(gate) as ports, gate.session() as own:
-                own.run("PGPOOL SET log_statement = on")
+            with causal_load(gate) as ports, gate.session() as conn:
+                conn.run("PGPOOL SET log_statement = on")
                 gate.until(lambda: first.port in ports, "the first standby serves")
-                own.run("BEGIN")
-                assert own.one(PORT) == first.port
+                conn.run("BEGIN")
+                assert conn.one(PORT) == first.port
                 names.publish(NAME, *PODS[:3])
                 gate.until(lambda: second.port in ports, "open sessions read from the new standby")
                 assert [(each["hostname"], each["pg_status"]) for each in gate.nodes()] == [
@@ -167,11 +167,11 @@ def test_standbys_come_and_go_under_load():
                 names.publish(NAME, PODS[0], PODS[2])
                 gate.log.wait_for("is being drained", alive=gate.process)
                 names.wait_for_queries(NAME, 4)
-                assert own.one(PORT) == first.port
-                own.run("COMMIT")
+                assert conn.one(PORT) == first.port
+                conn.run("COMMIT")
                 gate.until_serving("127.0.0.1", "standby2")
                 gate.until(lambda: first.count_backends() == 0, "the removed standby has no connections")
-                assert own.one("PGPOOL SHOW log_statement") == "on"
+                assert conn.one("PGPOOL SHOW log_statement") == "on"
             assert "reload" not in gate.log.since()
 
             gate.reload(backend_discovery_ssl_name="other.test")
@@ -260,9 +260,9 @@ def test_new_connections_to_a_silently_replaced_server_are_not_used():
             with Discovering(cluster, **settings) as gate:
                 gate.until_reads(standby)
                 address.target = target.port
-                with gate.session(user=user) as own:
-                    own.run("SET default_transaction_isolation = 'read committed'")
-                    assert own.one(PORT) == serving.port, user
+                with gate.session(user=user) as conn:
+                    conn.run("SET default_transaction_isolation = 'read committed'")
+                    assert conn.one(PORT) == serving.port, user
                 if target is foreign:
                     gate.until_down(1)
 
@@ -283,7 +283,7 @@ def test_users_are_not_looked_up_on_a_silently_replaced_server():
             gate.log.wait_for("replaced since it was verified", alive=gate.process)
 
 
-def test_the_cache_forgets_what_the_previous_node_with_an_id_has_replayed():
+def test_the_cache_discards_the_replay_position_when_a_node_id_is_reused():
     """A transaction that holds its locks does not notice a REVOKE, so its results must not be cached."""
     read = parse("SELECT count(*) FROM t"), bind(), execute(), SYNC
     with prepared(harness.Cluster(2)) as cluster:
@@ -338,11 +338,11 @@ def test_an_outdated_report_of_patroni_does_not_choose_the_first_primary():
             assert gate.primary() is None
 
 
-def test_a_failover_behind_the_service_of_the_primary():
+def test_discovery_follows_a_failover_behind_the_service_of_the_primary():
     with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster), \
             Relay(target=cluster.primary.port) as service, \
             Discovering(cluster, **BY_DNS, backend_port0=service.port, causal_reads="session",
-                        memory_cache_enabled="on", causal_reads_timeout="10s") as gate, gate.session() as own:
+                        memory_cache_enabled="on", causal_reads_timeout="10s") as gate, gate.session() as conn:
         old, new, other = cluster.servers
         names.publish(NAME, *PODS[:3])
         gate.until_serving("127.0.0.1", "standby1", "standby2")
@@ -356,16 +356,16 @@ def test_a_failover_behind_the_service_of_the_primary():
         old.rejoin(new)
         gate.until_serving("127.0.0.1", "primary", "standby2")
         gate.until_reads(old, other)
-        gate.until(lambda: own.one(PORT) != new.port, "the open session returns to a standby")
+        gate.until(lambda: conn.one(PORT) != new.port, "the open session returns to a standby")
         for count in range(2, 5):
-            own.run("INSERT INTO t VALUES (1)")
-            assert own.rows(READ)[0] in ((count, old.port), (count, other.port))
-            assert {own.one("SELECT sum(i) FROM t") for _ in range(20)} == {count}
+            conn.run("INSERT INTO t VALUES (1)")
+            assert conn.rows(READ)[0] in ((count, old.port), (count, other.port))
+            assert {conn.one("SELECT sum(i) FROM t") for _ in range(20)} == {count}
         assert not new.statements(0, "sum(i)")
         assert len(old.statements(0, "sum(i)") + other.statements(0, "sum(i)")) < 30, "the cache serves"
 
 
-def test_the_query_for_aurora():
+def test_the_shipped_aurora_query_discovers_readers_and_their_lag():
     shipped = dict(re.findall(r"^(backend_discovery\w*|\w*delay_\w+|sr_check_period) = '?(.*?)'?(?: +#.*)?$",
                               AURORA.read_text(), re.MULTILINE))
     query = re.sub(r"\.\w+\.[\w-]+\.rds\.amazonaws\.com", "", shipped["backend_discovery_query"]).replace("''", "'")
@@ -383,15 +383,15 @@ def test_the_query_for_aurora():
             CREATE FUNCTION aurora_replica_status() RETURNS SETOF status SECURITY DEFINER LANGUAGE sql
                 AS 'TABLE status'""")
         with Discovering(cluster, **WRITER, **shipped, backend_port0=writer.port, causal_reads="session") as gate, \
-                gate.session() as own:
-            assert own.one(PORT) == writer.port
+                gate.session() as conn:
+            assert conn.one(PORT) == writer.port
             writer.run(f"INSERT INTO status VALUES ('{PODS[1]}', 'a', 12.5), ('{PODS[2]}', 'b', 20)")
             gate.until_serving("127.0.0.1", *PODS[1:3])
             gate.until_reads(first, second)
             gate.until(lambda: gate.servers()[PODS[1]]["delay_seconds"] == 0.0125, "the lag is shown")
-            gate.until(lambda: own.one(PORT) != writer.port, "the open session moves to a reader")
-            own.run("INSERT INTO t VALUES (1)")
-            assert own.rows(READ) == [(1, writer.port)]
+            gate.until(lambda: conn.one(PORT) != writer.port, "the open session moves to a reader")
+            conn.run("INSERT INTO t VALUES (1)")
+            assert conn.rows(READ) == [(1, writer.port)]
             assert len(set(re.findall(r"(\d+)\|.*FROM aurora_replica_status", writer.log.since()))) == 1
             checked = gate.command("check")
             assert checked.returncode == 0 and "lists 3 servers" in checked.stdout, checked
@@ -429,15 +429,15 @@ def test_the_query_for_aurora():
                 gate.write_conf(**{name: right})
 
 
-def test_patroni_without_any_backend():
+def test_patroni_discovery_needs_no_configured_backend():
     with Team() as team, Discovering(
             team, cluster_manager="patroni", backend_discovery="patroni", patroni_user="admin",
             patroni_password="secret", patroni_urls=",".join(f"127.0.0.1:{each.api_port}" for each in team.servers)
     ) as gate:
         old, new = team.servers[team.leader()], team.servers[1 - team.leader()]
         gate.until_serving("one", "two")
-        with gate.session() as own:
-            own.run("CREATE TABLE t (i int)")
+        with gate.session() as conn:
+            conn.run("CREATE TABLE t (i int)")
         gate.until_reads(new)
         checked = gate.command("check")
         assert checked.returncode == 0 and "lists 2 servers" in checked.stdout, checked
@@ -480,7 +480,7 @@ def test_patroni_without_any_backend():
             gate.until_reads(new)
 
 
-def test_a_url_that_leads_to_the_patroni_of_another_cluster():
+def test_a_url_that_leads_to_the_patroni_of_another_cluster_is_reported():
     with Team() as team, Team() as other:
         ours, theirs = (each.servers[each.leader()] for each in (team, other))
         replica = team.servers[1 - team.leader()]

@@ -47,7 +47,7 @@ def named(cluster: harness.Cluster, **settings):
 
 
 class Service(Relay):
-    """One address that deals its connections to several ports in turn."""
+    """One address that distributes its connections over several ports, round-robin."""
 
     @property
     def target(self) -> int:
@@ -113,45 +113,45 @@ def test_nothing_commits_at_the_old_address_if_a_probe_cannot_tell_the_servers_a
 def test_a_session_that_is_busy_when_the_name_of_its_standby_moves_follows_afterwards():
     port = "SELECT current_setting('port')::int"
     with prepared(harness.Cluster(2)) as cluster, named(cluster, **shipped(AURORA)) as (gate, move):
-        with gate.session() as own:
-            gate.until(lambda: own.one(port) == cluster.servers[1].port, "the standby serves")
-            own.run("BEGIN")
-            assert own.one(port) == cluster.servers[1].port
+        with gate.session() as conn:
+            gate.until(lambda: conn.one(port) == cluster.servers[1].port, "the standby serves")
+            conn.run("BEGIN")
+            assert conn.one(port) == cluster.servers[1].port
             move(0, 2)
             gate.log.wait_for("addresses of .* have changed", alive=gate.process)
             gate.until_probed(cluster.servers[2], 2)
-            own.run("COMMIT")
-            gate.until(lambda: own.one(port) == cluster.servers[2].port, "the session follows the name")
+            conn.run("COMMIT")
+            gate.until(lambda: conn.one(port) == cluster.servers[2].port, "the session follows the name")
 
 
 def test_a_service_moves_while_the_old_primary_shuts_down_slowly():
     """As CloudNativePG does it: the address stays, and connections to the old pod stay open."""
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.primary.port) as service, \
-            Operated(cluster, backend_port0=service.port, **shipped(KUBERNETES)) as gate, gate.session() as own:
+            Operated(cluster, backend_port0=service.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
         old, new = cluster.servers
-        own.run("INSERT INTO t VALUES (1)")
+        conn.run("INSERT INTO t VALUES (1)")
         old.process.terminate()
         new.promote()
         service.target = new.port
         harness.wait_for_end(old.process)
-        assert own.one(WRITE) == new.port
+        assert conn.one(WRITE) == new.port
 
 
 def test_a_transaction_that_reaches_the_new_primary_before_a_probe_goes_on():
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.primary.port) as service, \
             Operated(cluster, backend_port0=service.port, health_check_max_retries=100, health_check_retry_delay=1,
-                     sr_check_user="monitor", **shipped(KUBERNETES)) as gate, gate.session() as own:
+                     sr_check_user="monitor", **shipped(KUBERNETES)) as gate, gate.session() as conn:
         old, new = cluster.servers
         new.write_hba("host all monitor 127.0.0.0/8 reject")
         kill(old)
         gate.log.wait_for("health check failed on node 0", alive=gate.process)
         new.promote()
         service.target = new.port
-        own.run("BEGIN")
-        assert own.one(WRITE) == new.port
+        conn.run("BEGIN")
+        assert conn.one(WRITE) == new.port
         new.write_hba("host all monitor 127.0.0.0/8 trust")
         gate.until_probed(new)
-        own.run("COMMIT")
+        conn.run("COMMIT")
         assert row_count(new) == 1
 
 
@@ -164,25 +164,25 @@ def test_a_reader_endpoint_serves_neither_causal_reads_nor_the_cache():
                     Operated(cluster, backend_port1=readers.port, causal_reads="session", connection_cache="off",
                              memory_cache_enabled="on", **shipped(KUBERNETES)) as gate:
                 for _ in range(8):
-                    with gate.session() as own:
-                        own.run("INSERT INTO t VALUES (1)")
-                        assert own.one("SELECT count(*) FROM t") == row_count(cluster.primary)
+                    with gate.session() as conn:
+                        conn.run("INSERT INTO t VALUES (1)")
+                        assert conn.one("SELECT count(*) FROM t") == row_count(cluster.primary)
                 assert gate.read_ports() == set(order)
                 gate.write()
                 assert len({gate.one("SELECT count(i) > 0 FROM t") for _ in range(20)}) == 2
                 assert len({gate.one("SELECT count(i) > 0 FROM t") for _ in range(20)}) == 2, "none is cached"
 
 
-def test_servers_without_wal_functions_are_asked_seldom():
+def test_servers_without_wal_functions_are_rarely_queried_for_an_lsn():
     with prepared(harness.Cluster(1)) as cluster:
         for name in ("current_wal_lsn", "current_wal_insert_lsn", "last_wal_replay_lsn", "last_wal_receive_lsn",
                      "stat_get_wal_receiver"):
             cluster.run(f"REVOKE EXECUTE ON FUNCTION pg_{name} FROM PUBLIC")
         with Operated(cluster, sr_check_user="monitor", causal_reads="session", memory_cache_enabled="on",
-                      **shipped(AURORA)) as gate, gate.session() as own:
+                      **shipped(AURORA)) as gate, gate.session() as conn:
             while len(cluster.primary.statements(0, "pg_stat_replication")) < 5 and row_count(cluster.primary) < 3000:
-                own.run("INSERT INTO t VALUES (1)")
-                assert own.one("SELECT count(*) FROM t") == row_count(cluster.primary)
+                conn.run("INSERT INTO t VALUES (1)")
+                assert conn.one("SELECT count(*) FROM t") == row_count(cluster.primary)
                 assert all(server.log.since().count("ERROR") < 15 for server in cluster.servers)
             assert "does not report its WAL position" in gate.log.since()
             checked = subprocess.run([gate.program, "check", "-f", gate.conf], capture_output=True, text=True)
@@ -191,14 +191,14 @@ def test_servers_without_wal_functions_are_asked_seldom():
 
 def test_an_endpoint_that_fails_its_checks_is_not_used():
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.servers[1].port) as readers, \
-            Operated(cluster, backend_port1=readers.port, **shipped(KUBERNETES)) as gate, gate.session() as own:
-        gate.until(lambda: own.one(PORT) == cluster.servers[1].port, "the reader serves")
+            Operated(cluster, backend_port1=readers.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
+        gate.until(lambda: conn.one(PORT) == cluster.servers[1].port, "the reader serves")
         readers.cut()
         gate.until(lambda: 'pgtorii_server_up{server="1"} 0' in Web(gate).get("/metrics").text, "it counts as down")
-        assert {own.one(PORT)} == gate.read_ports() == {cluster.primary.port}
+        assert {conn.one(PORT)} == gate.read_ports() == {cluster.primary.port}
         assert "failed to create a backend" not in gate.log.since()
         cluster.primary.stop()
-        gate.until(lambda: Web(gate).get("/readyz").status == 503, "it is not ready")
+        gate.until(lambda: Web(gate).get("/readyz").status == 503, "/readyz fails")
         cluster.primary.start()
         gate.write()
 
@@ -207,13 +207,13 @@ def test_reads_leave_a_server_that_the_reader_service_no_longer_leads_to():
     with prepared(harness.Cluster(2)) as cluster, Relay(target=cluster.primary.port) as writer, \
             Relay(target=cluster.servers[1].port) as reader, \
             Operated(cluster, backend_port0=writer.port, backend_port1=reader.port, **shipped(KUBERNETES)) as gate, \
-            gate.session() as own:
+            gate.session() as conn:
         old, new, other = cluster.servers
-        gate.until(lambda: own.one(PORT) == new.port, "the reader serves")
+        gate.until(lambda: conn.one(PORT) == new.port, "the reader serves")
         assert gate.read_ports() == {new.port}
         kill(old)
         new.promote()
         reader.target = other.port
         writer.target = new.port
         gate.until_probed(new)  # a read that is under way when its connection is closed may fail
-        gate.until(lambda: {own.one(PORT)} == gate.read_ports() == {other.port}, "reads follow their service")
+        gate.until(lambda: {conn.one(PORT)} == gate.read_ports() == {other.port}, "reads follow their service")

@@ -1,4 +1,4 @@
-"""Health checks: who is asked, by whom, and what notices a dead server. What is kept of it over a restart."""
+"""Health checks: their users, the detection of a failed server, and the node status across a restart."""
 
 import itertools
 import re
@@ -15,26 +15,26 @@ PORT = "SELECT inet_server_port()"
 STANDBYS = 1
 
 
-def checks(gate: Gate, asker: harness.Session | None = None) -> list[dict]:
-    """SHOW POOL_HEALTH_CHECK_STATS: numbers as numbers, times as texts."""
-    with asker.connection.cursor() if asker else gate.session().connection.cursor() as cursor:
+def checks(gate: Gate, client: harness.Session | None = None) -> list[dict]:
+    """Returns the rows of SHOW POOL_HEALTH_CHECK_STATS as dictionaries."""
+    with client.connection.cursor() if client else gate.session().connection.cursor() as cursor:
         cursor.execute("SHOW POOL_HEALTH_CHECK_STATS")
         names = [column.name for column in cursor.description]
         return [dict(zip(names, row, strict=True)) for row in cursor.fetchall()]
 
 
-def count(gate: Gate, node: int, what: str, asker: harness.Session) -> int:
-    return int(checks(gate, asker)[node][what])
+def count(gate: Gate, node: int, item: str, client: harness.Session) -> int:
+    return int(checks(gate, client)[node][item])
 
 
 def logins(server: harness.Server, mark: int) -> set[tuple[str, str]]:
-    """Users and databases of the connections since then."""
+    """Returns the users and databases of the connections logged after `mark`."""
     return set(re.findall(r"connection authorized: user=(\w+) database=(\w+)", server.log.since(mark)))
 
 
 def test_each_check_logs_in_as_its_own_user(cluster):
-    for what in ("ROLE doctor LOGIN", "ROLE special LOGIN", "DATABASE clinic"):
-        cluster.run(f"CREATE {what}")
+    for item in ("ROLE doctor LOGIN", "ROLE special LOGIN", "DATABASE clinic"):
+        cluster.run(f"CREATE {item}")
     cluster.wait_for_replay()
     marks = [server.log.mark() for server in cluster.servers]
     for server in cluster.servers:
@@ -42,42 +42,42 @@ def test_each_check_logs_in_as_its_own_user(cluster):
         server.run("SELECT pg_reload_conf()")
         harness.wait_until(lambda server=server: server.one("SHOW log_connections") == "on", "connections are logged")
     with Gate(cluster, health_check_user="doctor", health_check_database="clinic", health_check_user1="special",
-              sr_check_user="postgres") as gate, gate.session() as own:
-        harness.wait_until(lambda: min(count(gate, node, "success_count", own) for node in (0, 1)) > 1,
+              sr_check_user="postgres") as gate, gate.session() as conn:
+        harness.wait_until(lambda: min(count(gate, node, "success_count", conn) for node in (0, 1)) > 1,
                            "both servers are checked")
-        assert {row["fail_count"] for row in checks(gate, own)} == {"0"}
-    asked = [logins(server, mark) for server, mark in zip(cluster.servers, marks, strict=True)]
-    assert {("doctor", "clinic"), ("postgres", "postgres")} <= asked[0], asked
-    assert {("special", "clinic"), ("postgres", "postgres")} <= asked[1], asked
-    assert not any(user == "special" for user, _ in asked[0]), asked
+        assert {row["fail_count"] for row in checks(gate, conn)} == {"0"}
+    seen = [logins(server, mark) for server, mark in zip(cluster.servers, marks, strict=True)]
+    assert {("doctor", "clinic"), ("postgres", "postgres")} <= seen[0], seen
+    assert {("special", "clinic"), ("postgres", "postgres")} <= seen[1], seen
+    assert not any(user == "special" for user, _ in seen[0]), seen
 
 
-def test_the_figures_of_a_server_without_health_check(cluster):
-    with Gate(cluster, health_check_period=0, health_check_period1=1) as gate, gate.session() as own:
-        harness.wait_until(lambda: count(gate, 1, "total_count", own) > 1, "node 1 is checked")
-        off, on = checks(gate, own)
+def test_a_server_without_health_check_has_empty_statistics(cluster):
+    with Gate(cluster, health_check_period=0, health_check_period1=1) as gate, gate.session() as conn:
+        harness.wait_until(lambda: count(gate, 1, "total_count", conn) > 1, "node 1 is checked")
+        off, on = checks(gate, conn)
         assert (off["total_count"], off["average_duration"], off["last_health_check"]) == ("0", "0.000000", "")
         assert re.fullmatch(r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d", on["last_successful_health_check"])
         assert on["last_failed_health_check"] == ""
-        assert [row["pg_status"] for row in gate.nodes(own)] == ["unknown", "up"]
+        assert [row["pg_status"] for row in gate.nodes(conn)] == ["unknown", "up"]
 
 
 def test_a_frozen_server_delays_no_other_check():
     with harness.Cluster(2) as cluster, Gate(cluster, health_check_timeout=3, connect_timeout=3000) as gate, \
-            gate.session() as own:
-        harness.wait_until(lambda: count(gate, 2, "total_count", own) > 0, "all are checked")
+            gate.session() as conn:
+        harness.wait_until(lambda: count(gate, 2, "total_count", conn) > 0, "all are checked")
         frozen, other = cluster.standbys
         frozen.freeze()
         try:
             gate.log.wait_for("down", gate.log.mark(), alive=gate.process)
-            before = count(gate, 2, "success_count", own)
-            harness.wait_until(lambda: count(gate, 2, "success_count", own) > before + 1, "the other one is checked")
-            shown = checks(gate, own)[1]
+            before = count(gate, 2, "success_count", conn)
+            harness.wait_until(lambda: count(gate, 2, "success_count", conn) > before + 1, "the other one is checked")
+            shown = checks(gate, conn)[1]
             assert int(shown["fail_count"]) == 1 and int(shown["max_duration"]) >= 3000, shown
-            assert own.one(PORT) == other.port
+            assert conn.one(PORT) == other.port
         finally:
             frozen.thaw()
-        gate.wait_for_status(1, "up", own)
+        gate.wait_for_status(1, "up", conn)
 
 
 def test_a_dead_server_is_noticed_whatever_the_periods():
@@ -85,42 +85,42 @@ def test_a_dead_server_is_noticed_whatever_the_periods():
     with harness.Cluster(1) as cluster:
         for health, role in itertools.product((0, 3600), repeat=2):
             with Gate(cluster, weights=(1, 0), health_check_period=health, sr_check_period=role) as gate, \
-                    gate.session() as own:
-                assert own.one(PORT) == cluster.primary.port
+                    gate.session() as conn:
+                assert conn.one(PORT) == cluster.primary.port
                 for how in (signal.SIGQUIT, signal.SIGINT):
                     cluster.standbys[0].stop(how)
-                    gate.wait_for_status(1, "down", own)
+                    gate.wait_for_status(1, "down", conn)
                     cluster.standbys[0].start()
-                    gate.wait_for_status(1, "up", own)
+                    gate.wait_for_status(1, "up", conn)
 
 
-def test_retries_bridge_a_short_absence():
+def test_retries_bridge_a_short_outage():
     with harness.Cluster(1) as cluster, \
             Gate(cluster, health_check_max_retries=1000, failover_on_backend_error="off") as gate, \
-            gate.session() as own:
+            gate.session() as conn:
         cluster.standbys[0].stop()
-        harness.wait_until(lambda: count(gate, 1, "retry_count", own) > 1, "the check is retried")
-        assert gate.nodes(own)[1]["status"] != "down"
+        harness.wait_until(lambda: count(gate, 1, "retry_count", conn) > 1, "the check is retried")
+        assert gate.nodes(conn)[1]["status"] != "down"
         cluster.standbys[0].start()
-        harness.wait_until(lambda: count(gate, 1, "max_retry_count", own) > 1, "the check has succeeded")
-        assert checks(gate, own)[1]["fail_count"] == "0"
+        harness.wait_until(lambda: count(gate, 1, "max_retry_count", conn) > 1, "the check has succeeded")
+        assert checks(gate, conn)[1]["fail_count"] == "0"
 
 
-def test_a_server_can_be_called_down(cluster):
-    """health_check_test, with which Pgpool-II's own tests feign dead servers."""
-    with Gate(cluster, health_check_test="on") as gate, gate.session() as own:
+def test_backend_down_request_marks_a_server_down(cluster):
+    """Pgpool-II's own tests use health_check_test to simulate failed servers."""
+    with Gate(cluster, health_check_test="on") as gate, gate.session() as conn:
         request = gate.directory / "backend_down_request"
         request.write_text("0\tdownhill\n1\tdown\n")
-        gate.wait_for_status(1, "down", own)
-        assert gate.nodes(own)[0]["status"] != "down"
+        gate.wait_for_status(1, "down", conn)
+        assert gate.nodes(conn)[0]["status"] != "down"
         request.unlink()
-        gate.wait_for_status(1, "up", own)
+        gate.wait_for_status(1, "up", conn)
 
 
 # The status file ------------------------------------------------------------------------------------------------------
 
 def restart(gate: Gate, status: str | bytes | None = None, *arguments: str) -> None:
-    """Starts it again with another status file and more arguments."""
+    """Restarts pgtorii with another status file and additional arguments."""
     gate.stop()
     if status is not None:
         (gate.directory / "pgpool_status").write_bytes(status if isinstance(status, bytes) else status.encode())
@@ -130,19 +130,19 @@ def restart(gate: Gate, status: str | bytes | None = None, *arguments: str) -> N
     gate.arguments = given
 
 
-def test_the_status_file_says_who_is_down():
-    with harness.Cluster(1) as cluster, Gate(cluster) as gate, gate.session() as own:
+def test_the_status_file_records_which_nodes_are_down():
+    with harness.Cluster(1) as cluster, Gate(cluster) as gate, gate.session() as conn:
         file = gate.directory / "pgpool_status"
-        harness.wait_until(lambda: file.exists() and file.read_text() == "up\nup\n", "it is written")
+        harness.wait_until(lambda: file.exists() and file.read_text() == "up\nup\n", "the file is written")
         cluster.standbys[0].stop()
-        harness.wait_until(lambda: file.read_text() == "up\ndown u\n", "it tells of the loss")
+        harness.wait_until(lambda: file.read_text() == "up\ndown u\n", "the file shows the standby as down")
         cluster.primary.stop()
-        gate.wait_for_status(0, "down", own)
-        assert file.read_text() == "up\ndown u\n", "after the loss of all it says who had the newest data"
-        assert not list(gate.directory.glob("pgpool_status.*")), "nothing is left beside it"
+        gate.wait_for_status(0, "down", conn)
+        assert file.read_text() == "up\ndown u\n", "with all nodes down, the file shows which had the newest data"
+        assert not list(gate.directory.glob("pgpool_status.*")), "no temporary file is left"
 
 
-def test_what_the_status_file_calls_down(cluster):
+def test_the_reason_in_the_status_file_decides_whether_a_node_stays_down(cluster):
     with Gate(cluster) as gate:
         restart(gate, "up\ndown s\n")
         gate.wait_for_status(1, "waiting")  # it streams from the primary
@@ -150,11 +150,11 @@ def test_what_the_status_file_calls_down(cluster):
         gate.wait_for_status(1, "up")
         restart(gate, "up\ndown a\n")
         mark = gate.log.mark()
-        with gate.session() as own:
-            harness.wait_until(lambda: count(gate, 1, "skip_count", own) > 1, "it is left alone")
-            shown = gate.nodes(own)[1]
+        with gate.session() as conn:
+            harness.wait_until(lambda: count(gate, 1, "skip_count", conn) > 1, "the checks of node 1 are skipped")
+            shown = gate.nodes(conn)[1]
             assert (shown["status"], shown["pg_status"], shown["pg_role"]) == ("down", "up", "standby"), shown
-            assert own.one(PORT) == cluster.primary.port
+            assert conn.one(PORT) == cluster.primary.port
         gate.log.wait_for("problem node_detached on node 1")
         assert "node 1" not in without_problems(gate.log.since(mark))
         assert (gate.directory / "pgpool_status").read_text() == "up\ndown a\n"
@@ -164,7 +164,7 @@ def test_what_the_status_file_calls_down(cluster):
         gate.wait_for_status(1, "waiting")
         old_form = struct.pack("=128i", 2, 3, *[0] * 126)
         restart(gate, old_form)
-        harness.wait_until(lambda: (gate.directory / "pgpool_status").read_text() == "up\ndown\n", "it is text")
+        harness.wait_until(lambda: (gate.directory / "pgpool_status").read_text() == "up\ndown\n", "the file is text")
         gate.wait_for_status(1, "down")
 
 
@@ -184,18 +184,18 @@ def test_a_standby_that_pgpool_has_marked_down_stays_down(cluster):
         gate.until_down(1, False)
 
 
-def test_a_primary_of_before_is_not_written_to_while_its_successor_is_away():
-    """The status file is all that tells them apart after a restart."""
-    with harness.Cluster(2) as cluster, Gate(cluster) as gate, gate.session() as own:
+def test_a_former_primary_gets_no_writes_while_its_successor_is_down():
+    """After a restart, only the status file distinguishes the two servers."""
+    with harness.Cluster(2) as cluster, Gate(cluster) as gate, gate.session() as conn:
         old, new = cluster.servers[:2]
         cluster.wait_for_replay()
         old.stop()
-        gate.wait_for_status(0, "down", own)
+        gate.wait_for_status(0, "down", conn)
         new.promote()
-        gate.wait_for_primary(1, own)
+        gate.wait_for_primary(1, conn)
         old.start()
         file = gate.directory / "pgpool_status"
-        harness.wait_until(lambda: file.read_text() == "down\nup\nup\n", "it calls the old one down")
+        harness.wait_until(lambda: file.read_text() == "down\nup\nup\n", "the file shows the old primary as down")
         gate.stop()
         new.stop()
         gate._waits = False

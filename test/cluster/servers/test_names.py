@@ -1,4 +1,4 @@
-"""A resolver that hangs: the library hanging_names takes its place."""
+"""Name resolution that hangs, simulated by the preloaded library hanging_names."""
 
 import socket
 
@@ -20,24 +20,24 @@ def hanging_names():
 
 
 def test_a_server_whose_name_hangs_holds_up_no_other(cluster):
-    """Nor the end: the gate would wait for ever there."""
+    """The lookup must not block the shutdown of pgtorii either."""
     for mode in ("session", "transaction"):
         with Gate(cluster, waits=False, preloads=hanging_names(), weights=(0, 1, 1), pool_mode=mode,
                   backend_hostname0="localhost", backend_hostname1="standby.hangs",
                   backend_hostname2="localhost") as gate:
             gate.wait_for_primary(0)
             harness.wait_until(lambda: gate.one(PORT) == cluster.standbys[1].port, "the other standby serves")
-            with gate.session() as own:
-                own.run("CREATE TEMP TABLE mine (i int)")
+            with gate.session() as conn:
+                conn.run("CREATE TEMP TABLE mine (i int)")
 
 
-def test_a_resolver_that_has_gone_takes_no_server_down(cluster):
-    """Their addresses are known, and no check counts the time that the resolver takes."""
+def test_a_failed_resolver_takes_no_server_down(cluster):
+    """The addresses are cached, and name resolution does not count towards the timeout of a check."""
     with Gate(cluster, preloads=hanging_names(), weights=(0, 1, 0), backend_hostname1="standby.fades",
               health_check_timeout=1, health_check_max_retries=0) as gate:
         mark, standby = cluster.standbys[0].log.mark(), cluster.standbys[0]
         harness.wait_until(lambda: "is down" in gate.log.since() or
-                           standby.log.since(mark).count("pg_is_in_recovery") > 2, "it is checked three times")
+                           standby.log.since(mark).count("pg_is_in_recovery") > 2, "node 1 is checked three times")
         assert gate.nodes()[1]["status"] in ("up", "waiting")
         assert gate.one(PORT) == standby.port
 
@@ -51,7 +51,7 @@ def test_a_client_whose_name_hangs_holds_up_no_other(cluster):
             gate.stop()
 
 
-def test_a_name_for_the_log_holds_no_login_up(cluster):
+def test_a_hanging_lookup_for_log_hostname_blocks_no_login(cluster):
     with Gate(cluster, preloads=hanging_names(), log_hostname="on", log_connections="on", worker_threads=1) as gate:
         with socket.create_connection(("127.0.0.1", gate.port), source_address=("127.0.0.2", 0)) as client:
             client.sendall(wire.start_up(user="postgres", database="postgres"))

@@ -1,4 +1,4 @@
-"""Online recovery: a standby that is down comes back as a new copy of the primary, while clients go on."""
+"""Online recovery: a standby that is down is rebuilt from the primary while clients keep working."""
 
 import os
 import re
@@ -19,14 +19,14 @@ CLIENT_COUNT = 32
 LOST = 1  # the node that is down, and comes back
 SUCCESS = "pcp_recovery_node -- Command Successful\n"
 
-# Debian's samples know one way to another host: ssh. Here it runs the command at once.
+# Debian's sample scripts reach other hosts through ssh. This replacement runs the command locally.
 SSH = 'ssh() { while [[ "$1" != *@* ]]; do shift; done; shift; bash -c "$*"; }'
 
 LONG_WORK = 'while [ -d "$1" ] && ! [ -e "$1/go" ]; do sleep 0.1; done'
 
 
 class Site:
-    """A cluster with the extension and the scripts of recovery, whose first standby is down; and a gate before it."""
+    """pgtorii and a cluster with the recovery extension and scripts. The first standby is down."""
 
     def __init__(self, cluster: harness.Cluster, **settings):
         self.cluster = cluster
@@ -54,20 +54,20 @@ class Site:
             self.stop_recovered()
 
     def stop_recovered(self) -> None:
-        """A script has started it: it is no child of ours."""
+        """Stops the recovered standby with pg_ctl. A script started it, so it is not a child of the test."""
         if (self.lost.directory / "postmaster.pid").exists():
             harness.call(self.cluster.programs / "pg_ctl", "-D", self.lost.directory, "-m", "immediate", "stop",
                          log=self.cluster.directory / "pg_ctl.log")
 
     def write_script(self, name: str, text: str) -> None:
-        """Into the primary's data directory, where the extension looks for it."""
+        """Writes a script to the primary's data directory, where the extension looks for it."""
         script = self.primary.directory / name
         script.write_text(text if text.startswith("#!") else f"#!/bin/bash\n{text}\n")
         shutil.chown(script, script.parent.owner(), script.parent.group())
         script.chmod(0o755)
 
     def install_samples(self) -> None:
-        """Debian's scripts, adapted as an administrator would: their paths, and here no ssh."""
+        """Installs Debian's sample scripts, with adapted paths and without ssh."""
         if not SAMPLES.exists():
             raise Skip(f"no {SAMPLES}: Debian's package pgpool2 is installed without its documentation")
         archive = harness.make_directory()
@@ -80,26 +80,26 @@ class Site:
         for sample, name, change_count in (("recovery_1st_stage", "copy.sh", len(changes)),
                                            ("pgpool_remote_start", "pgpool_remote_start", 2)):
             text = (SAMPLES / f"{sample}.sample").read_text()
-            for pattern, instead in changes[:change_count]:
-                text, count = re.subn(pattern, lambda _, words=instead: words, text, flags=re.MULTILINE)
+            for pattern, replacement in changes[:change_count]:
+                text, count = re.subn(pattern, lambda _, words=replacement: words, text, flags=re.MULTILINE)
                 assert count == 1, f"{sample} has not one line like {pattern}"
             self.write_script(name, text)
-        # The harness tells its servers on the command line, which pg_ctl in the script does not know.
+        # The harness passes this setting on the command line, but the script's pg_ctl does not.
         with (self.primary.directory / "postgresql.conf").open("a") as file:
             file.write(f"unix_socket_directories = '{self.cluster.directory}'\n")
 
     def begin(self, node: int = LOST, program: str = "pcp_recovery_node") -> subprocess.Popen:
-        """Debian's program asks for it, and waits for the end."""
+        """Starts Debian's PCP program, which runs until the request is complete."""
         return subprocess.Popen([program, "-h", "127.0.0.1", "-p", str(self.gate.pcp_port), "-U", pcp.USER,
                                  "-w", "-n", str(node)], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                 env={**os.environ, "PCPPASSFILE": str(self.gate.directory / "pcppass")})
 
     def progress(self) -> list[tuple]:
-        with self.gate.session() as own:
-            return own.rows("SHOW POOL_RECOVERY")
+        with self.gate.session() as conn:
+            return conn.rows("SHOW POOL_RECOVERY")
 
     def call(self, program: str, node: int = LOST) -> str:
-        """What a program of PCP prints."""
+        """Runs a PCP program and returns its output."""
         return self.begin(node, program).communicate(timeout=harness.WAIT_LIMIT)[0]
 
     def recover(self, node: int = LOST) -> str:
@@ -107,7 +107,7 @@ class Site:
 
 
 class Clients:
-    """Clients that read and write until they are stopped. Each has a row, and counts in it."""
+    """Clients that read and write until they are stopped. Each increments a counter in its own row."""
 
     def __init__(self, gate: Gate, count: int):
         self.written = [0] * count
@@ -128,24 +128,24 @@ class Clients:
         assert not self._failures, self._failures
 
     def wait_for_work(self) -> None:
-        """Returns when each has written again."""
+        """Waits until each client has written again."""
         before = list(self.written)
         harness.wait_until(lambda: self._failures or all(map(int.__gt__, self.written, before)),
                            "all clients have written")
 
     def _work(self, row: int) -> None:
         try:
-            with self._gate.session() as own:
+            with self._gate.session() as conn:
                 while not self._is_over.wait(0.01):
-                    own.run(f"UPDATE work SET count = count + 1 WHERE row = {row}")
+                    conn.run(f"UPDATE work SET count = count + 1 WHERE row = {row}")
                     self.written[row] += 1
-                    own.rows("SELECT sum(count) FROM work")
+                    conn.rows("SELECT sum(count) FROM work")
         except Exception as failure:
             self._failures.append(failure)
 
 
 def test_a_standby_is_rebuilt_under_load():
-    """By Debian's sample scripts, and after an administrator has detached it: only recovery attaches it again."""
+    """The test uses Debian's sample scripts. The standby is detached first, so only the recovery can attach it."""
     with harness.Cluster(standbys=2) as cluster:
         cluster.run(f"CREATE TABLE work AS SELECT row, 0 AS count FROM generate_series(0, {CLIENT_COUNT - 1}) row")
         with Site(cluster, num_init_children=2 * CLIENT_COUNT) as site:
@@ -153,22 +153,22 @@ def test_a_standby_is_rebuilt_under_load():
             assert site.call("pcp_detach_node") == "pcp_detach_node -- Command Successful\n"
             with Clients(site.gate, CLIENT_COUNT) as clients:
                 clients.wait_for_work()
-                said = site.recover()
-                assert said == SUCCESS, said
+                output = site.recover()
+                assert output == SUCCESS, output
                 site.gate.wait_for_status(LOST, "up")
                 clients.wait_for_work()
-            own_count = sum(clients.written)
-            assert own_count == cluster.primary.one("SELECT sum(count) FROM work")
-            harness.wait_until(lambda: site.lost.one("SELECT sum(count) FROM work") == own_count, "it has caught up")
+            written = sum(clients.written)
+            assert written == cluster.primary.one("SELECT sum(count) FROM work")
+            harness.wait_until(lambda: site.lost.one("SELECT sum(count) FROM work") == written, "node 1 catches up")
             assert site.lost.one("SELECT pg_is_in_recovery()")
 
 
-def test_what_has_failed_is_told():
+def test_each_recovery_failure_is_reported():
     with harness.Cluster(standbys=2) as cluster, Site(cluster, recovery_timeout=1) as site:
         def fails(*words, node=LOST):
-            said = site.recover(node)
-            assert said != SUCCESS and all(word in said for word in words), said
-            return said
+            output = site.recover(node)
+            assert output != SUCCESS and all(word in output for word in words), output
+            return output
 
         fails("primary server cannot be recovered by online recovery.", node=0)
         fails("node recovery failed, node id: 2 is alive", node=2)
@@ -177,48 +177,48 @@ def test_what_has_failed_is_told():
         site.write_script("copy.sh", "exit 0")
         fails('executing remote start failed with error: "pgpool_remote_start failed"')
         site.write_script("pgpool_remote_start", "exit 0")
-        said = fails("recovery is checking if postmaster is started", "failed to start in 1 second")
+        output = fails("recovery is checking if postmaster is started", "failed to start in 1 second")
         (row,) = site.progress()
-        assert row[:2] == (str(LOST), "failed") and row[4] in said.replace("\nDETAIL:  ", ": "), row
+        assert row[:2] == (str(LOST), "failed") and row[4] in output.replace("\nDETAIL:  ", ": "), row
         site.primary.run("DROP EXTENSION pgpool_recovery")
         fails("function pgpool_recovery(", "does not exist")
 
 
 def test_a_server_that_runs_keeps_its_data():
-    """It is down for clients only: they were sent elsewhere, or it is a primary of the past."""
+    """A node can be marked down while its server runs, for example if it is detached or a former primary."""
     with harness.Cluster(standbys=1) as cluster, Site(cluster) as site:
         site.write_script("copy.sh", "touch $1/was_called")
         (site.lost.directory / "standby.signal").unlink()  # so it comes up as a second primary, which gets no clients
         site.lost.start()
-        said = site.recover()
-        assert "node recovery failed, node id: 1 is alive" in said and "stop it first" in said, said
+        output = site.recover()
+        assert "node recovery failed, node id: 1 is alive" in output and "stop it first" in output, output
         assert not (site.primary.directory / "was_called").exists()
 
 
-def test_one_at_a_time_and_without_the_asker():
+def test_only_one_recovery_runs_at_a_time_and_it_outlives_its_client():
     with harness.Cluster(standbys=1) as cluster, Site(cluster) as site:
         site.write_script("copy.sh", LONG_WORK)
         site.write_script("pgpool_remote_start", "exit 1")
-        asker = site.begin()
+        requester = site.begin()
         harness.wait_until(lambda: [row[:2] for row in site.progress()] == [(str(LOST), "1st stage")],
-                           "the script is at work")
+                           "the script is running")
         assert "pgpool-II is already processing another recovery request." in site.recover()
-        asker.kill()
-        asker.wait()
+        requester.kill()
+        requester.wait()
         (site.primary.directory / "go").touch()
         site.gate.log.wait_for("executing remote start")
         harness.wait_until(lambda: site.progress()[0][1] == "failed", "the recovery has ended")
 
 
-def test_a_stop_and_a_lost_primary_end_it():
+def test_a_shutdown_or_a_failed_primary_ends_the_recovery():
     with harness.Cluster(standbys=1) as cluster:
         for end in (lambda site: site.gate.stop(), lambda site: site.primary.stop(signal.SIGKILL)):
             with Site(cluster) as site:
                 site.write_script("copy.sh", LONG_WORK)
-                asker = site.begin()
+                requester = site.begin()
                 site.gate.log.wait_for('starting recovery command: "copy.sh"')
                 end(site)
-                said, _ = asker.communicate(timeout=harness.WAIT_LIMIT)
-                assert said != SUCCESS
+                output, _ = requester.communicate(timeout=harness.WAIT_LIMIT)
+                assert output != SUCCESS
                 site.gate.log.wait_for(f"recovery of node {LOST} failed")
                 (site.primary.directory / "go").touch()

@@ -37,7 +37,7 @@ class Server(harness.Server):
         return super().parameters(**{"host": str(self.cluster.directory), **changes})
 
     def configure(self, **settings) -> None:
-        """Takes effect at the next start."""
+        """Writes settings that take effect at the next start."""
         with (self.directory / "postgresql.auto.conf").open("a") as file:
             file.writelines(f"{name} = '{value}'\n" for name, value in settings.items())
 
@@ -152,7 +152,7 @@ class Cluster(harness.Cluster):
         assert primary.one(f"SELECT count(*) FROM pg_stat_replication WHERE application_name = '{server.name}'") == 1
 
     def wrapping(self, program: str, script: str) -> str:
-        """An option with which `script` runs instead of that program, which it finds in $real."""
+        """Returns a --bindir option that runs `script` instead of `program`. The script finds the original in $real."""
         directory = harness.make_directory()
         for each in self.programs.iterdir():
             if each.name != program:
@@ -175,9 +175,9 @@ class Cluster(harness.Cluster):
 def add_tablespace(cluster: Cluster) -> None:
     """Each server gets a location of its own, and a pg_wal that is a link."""
     cluster.gate.stop()
-    with cluster.old.session() as own:
-        own.run("SET allow_in_place_tablespaces = on")
-        own.run("CREATE TABLESPACE space LOCATION ''")
+    with cluster.old.session() as conn:
+        conn.run("SET allow_in_place_tablespaces = on")
+        conn.run("CREATE TABLESPACE space LOCATION ''")
     cluster.run("ALTER TABLE t SET TABLESPACE space")
     for server in cluster.servers:
         server.stop()
@@ -257,8 +257,8 @@ def test_a_primary_whose_wal_was_replicated_only_follows():
         cluster.leaves_alone(old, 0, "Action: nothing")
 
 
-def test_standbys_with_wal_past_the_fork():
-    """One has written the changes to its data files. The other has only received them."""
+def test_standbys_with_wal_past_the_fork_are_rewound_only_if_they_replayed_it():
+    """One standby has written the changes to its data files. The other has only received them."""
     with Cluster(standbys=3) as cluster:
         replayed, received = cluster.servers[2:]
         received.pause_replay()
@@ -315,7 +315,7 @@ def test_debian_layout_with_a_tablespace_and_a_linked_pg_wal():
         assert not list(cluster.directory.rglob("pgtorii_rejoin*"))
 
 
-def test_wal_that_only_the_archive_has():
+def test_wal_that_only_the_archive_has_requires_restore_command():
     archive = harness.make_directory()
     with Cluster(archive_mode="on", archive_command=f"cp %p {archive}/%f") as cluster:
         cluster.diverge()
@@ -404,7 +404,7 @@ def test_a_failed_rewind_falls_back_to_a_base_backup():
         cluster.heals(cluster.old, "pg_rewind pg_basebackup", "--allow-basebackup")
 
 
-def test_it_may_be_killed_at_any_step():
+def test_rejoin_can_be_killed_at_any_step():
     """SIGKILL comes before the Nth call of a function. The long run tries every N, the default run one."""
     def killing(call: str, number: int) -> tuple:
         return "strace", "-o/dev/null", f"-etrace={call}", f"-einject={call}:signal=KILL:when={number}"

@@ -67,7 +67,7 @@ def test_other_files_survive_an_interrupted_rewind_and_a_base_backup():
         assert saved(old, "unknown/pg_xact/notes") == [old.name]
 
 
-def test_other_files_beside_a_dropped_tablespace_and_in_an_inner_pg_wal():
+def test_other_files_survive_beside_a_dropped_tablespace_and_in_an_inner_pg_wal():
     with Cluster() as cluster:
         old = cluster.old
         add_tablespace(cluster)

@@ -77,8 +77,8 @@ def test_a_lost_host_is_replaced_and_comes_back_as_a_standby(cluster):
                 lost.boot()
             harness.wait_until(lambda at=lost: "online,recovery" in at.run("pg_lsclusters"), "it is a standby")
             cluster.wait_until_healthy()
-            with cluster.session(host=lost.name, hostaddr=lost.host.address) as own:
-                own.run("DELETE FROM written WHERE false")
+            with cluster.session(host=lost.name, hostaddr=lost.host.address) as conn:
+                conn.run("DELETE FROM written WHERE false")
 
 
 def test_a_former_primary_is_rewound_without_a_superuser(cluster):
@@ -152,8 +152,8 @@ def test_pool_size_standbys_and_passwords_change_without_a_restart(cluster):
     before = processes(), cluster.primary, cluster.leader
     with cluster.under_load() as writers:
         reload_each(cluster, "sed -i 's/^num_init_children.*/num_init_children = 30/' pgpool.conf")
-        with cluster.session() as own:
-            assert own.one("PGPOOL SHOW num_init_children") == "30"
+        with cluster.session() as conn:
+            assert conn.one("PGPOOL SHOW num_init_children") == "30"
 
         added = cluster.add_server("db4", cluster.primary.name)
         reload_each(cluster, "printf 'backend_%s3 = %s\\n' hostname db4 port 5432 weight 1 application_name db4"

@@ -1,4 +1,4 @@
-"""Three pgtorii in front of one cluster are one watchdog: each with a directory and a pgpool_node_id of its own."""
+"""A watchdog of three pgtorii nodes in front of one cluster. Each has its own directory and pgpool_node_id."""
 
 import contextlib
 import json
@@ -14,7 +14,7 @@ import pcp
 from gate import Gate
 from relay import Relay
 from run import Skip
-from test_pcp_programs import DEBIANS, Place, check_same, told
+from test_pcp_programs import DEBIAN_BIN, Target, check_same, run_pcp
 from test_promotion import FAST
 from web import Web
 
@@ -24,7 +24,7 @@ COUNT = 3
 
 
 class Trio:
-    """Settings given by name are those of all three, `own` those of each."""
+    """Three watchdog nodes. Keyword settings apply to all of them, and `own` has the settings of each node."""
 
     def __init__(self, cluster: harness.Cluster, *, own: tuple[dict, ...] = ({},) * COUNT, **settings):
         self.settings = {**FAST, "use_watchdog": "on", "wd_heartbeat_deadtime": ELECTION, "wd_authkey": "secret",
@@ -38,7 +38,7 @@ class Trio:
                                              **{**self.settings, **own[number]}))
 
     def place_of(self, number: int) -> dict:
-        """Where the others find it."""
+        """Returns the settings with the address and ports of this node."""
         return {f"hostname{number}": "127.0.0.1", f"wd_port{number}": harness.hold_port(),
                 f"pgpool_port{number}": 9999 - number}
 
@@ -61,42 +61,42 @@ class Trio:
         return [gate for gate in self.gates if gate.process.poll() is None]
 
     def wait_for_leader(self, among: list[Gate] | None = None) -> Gate:
-        """Returns the leader when all of these, or all that are alive, name the same one, and it is one of them."""
-        asked = among or self.alive()
+        """Waits until the nodes in `among` (by default all running ones) agree on one of them as leader. Returns it."""
+        members = among or self.alive()
 
         def common_leader():
-            states = {gate: states_of(gate) for gate in asked}
+            states = {gate: states_of(gate) for gate in members}
             leaders = {tuple(node for node, state in each.items() if state == "LEADER") for each in states.values()}
-            if len(leaders) != 1 or len(found := leaders.pop()) != 1 or self.gates[found[0]] not in asked:
+            if len(leaders) != 1 or len(found := leaders.pop()) != 1 or self.gates[found[0]] not in members:
                 return None
             leader = self.gates[found[0]]
             others = [each[self.gates.index(gate)] for gate, each in states.items() if gate is not leader]
             return leader if all(state == "STANDBY" for state in others) else None
-        return harness.wait_until(common_leader, "all name one leader, and follow it")
+        return harness.wait_until(common_leader, "all nodes follow one leader")
 
-    def others(self, *but: Gate) -> list[Gate]:
-        return [gate for gate in self.alive() if gate not in but]
+    def others(self, *excluded: Gate) -> list[Gate]:
+        return [gate for gate in self.alive() if gate not in excluded]
 
 
 def info(gate: Gate, node: int = -1) -> dict:
-    """What pcp_watchdog_info gets."""
-    with gate.entered(), pcp.Pcp(gate.pcp_port) as asker:
-        letter, texts = asker.log_in().ask("W", str(node))
+    """Returns the data that pcp_watchdog_info receives."""
+    with gate.entered(), pcp.Pcp(gate.pcp_port) as admin:
+        letter, texts = admin.log_in().ask("W", str(node))
     assert letter == "w" and texts[0] == "CommandComplete", texts
     return json.loads(texts[1])
 
 
 def states_of(gate: Gate) -> dict[int, str]:
-    """Of all members, as this one sees them."""
+    """Returns the states of all watchdog nodes, as this node sees them."""
     return {node["ID"]: node["StateName"] for node in info(gate)["WatchdogNodes"]}
 
 
 def table(gate: Gate) -> list[tuple]:
-    with gate.session() as own:
-        return own.rows("SHOW POOL_WATCHDOG")
+    with gate.session() as conn:
+        return conn.rows("SHOW POOL_WATCHDOG")
 
 
-def test_three_have_one_leader_and_all_ways_to_ask_agree(cluster):
+def test_three_nodes_elect_one_leader_and_all_interfaces_show_it(cluster):
     with Trio(cluster) as trio:
         leader = trio.wait_for_leader()
         number = trio.gates.index(leader)
@@ -112,9 +112,9 @@ def test_three_have_one_leader_and_all_ways_to_ask_agree(cluster):
             assert (int(rows[0][7]) > 0) == (gate is leader), rows
 
             web = Web(gate)
-            told = web.get("/api/watchdog").json
-            assert told["leader"] == number and told["why_no_leader"] is None, told
-            assert (told["lease_left_seconds"] is not None) == (gate is leader), told
+            run_pcp = web.get("/api/watchdog").json
+            assert run_pcp["leader"] == number and run_pcp["why_no_leader"] is None, run_pcp
+            assert (run_pcp["lease_left_seconds"] is not None) == (gate is leader), run_pcp
             metrics = web.get("/metrics").text
             assert f"\npgtorii_watchdog_leader {int(gate is leader)}\n" in metrics
             assert metrics.count("pgtorii_watchdog_member_up{") == COUNT
@@ -124,35 +124,35 @@ def test_three_have_one_leader_and_all_ways_to_ask_agree(cluster):
             assert "successfully joined the watchdog cluster as standby node" in gate.log.since()
 
 
-def test_debians_program_reads_it_as_ours_does(cluster):
-    if not (DEBIANS / "pcp_watchdog_info").exists():
+def test_debians_pcp_watchdog_info_prints_the_same_as_ours(cluster):
+    if not (DEBIAN_BIN / "pcp_watchdog_info").exists():
         raise Skip("Debian's pcp_watchdog_info is not installed; .packages names it")
     with Trio(cluster) as trio:
         leader = trio.wait_for_leader()
-        place = Place(leader.pcp_port, leader.port, leader.directory)
+        place = Target(leader.pcp_port, leader.port, leader.directory)
         for words in ("", "-v", "-n 1", "-n 7"):
             check_same(place, "pcp_watchdog_info", words)
-        assert "Quorum state             : QUORUM EXIST" in told(DEBIANS, place, "pcp_watchdog_info", "-v").out
+        assert "Quorum state             : QUORUM EXIST" in run_pcp(DEBIAN_BIN, place, "pcp_watchdog_info", "-v").out
 
 
-def test_another_leads_when_the_leader_is_killed_and_none_without_a_majority(cluster):
+def test_a_killed_leader_is_replaced_only_with_a_quorum(cluster):
     with Trio(cluster) as trio:
         first = trio.wait_for_leader()
         harness.kill_tree(first.process)
         second = trio.wait_for_leader()
         harness.kill_tree(second.process)
         (last,) = trio.alive()
-        harness.wait_until(lambda: "LEADER" not in states_of(last).values(), "nobody leads")
-        harness.wait_until(lambda: info(last)["QuorumStatus"] == -1, "it misses the others")
+        harness.wait_until(lambda: "LEADER" not in states_of(last).values(), "there is no leader")
+        harness.wait_until(lambda: info(last)["QuorumStatus"] == -1, "the last node has lost the quorum")
         reason = Web(last).get("/api/watchdog").json["why_no_leader"]
         assert reason.startswith("a quorum needs 2 of 3 watchdog nodes, but only this one is alive; 127.0.0.1:"), reason
         assert "\npgtorii_watchdog_quorum 0\n" in Web(last).get("/metrics").text
-        # It comes back with its file.
+        # The first node restarts with its state file.
         first.start(waits=False)
         trio.wait_for_leader()
 
 
-def test_a_leader_that_stood_still_leads_no_more(cluster):
+def test_a_stalled_leader_is_replaced(cluster):
     with Trio(cluster) as trio:
         first = trio.wait_for_leader()
         with harness.stalled(first.process.pid):
@@ -168,7 +168,7 @@ def test_a_leader_that_is_stopped_hands_over(cluster):
         trio.wait_for_leader()
         for gate in trio.alive():
             assert re.search(r'remote node "127.0.0.1:\d+ Linux .*" is shutting down', gate.log.since())
-            assert not any("is lost" in line for line in gate.log.since().splitlines()), "nobody had to miss it"
+            assert not any("is lost" in line for line in gate.log.since().splitlines()), "no node is logged as lost"
 
 
 def test_a_wrong_node_id_stops_the_start(cluster):
@@ -186,14 +186,14 @@ def test_a_wrong_node_id_stops_the_start(cluster):
 # Servers -------------------------------------------------------------------------------------------------------------
 
 def writes(gate: Gate, value: int) -> None:
-    """Returns when a client of this one has written a row."""
+    """Waits until a client has written a row through this node."""
     def has_written():
         try:
             gate.one(f"INSERT INTO t VALUES ({value}) RETURNING 1")
         except psycopg2.Error:
             return False
         return True
-    harness.wait_until(has_written, "it writes", alive=gate.process)
+    harness.wait_until(has_written, "a write succeeds", alive=gate.process)
 
 
 def test_a_rolling_restart_costs_clients_of_the_other_nodes_nothing(cluster):
@@ -225,7 +225,7 @@ def test_a_rolling_restart_costs_clients_of_the_other_nodes_nothing(cluster):
         assert cluster.primary.one("SELECT count(*) FROM rolling") == 4
 
 
-def test_a_node_with_an_empty_work_dir_is_named_and_the_way_out_works(cluster):
+def test_a_node_with_an_empty_work_dir_is_reported_and_the_hint_works(cluster):
     cluster.run("CREATE TABLE IF NOT EXISTS t (i int)")
     with Trio(cluster) as trio:
         trio.wait_for_leader()
@@ -291,7 +291,7 @@ def test_leader_and_primary_lost_at_once_end_in_one_promotion():
             assert [server.one("SELECT pg_is_in_recovery()") for server in cluster.standbys].count(False) == 1
 
 
-def test_a_minority_writes_nothing_and_reads_on(cluster):
+def test_a_minority_refuses_writes_and_still_serves_reads(cluster):
     cluster.run("CREATE TABLE IF NOT EXISTS t (i int)")
     with Trio(cluster, failover_hold_timeout=1) as trio:
         leader = trio.wait_for_leader()
@@ -299,11 +299,11 @@ def test_a_minority_writes_nothing_and_reads_on(cluster):
         writes(last, 1)
         for gate in (leader, other):
             harness.kill_tree(gate.process)
-        harness.wait_until(lambda: last.nodes()[0]["status"] == "quarantine", "it has no primary")
-        with last.session() as own:
-            own.fails("57P03", "INSERT INTO t VALUES (2)")
-            assert own.one("SELECT count(*) FROM t WHERE i = 2") == 0
-        # Nobody agrees to take the standby away, so that it goes on serving here.
+        harness.wait_until(lambda: last.nodes()[0]["status"] == "quarantine", "the last node has no primary")
+        with last.session() as conn:
+            conn.fails("57P03", "INSERT INTO t VALUES (2)")
+            assert conn.one("SELECT count(*) FROM t WHERE i = 2") == 0
+        # Without a quorum the graceful detach is refused, so the standby keeps serving this node.
         with pcp.Pcp(last.pcp_port) as administrator:
             assert administrator.log_in().ask("d", "1")[0] == "E"
         assert last.one("SELECT count(*) FROM t WHERE i = 2") == 0
@@ -311,31 +311,31 @@ def test_a_minority_writes_nothing_and_reads_on(cluster):
         writes(last, 3)
 
 
-def test_what_one_member_is_told_holds_for_all(cluster):
+def test_detach_and_attach_on_one_watchdog_node_apply_to_all(cluster):
     with Trio(cluster) as trio:
         leader = trio.wait_for_leader()
         (follower, other) = trio.others(leader)
-        for asked in (follower, leader):
-            with pcp.Pcp(asked.pcp_port) as administrator:
+        for receiver in (follower, leader):
+            with pcp.Pcp(receiver.pcp_port) as administrator:
                 administrator.log_in()
                 assert administrator.ask("D", "1") == ("d", ["CommandComplete"])
                 for gate in trio.gates:
                     gate.wait_for_status(1, "down")
                 assert administrator.ask("C", "1") == ("c", ["CommandComplete"])
                 for gate in trio.gates:
-                    harness.wait_until(lambda g=gate: g.nodes()[1]["status"] in ("up", "waiting"), "it is back")
+                    harness.wait_until(lambda g=gate: g.nodes()[1]["status"] in ("up", "waiting"), "node 1 is up")
         assert not other.log.since().count("promoting node")
 
 
-def test_a_switchover_may_be_asked_of_any_member():
+def test_any_watchdog_node_accepts_a_switchover_request():
     with harness.Cluster(1) as cluster:
         cluster.run("CREATE TABLE t (i int)")
         with Trio(cluster) as trio:
             leader = trio.wait_for_leader()
-            asked = trio.others(leader)[0]
+            follower = trio.others(leader)[0]
             for gate in trio.gates:
                 writes(gate, 1)
-            with pcp.Pcp(asked.pcp_port) as administrator:
+            with pcp.Pcp(follower.pcp_port) as administrator:
                 assert administrator.log_in().ask("J", "1") == ("d", ["CommandComplete"])
             for gate in trio.gates:
                 writes(gate, 2)
@@ -357,23 +357,23 @@ def test_a_switchover_that_fails_lets_all_write_again():
                 busy.run("DROP TABLE own")
 
 
-def test_a_leader_that_alone_has_lost_the_primary_gives_way():
-    with contextlib.ExitStack() as lines, harness.Cluster(1) as cluster:
+def test_a_leader_that_alone_cannot_reach_the_primary_steps_down():
+    with contextlib.ExitStack() as stack, harness.Cluster(1) as cluster:
         cluster.run("CREATE TABLE t (i int)")
-        ways = [lines.enter_context(Relay()) for _ in range(COUNT)]
-        for way in ways:
-            way.target = cluster.primary.port
-        with Trio(cluster, own=tuple({"backend_port0": way.port} for way in ways)) as trio:
+        relays = [stack.enter_context(Relay()) for _ in range(COUNT)]
+        for relay in relays:
+            relay.target = cluster.primary.port
+        with Trio(cluster, own=tuple({"backend_port0": relay.port} for relay in relays)) as trio:
             first = trio.wait_for_leader()
             writes(first, 1)
-            ways[trio.gates.index(first)].cut()
+            relays[trio.gates.index(first)].cut()
             trio.wait_for_leader(trio.others(first))
             for gate in trio.others(first):
                 writes(gate, 2)
-            assert cluster.servers[1].one("SELECT pg_is_in_recovery()"), "the primary was there for the others"
+            assert cluster.servers[1].one("SELECT pg_is_in_recovery()"), "the other nodes could reach the primary"
 
 
-def test_another_leader_ends_the_failover_that_the_last_one_began():
+def test_a_new_leader_completes_the_failover_that_the_previous_one_began():
     with harness.Cluster(2) as cluster:
         cluster.run("CREATE TABLE t (i int)")
         command = f"sleep 2; {cluster.programs}/psql -h %H -p %r -U postgres -d postgres -c 'SELECT pg_promote()'"

@@ -1,4 +1,4 @@
-"""The holder of the virtual IP serves: a stop or a drain moves the address first, and leaves no client behind."""
+"""A shutdown or a drain first moves the virtual IP to another node, and leaves no client hanging."""
 
 import contextlib
 import itertools
@@ -18,7 +18,7 @@ from test_witness import ask
 from web import Web
 from witnesses import AddressWatch
 
-PATIENT = 600  # seconds of shutdown_timeout: no test waits for them
+LONG_TIMEOUT = 600  # a shutdown_timeout, in seconds, that no test reaches
 ROUNDS = int(os.environ.get("PGTORII_RESTARTS", "1"))
 PRIORITIES = tuple({"wd_priority": each} for each in (3, 2, 1))
 HANDOVER = "/api/watchdog/handover"
@@ -42,13 +42,13 @@ def post(gate: HostedGate, path: str, body: dict | None = None):
         return Web(gate).post(path, body)
 
 
-def holder(trio: HostedTrio, but: HostedGate | None = None, address: str = ADDRESS) -> HostedGate:
-    return harness.wait_until(lambda: next((gate for gate in trio.others(but) if gate.host.has(address)), None),
+def holder(trio: HostedTrio, excluding: HostedGate | None = None, address: str = ADDRESS) -> HostedGate:
+    return harness.wait_until(lambda: next((gate for gate in trio.others(excluding) if gate.host.has(address)), None),
                               "a node has taken the virtual IP")
 
 
-def assert_was_told(client: harness.Session) -> None:
-    """The client learns of its end without sending anything."""
+def assert_terminated(client: harness.Session) -> None:
+    """Checks that the client receives 57P01 without sending anything."""
     assert select.select([client.connection], [], [], harness.WAIT_LIMIT)[0]
     assert b"57P01" in os.read(client.connection.fileno(), 1000)
 
@@ -60,7 +60,7 @@ def restart(trio: HostedTrio, gate: HostedGate) -> None:
 
 
 def test_every_stop_hands_over_first(cluster):
-    with HostedTrio(cluster.lan, cluster, shutdown_timeout=PATIENT) as trio:
+    with HostedTrio(cluster.lan, cluster, shutdown_timeout=LONG_TIMEOUT) as trio:
         for how in (signal.SIGTERM, signal.SIGINT):
             leader = holder(trio)
             idle, working, direct = connect(cluster), connect(cluster), connect(cluster, leader.host.address)
@@ -72,28 +72,28 @@ def test_every_stop_hands_over_first(cluster):
             time.sleep(0.5)  # longer than the grace period
             assert connect(cluster).one("SELECT 1") == idle.one("SELECT 1") == 1
             working.run("COMMIT")
-            holder(trio, but=leader)
-            assert_was_told(idle)
-            assert_was_told(working)
+            holder(trio, excluding=leader)
+            assert_terminated(idle)
+            assert_terminated(working)
             direct.run("COMMIT")
             direct.close()
             assert connect(cluster).one(f"SELECT count(*) FROM t WHERE i = {how.value}") == 2
             restart(trio, leader)
 
         # A transaction that does not end holds up neither the stop nor other clients.
-        for mode, timeout in (("s", 1), ("f", PATIENT)):
+        for mode, timeout in (("s", 1), ("f", LONG_TIMEOUT)):
             leader = holder(trio)
             leader.reload(shutdown_timeout=timeout)
             stuck = connect(cluster)
             stuck.run("BEGIN; LOCK t")
             with leader.entered():
                 ask(leader, "T", mode)
-            assert_was_told(stuck)
-            holder(trio, but=leader)
+            assert_terminated(stuck)
+            holder(trio, excluding=leader)
             connect(cluster).run("TRUNCATE t")
             restart(trio, leader)
 
-        # If all nodes stop, the address stays with its clients.
+        # If all nodes stop, the leader keeps the virtual IP for its remaining clients.
         leader = holder(trio)
         with connect(cluster) as last, leader.entered():
             ask(leader, "t", "s")
@@ -112,8 +112,8 @@ def test_drain_and_handover_with_commands_for_the_address(cluster):
         idle = connect(cluster)
         post(second, "/api/drain")
         post(first, "/api/drain")
-        assert holder(trio, but=first) is third
-        assert_was_told(idle)
+        assert holder(trio, excluding=first) is third
+        assert_terminated(idle)
         trio.wait_for_leader()
         for gate, why in ((first, third.host.address), (third, "No other watchdog node")):
             refused = post(gate, HANDOVER)
@@ -123,7 +123,7 @@ def test_drain_and_handover_with_commands_for_the_address(cluster):
         post(third, "/api/drain")
         connect(cluster).run("INSERT INTO t VALUES (0)")
         post(first, "/api/drain", {"drain": False})
-        assert holder(trio, but=third) is first
+        assert holder(trio, excluding=third) is first
         post(second, "/api/drain", {"drain": False})
         connect(cluster).run("INSERT INTO t VALUES (0)")
         assert post(first, HANDOVER).status == 200
@@ -137,8 +137,8 @@ def test_drain_and_handover_with_commands_for_the_address(cluster):
             second.log.wait_for("shutting down without a handover")
             last.run("INSERT INTO t VALUES (0)")
             third.start(waits=False)
-            assert holder(trio, but=second) is third
-            assert_was_told(last)
+            assert holder(trio, excluding=second) is third
+            assert_terminated(last)
         assert harness.wait_for_end(first.process) == harness.wait_for_end(second.process) == 0
 
 
@@ -156,7 +156,7 @@ def test_a_starting_node_does_not_take_the_address(cluster):
             else:
                 assert seen == (False, "starting\n")
             unanswered.close()
-            harness.wait_until(lambda: host.has(ADDRESS), "it takes the virtual IP")
+            harness.wait_until(lambda: host.has(ADDRESS), "the node takes the virtual IP")
 
 
 class Load:
@@ -254,10 +254,10 @@ def test_a_rolling_restart_refuses_no_client(cluster):
             assert web.post(HANDOVER).status == 200
 
         # A node that loses the address without a handover ends the sessions that it can no longer reach.
-        leader = holder(trio, but=leader)
+        leader = holder(trio, excluding=leader)
         stranded = connect(cluster)
         cluster.lan.cut(leader.host, *(gate.host for gate in trio.others(leader)))
-        holder(trio, but=leader)
+        holder(trio, excluding=leader)
         cluster.lan.heal()
         leader.stop(signal.SIGTERM)
         stranded.close()

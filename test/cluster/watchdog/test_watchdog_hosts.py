@@ -1,6 +1,6 @@
-"""Three pgtorii on hosts of their own, with a virtual IP address: what clients and neighbours see of a loss.
+"""Three watchdog nodes on separate hosts, with a virtual IP: how a failure appears to clients and to the network.
 
-In each test clients write through the address without pause, and a neighbour asks twenty times a second who has it.
+In each test, clients write continuously through the virtual IP, and its holder is polled twenty times a second.
 """
 
 import contextlib
@@ -17,12 +17,12 @@ from witnesses import SCHEMA, AddressWatch, Writers
 ADDRESS = f"{NETWORK}.100"
 PORT = 9999
 ELECTION = 3  # seconds: wd_heartbeat_deadtime
-PAUSE_MAX = 3 * ELECTION  # what docs/watchdog.md promises to clients
-STOP = int(os.environ.get("PGTORII_STOP", "10"))  # seconds for which a leader stands still
+PAUSE_MAX = 3 * ELECTION  # the longest outage that docs/watchdog.md promises
+STOP = int(os.environ.get("PGTORII_STOP", "10"))  # seconds for which a leader is stalled
 
 
 class HostedTrio(Trio):
-    """Three of them, with one pgpool.conf."""
+    """Three watchdog nodes on separate hosts, with the same pgpool.conf."""
 
     def __init__(self, lan: Lan, cluster: harness.Cluster, **settings):
         self.hosts = [lan[f"gate{number}"] for number in range(COUNT)]
@@ -37,7 +37,7 @@ class HostedTrio(Trio):
 
 
 def make_cluster(synchronous_standbys: str = "ANY 1 (*)") -> HostedCluster:
-    """Three servers, and hosts for three gates and the clients."""
+    """Returns three servers on a network that also has hosts for three watchdog nodes and the clients."""
     lan = Lan("gate0", "gate1", "gate2", "server0", "server1", "server2", "client")
     return HostedCluster(lan, ["server0", "server1", "server2"], synchronous_standby_names=synchronous_standbys)
 
@@ -47,8 +47,10 @@ def prepare(cluster: HostedCluster) -> None:
 
 
 class World:
-    """Everything at work, from `with` to `with`. At its end no write that was confirmed may be missing, and two hosts
-    may never have had the address at once."""
+    """Runs the watchdog and the writers during a `with` block.
+
+    On exit, it checks that no acknowledged write is missing, and that two hosts never held the virtual IP at once.
+    """
 
     def __init__(self, cluster: HostedCluster, trio_type: type[HostedTrio] = HostedTrio, **settings):
         self.cluster = cluster
@@ -88,7 +90,7 @@ class World:
 
     @contextlib.contextmanager
     def fault(self, pause_max: float = PAUSE_MAX):
-        """Something is lost inside. At its end clients write again, and have not waited for too long."""
+        """Surrounds a fault. Afterwards, checks that clients write again and waited less than `pause_max` seconds."""
         begun = time.monotonic()
         yield
         self.writers.wait_for_writes()
@@ -100,7 +102,7 @@ class World:
         assert [gate for gate in self.trio.gates if gate.host.has(ADDRESS)] == [leader]
 
 
-def test_a_neighbour_notices_two_holders():
+def test_the_address_watch_detects_two_holders_of_the_virtual_ip():
     with Lan("one", "other") as lan:
         lan["one"].ip("address", "add", ADDRESS, "dev", "eth0")
         with AddressWatch(lan.switch, "lan", ADDRESS) as watch:
@@ -110,7 +112,7 @@ def test_a_neighbour_notices_two_holders():
             harness.wait_until(lambda: watch.shared, "both answer")
 
 
-def test_the_leader_is_killed_and_then_all_are(cluster):
+def test_writes_resume_after_the_leader_and_then_all_nodes_are_killed(cluster):
     with World(cluster) as world:
         with world.fault():
             harness.kill_tree(world.leader.process)
@@ -123,11 +125,11 @@ def test_the_leader_is_killed_and_then_all_are(cluster):
             world.assert_held_by(world.trio.wait_for_leader())
 
 
-def test_the_leader_stands_still(cluster):
+def test_only_a_long_stall_replaces_the_leader(cluster):
     with World(cluster) as world:
         with world.fault(), harness.stalled(world.leader.process.pid):
             time.sleep(1)
-        assert world.trio.wait_for_leader() is world.leader, "one second is no reason to look for another one"
+        assert world.trio.wait_for_leader() is world.leader, "a stall of one second must cause no election"
         with world.fault(), harness.stalled(world.leader.process.pid):
             time.sleep(STOP)
         leader = world.trio.wait_for_leader()
@@ -135,15 +137,15 @@ def test_the_leader_stands_still(cluster):
         world.assert_held_by(leader)
 
 
-def test_the_leader_is_cut_off(cluster):
+def test_a_partitioned_leader_is_replaced_and_refuses_writes(cluster):
     with World(cluster, failover_hold_timeout=1) as world:
         lost = world.leader
-        # Its clients and servers still reach it.
+        # Clients and servers can still reach the old leader.
         with world.fault():
             world.lan.cut(lost.host, *(gate.host for gate in world.trio.others(lost)))
             leader = world.trio.wait_for_leader(world.trio.others(lost))
-        with lost.session() as own:
-            own.fails("57P03", "INSERT INTO written VALUES (-1)")
+        with lost.session() as conn:
+            conn.fails("57P03", "INSERT INTO written VALUES (-1)")
         world.lan.heal()
         assert world.trio.wait_for_leader() is leader
         with world.fault():
@@ -154,7 +156,7 @@ def test_the_leader_is_cut_off(cluster):
         world.assert_held_by(last)
 
 
-def test_a_host_loses_its_way_to_the_primary(cluster):
+def test_one_host_that_cannot_reach_the_primary_causes_no_failover(cluster):
     with World(cluster) as world:
         other = world.trio.others(world.leader)[0]
         primary = world.lan["server0"]
@@ -164,14 +166,14 @@ def test_a_host_loses_its_way_to_the_primary(cluster):
         assert world.trio.wait_for_leader() is world.leader
         world.lan.heal()
         other.wait_for_status(0, "up")
-        with world.fault(2 * PAUSE_MAX):  # it first gives the others time to miss the primary, too
+        with world.fault(2 * PAUSE_MAX):  # the leader first waits for other nodes to report the primary down
             world.lan.cut(world.leader.host, primary)
             leader = world.trio.wait_for_leader(world.trio.others(world.leader))
         world.assert_held_by(leader)
-        assert not world.cluster.primary.one("SELECT pg_is_in_recovery()"), "it was there for the others"
+        assert not world.cluster.primary.one("SELECT pg_is_in_recovery()"), "the other nodes could reach the primary"
 
 
-def test_leader_and_primary_are_lost_at_once():
+def test_writes_resume_after_leader_and_primary_fail_at_once():
     with make_cluster() as cluster:
         prepare(cluster)
         with World(cluster) as world, world.fault():
@@ -180,7 +182,7 @@ def test_leader_and_primary_are_lost_at_once():
             world.trio.wait_for_leader()
 
 
-def test_another_leads_over_slow_lines(cluster):
+def test_a_leader_is_elected_over_a_slow_network(cluster):
     with World(cluster) as world:
         for gate in world.trio.gates:
             world.lan.slow(gate.host, 50, 50)

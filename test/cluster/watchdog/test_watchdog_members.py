@@ -1,4 +1,4 @@
-"""Members that don't go together, and those that should not lead: the others go on, and the log says why."""
+"""Watchdog nodes that are incompatible or ineligible to lead: the others continue, and the log gives the reason."""
 
 import contextlib
 import datetime
@@ -33,8 +33,8 @@ def by_tls(certificate, authority) -> dict:
             "ssl_ca_cert": authority.root}
 
 
-def change(gate: Gate, **settings) -> int:
-    """Starts it again with other settings; where its log goes on from there."""
+def restart_with(gate: Gate, **settings) -> int:
+    """Restarts the node with other settings. Returns the log position at the restart."""
     gate.stop()
     gate.write_conf(**settings)
     mark = gate.log.mark()
@@ -42,12 +42,12 @@ def change(gate: Gate, **settings) -> int:
     return mark
 
 
-def is_told_once(gate: Gate, cause: str, mark: int) -> None:
+def assert_logged_once(gate: Gate, cause: str, mark: int) -> None:
     gate.log.wait_for(re.escape(cause), mark, alive=gate.process)
     assert without_problems(gate.log.since(mark)).count(cause) == 1, "one line is enough"
 
 
-def test_members_show_each_other_certificates(cluster):
+def test_watchdog_nodes_verify_each_others_certificates(cluster):
     authority, foreigner = cluster.authority, cluster.foreigner
     good = [authority.issue(f"member{number}", f"IP:{host}") for number, host in enumerate(HOSTS)]
     hosts = {f"hostname{number}": host for number, host in enumerate(HOSTS)}
@@ -57,7 +57,7 @@ def test_members_show_each_other_certificates(cluster):
         *others, odd = trio.gates
         assert not any("wd_authkey is empty" in gate.log.since() for gate in trio.gates)
         not_trusted = "remote node rejected the certificate of this node: "
-        for settings, here, there in (
+        for settings, cause, odd_cause in (
                 (by_tls(foreigner.issue("odd", f"IP:{HOSTS[2]}"), authority),
                  "could not verify certificate of the remote node: unable to get local issuer certificate",
                  not_trusted),
@@ -70,61 +70,61 @@ def test_members_show_each_other_certificates(cluster):
                 ({"wd_ssl": "on", "wd_authkey": "secret", **by_tls(good[2], authority)},
                  "wd_authkey does not match", "wd_authkey does not match")):
             marks = [gate.log.mark() for gate in others]
-            mark = change(odd, **settings)
+            mark = restart_with(odd, **settings)
             for gate, since in zip(others, marks, strict=True):
-                is_told_once(gate, here, since)
-                assert re.search(rf"watchdog node 2.*{re.escape(here)}", gate.log.since(since)), "it is named"
+                assert_logged_once(gate, cause, since)
+                assert re.search(rf"watchdog node 2.*{re.escape(cause)}", gate.log.since(since)), "it is named"
             for number in (0, 1):
-                odd.log.wait_for(rf"watchdog node {number}.*{re.escape(there)}", mark, alive=odd.process)
+                odd.log.wait_for(rf"watchdog node {number}.*{re.escape(odd_cause)}", mark, alive=odd.process)
             trio.wait_for_leader(others)
             assert "LEADER" not in states_of(odd).values()
-        change(odd, wd_authkey=None)
+        restart_with(odd, wd_authkey=None)
         trio.wait_for_leader()
 
 
-def test_the_rest_leads_when_most_members_have_left(cluster):
+def test_the_remaining_node_leads_after_most_nodes_are_removed(cluster):
     with Trio(cluster) as trio:
         trio.wait_for_leader()
-        rest, *left = trio.gates
+        survivor, *left = trio.gates
         for gate in left:
             gate.stop()
-        mark = change(rest, **{name: None for number in (1, 2) for name in trio.place_of(number)})
-        rest.log.wait_for("delete their pgtorii_ha", mark, alive=rest.process)
-        rest.stop()
-        (rest.directory / "pgtorii_ha").unlink()
-        rest.start(waits=False)
-        assert trio.wait_for_leader() is rest
+        mark = restart_with(survivor, **{name: None for number in (1, 2) for name in trio.place_of(number)})
+        survivor.log.wait_for("delete their pgtorii_ha", mark, alive=survivor.process)
+        survivor.stop()
+        (survivor.directory / "pgtorii_ha").unlink()
+        survivor.start(waits=False)
+        assert trio.wait_for_leader() is survivor
 
 
-def test_members_with_other_settings_are_refused_or_named(cluster):
+def test_nodes_with_different_settings_are_refused_or_logged(cluster):
     with Trio(cluster) as trio:
         trio.wait_for_leader()
         *others, odd = trio.gates
-        for settings, here in (({"wd_authkey": "other"}, "wd_authkey does not match"),
-                               ({"wd_authkey": "secret", "wd_heartbeat_deadtime": 7},
-                                "the time of wd_heartbeat_deadtime differs: remote node has 7000 ms, "
-                                "this node has 2000 ms")):
+        for settings, cause in (({"wd_authkey": "other"}, "wd_authkey does not match"),
+                                ({"wd_authkey": "secret", "wd_heartbeat_deadtime": 7},
+                                 "the time of wd_heartbeat_deadtime differs: remote node has 7000 ms, "
+                                 "this node has 2000 ms")):
             marks = [gate.log.mark() for gate in others]
-            change(odd, **settings)
+            restart_with(odd, **settings)
             for gate, mark in zip(others, marks, strict=True):
-                is_told_once(gate, here, mark)
+                assert_logged_once(gate, cause, mark)
             trio.wait_for_leader(others)
             assert "LEADER" not in states_of(odd).values()
         marks = [gate.log.mark() for gate in others]
-        change(odd, wd_heartbeat_deadtime=2, failover_require_consensus="off")
+        restart_with(odd, wd_heartbeat_deadtime=2, failover_require_consensus="off")
         for gate, mark in zip(others, marks, strict=True):
-            is_told_once(gate, "watchdog node 2 has different settings, and the leader's apply: "
-                               "failover_require_consensus differs: remote node has off, this node has on", mark)
+            assert_logged_once(gate, "watchdog node 2 has different settings, and the leader's apply: "
+                                     "failover_require_consensus differs: remote node has off, this node has on", mark)
         trio.wait_for_leader()
         marks = [gate.log.mark() for gate in others]
-        change(odd, failover_require_consensus="on", hostname0="localhost")
+        restart_with(odd, failover_require_consensus="on", hostname0="localhost")
         for gate, mark in zip(others, marks, strict=True):
-            is_told_once(gate, "has a different list of watchdog nodes", mark)
+            assert_logged_once(gate, "has a different list of watchdog nodes", mark)
         trio.wait_for_leader(others)
 
 
 def checksum(text: str) -> int:
-    """CRC-32C, as in the files of members."""
+    """Returns the CRC-32C, as used in pgtorii_ha."""
     value = 0xFFFFFFFF
     for byte in text.encode():
         value ^= byte
@@ -133,7 +133,7 @@ def checksum(text: str) -> int:
     return value ^ 0xFFFFFFFF
 
 
-def test_a_member_of_another_cluster_is_named_and_joins(cluster):
+def test_a_node_of_another_cluster_is_logged_and_joins(cluster):
     with Trio(cluster) as trio:
         trio.wait_for_leader()
         *others, odd = trio.gates
@@ -148,40 +148,40 @@ def test_a_member_of_another_cluster_is_named_and_joins(cluster):
         trio.wait_for_leader()
         for gate, since in zip(others, marks, strict=True):
             assert gate.log.since(since).count("watchdog node 2 belongs to another cluster") <= 1
-        harness.wait_until(lambda: "cluster 4711" not in path.read_text(), "it has what the others agree on")
+        harness.wait_until(lambda: "cluster 4711" not in path.read_text(), "the node has adopted the common state")
 
 
 @contextlib.contextmanager
 def small_disk():
-    place = harness.make_directory()
-    mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k,mode=777", "none", place], capture_output=True,
+    disk = harness.make_directory()
+    mounted = subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64k,mode=777", "none", disk], capture_output=True,
                              text=True)
     if mounted.returncode:
         raise Skip(f"no file system can be mounted here: {mounted.stderr.strip()}")
     try:
-        yield place
+        yield disk
     finally:
-        subprocess.run(["umount", "--lazy", place], check=True)
+        subprocess.run(["umount", "--lazy", disk], check=True)
 
 
-def fill(place: Path) -> Path:
-    ballast = place / "ballast"
+def fill(disk: Path) -> Path:
+    ballast = disk / "ballast"
     with ballast.open("wb", buffering=0) as file, contextlib.suppress(OSError):
         while True:
             file.write(b"x" * 4096)
     return ballast
 
 
-def test_a_leader_whose_disk_is_full_gives_way_and_comes_back(cluster):
-    with small_disk() as place, Trio(cluster, own=({"work_dir": place, "wd_priority": 5}, {}, {})) as trio:
+def test_a_leader_whose_disk_is_full_steps_down_and_votes_again_later(cluster):
+    with small_disk() as disk, Trio(cluster, own=({"work_dir": disk, "wd_priority": 5}, {}, {})) as trio:
         first = trio.wait_for_leader()
         assert first is trio.gates[0], "it has the highest priority"
-        ballast = fill(place)
+        ballast = fill(disk)
         mark = first.log.mark()
-        # Something to write; the next leader does what this one can't.
+        # The detach must be written to disk. This leader cannot do that, so the next one does.
         with pcp.Pcp(first.pcp_port) as administrator:
             assert administrator.log_in().ask("D", "1") == ("d", ["CommandComplete"])
-        is_told_once(first, 'pgtorii_ha": this node does not vote', mark)
+        assert_logged_once(first, 'pgtorii_ha": this node does not vote', mark)
         trio.wait_for_leader(trio.others(first))
         ballast.unlink()
         first.log.wait_for("this watchdog node now votes", mark, alive=first.process)
@@ -216,7 +216,7 @@ def test_a_clock_that_jumps_by_a_day_changes_nothing(cluster):
     clocks = [harness.make_directory() / "clock" for _ in range(COUNT)]
     for clock in clocks:
         clock.write_text("+0\n")
-    # Clocks that count from the start of the machine stay as they are: nobody can set them.
+    # Monotonic clocks are not faked, because they cannot be set on a real machine.
     own = tuple({"preloads": clock_libraries(), "log_line_prefix": "%t ",
                  "environment": {"FAKETIME_TIMESTAMP_FILE": str(clock), "FAKETIME_NO_CACHE": "1",
                                  "FAKETIME_DONT_FAKE_MONOTONIC": "1"}} for clock in clocks)
@@ -229,7 +229,7 @@ def test_a_clock_that_jumps_by_a_day_changes_nothing(cluster):
             clock.write_text(f"{days:+d}d\n")
             gate.process.send_signal(signal.SIGHUP)
             gate.log.wait_for(f"{today + datetime.timedelta(days):%Y-%m-%d}", mark, alive=gate.process)
-        # Leases are renewed, and what is decided reaches all.
+        # Leases are still renewed, and decisions reach all nodes.
         with pcp.Pcp(leader.pcp_port) as administrator:
             administrator.log_in()
             assert administrator.ask("D", "1") == ("d", ["CommandComplete"])
@@ -240,17 +240,17 @@ def test_a_clock_that_jumps_by_a_day_changes_nothing(cluster):
             assert "is lost" not in gate.log.since(mark) and "leader node" not in gate.log.since(mark)
 
 
-def test_a_member_whose_clients_get_no_answer_gives_way(cluster):
-    with contextlib.ExitStack() as lines:
-        ways = [lines.enter_context(Relay()) for _ in range(COUNT)]
-        ports = {f"pgpool_port{number}": way.port for number, way in enumerate(ways)}
+def test_a_leader_whose_client_port_does_not_respond_steps_down(cluster):
+    with contextlib.ExitStack() as stack:
+        relays = [stack.enter_context(Relay()) for _ in range(COUNT)]
+        ports = {f"pgpool_port{number}": relay.port for number, relay in enumerate(relays)}
         with Trio(cluster, own=(ports,) * COUNT, wd_lifecheck_method="query", wd_lifecheck_user="postgres",
                   wd_interval=1, wd_life_point=2) as trio:
-            for way, gate in zip(ways, trio.gates, strict=True):
-                way.target = gate.port
+            for relay, gate in zip(relays, trio.gates, strict=True):
+                relay.target = gate.port
             first = trio.wait_for_leader()
             number = trio.gates.index(first)
-            ways[number].cut()
+            relays[number].cut()
             first.log.wait_for("its client port does not respond to watchdog node", alive=first.process)
             second = trio.wait_for_leader(trio.others(first))
             second.log.wait_for(f"wd_lifecheck_query failed on watchdog node {number}", alive=second.process)

@@ -15,7 +15,7 @@ SERVE_ALONE = "/api/watchdog/serve-alone"
 
 
 def expect_no_quorum(gate) -> None:
-    gate.until(lambda: gate.primary() is None, "it holds writes")
+    gate.until(lambda: gate.primary() is None, "the node holds back writes")
     error = gate.wire().query(INSERT).error
     assert error["C"] == "57P03" and "no quorum" in error["D"] and "pcp_serve_alone" in error["H"], error
 
@@ -68,13 +68,13 @@ def test_a_new_lone_node_promotes_nothing_and_stops_at_a_promotion_by_others():
 
 def test_a_primary_that_only_the_leader_reaches_is_replaced_if_that_is_possible():
     with prepared(harness.Cluster(1)) as cluster, contextlib.ExitStack() as stack:
-        lines = [stack.enter_context(Relay(target=cluster.primary.port)) for _ in range(3)]
-        trio = stack.enter_context(OperatedTrio(cluster, own=tuple({"backend_port0": each.port} for each in lines)))
+        relays = [stack.enter_context(Relay(target=cluster.primary.port)) for _ in range(3)]
+        trio = stack.enter_context(OperatedTrio(cluster, own=tuple({"backend_port0": each.port} for each in relays)))
         leader = trio.wait_for_leader()
         writes(leader, 1)
         assert Web(leader).post("/api/failover/pause").status == 200
         for gate in trio.others(leader):
-            lines[trio.gates.index(gate)].cut()
+            relays[trio.gates.index(gate)].cut()
         leader.log.wait_for("It stays the primary, because no automatic failover is possible")
         assert leader.write() == cluster.primary.port
         assert Web(leader).post("/api/failover/resume").status == 200

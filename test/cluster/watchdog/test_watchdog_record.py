@@ -1,4 +1,4 @@
-"""The record of a watchdog holds on every node; and pgtorii_ha of earlier releases is read."""
+"""The watchdog's replicated state applies on every node, and pgtorii_ha files of earlier releases are read."""
 
 import os
 import signal
@@ -12,7 +12,7 @@ from test_load_balancers import make_tls
 from test_peer_cancel import PATIENT, cancel, watchdog_nodes
 from test_watchdog import Trio, writes
 
-# As 6add227 wrote them after a failover from node 0 to node 1.
+# The state files that commit 6add227 wrote after a failover from node 0 to node 1.
 EARLIER_FILES = Path(__file__).with_name("earlier_files")
 
 
@@ -21,7 +21,7 @@ class OperatedTrio(Trio):
         return Operated(cluster, **settings)
 
 
-def test_a_power_cut_and_a_refusal_that_every_node_shows():
+def test_every_node_shows_a_failover_that_is_blocked_after_a_power_cut():
     with prepared(harness.Cluster(2), "standby1") as cluster, OperatedTrio(cluster) as trio:
         cluster.servers[2].stop()
         writes(trio.wait_for_leader(), 1)
@@ -61,7 +61,7 @@ def test_a_lost_standby_waits_for_attach_or_auto_failback():
             gate.until_down(1, False)
 
 
-def test_a_detach_without_a_quorum_holds_here_and_later_for_all():
+def test_a_detach_without_a_quorum_applies_locally_and_later_on_all_nodes():
     with prepared(harness.Cluster(2)) as cluster, OperatedTrio(cluster) as trio:
         last = trio.wait_for_leader()
         writes(last, 1)
@@ -104,7 +104,7 @@ def test_files_of_earlier_releases_name_the_primary():
 
 
 def test_a_watchdog_is_upgraded_one_node_after_the_other():
-    """With a failover under an old leader, and one under a new leader, while both versions run."""
+    """While both versions run, one failover happens under an old leader and one under a new leader."""
     if "PGTORII_PREVIOUS" not in os.environ:
         raise harness.NotApplicable("PGTORII_PREVIOUS does not name the program of the previous release")
 

@@ -14,13 +14,14 @@ from test_watchdog_hosts import ADDRESS, PORT, HostedTrio
 
 UNIT_FILE = Path(__file__).resolve().parents[3] / "packaging/pgtorii.service"
 UNIT = dict(re.findall(r"^(\w+)=(.*)$", UNIT_FILE.read_text().split("[Service]")[1], re.MULTILINE))
-# Most restrictions of systemd.exec(5) imply NoNewPrivileges, so every line that is not listed here is taken to.
+# Most restrictions of systemd.exec(5) imply NoNewPrivileges, so the test assumes that any unlisted directive does.
 LEAVES_PRIVILEGES = {"Type", "User", "ExecStart", "ExecReload", "KillSignal", "TimeoutStopSec", "Restart", "WantedBy",
                      "LimitNOFILE", "RuntimeDirectory", "StateDirectory", "LogsDirectory", "AmbientCapabilities",
                      "ProtectSystem", "ProtectControlGroups", "PrivateTmp", "KillMode"}
 HARDENED = {**UNIT, "NoNewPrivileges": "yes"}
-POWERLESS = {**HARDENED, "AmbientCapabilities": ""}
-RECIPE = {"if_up_cmd": "ip addr add $_IP_$/24 dev eth0 label eth0:0", "if_down_cmd": "ip addr del $_IP_$/24 dev eth0"}
+UNPRIVILEGED = {**HARDENED, "AmbientCapabilities": ""}
+IP_COMMANDS = {"if_up_cmd": "ip addr add $_IP_$/24 dev eth0 label eth0:0",
+               "if_down_cmd": "ip addr del $_IP_$/24 dev eth0"}
 
 
 def as_service(unit: dict) -> list[str]:
@@ -46,7 +47,7 @@ class Service(HostedGate):
         return [*as_service(self.unit), copy]
 
     def check(self) -> str:
-        """What `pgtorii check` prints: for root beside the running service, else in the service's place."""
+        """Returns the output of `pgtorii check`, run as root if the service is up, else with its privileges."""
         program = [self.program] if self.process.poll() is None else self.launcher()
         with self.entered():
             return subprocess.run([*program, "check", "-f", self.conf, *self.arguments], capture_output=True,
@@ -76,13 +77,13 @@ def prepare(cluster: HostedCluster) -> None:
 
 def test_the_service_sets_and_announces_the_virtual_ip_and_can_ping(cluster):
     client = cluster.lan["client"]
-    for unit, commands in ((UNIT, RECIPE), (UNIT, {}), (HARDENED, {})):
+    for unit, commands in ((UNIT, IP_COMMANDS), (UNIT, {}), (HARDENED, {})):
         client.ip("neighbour", "replace", ADDRESS, "lladdr", "02:00:00:00:00:01", "dev", "eth0", "nud", "stale")
         with single(cluster, unit=unit, trusted_servers="127.0.0.1", wd_escalation_command="ping -q -c1 127.0.0.1",
                     **commands) as gate:
             gate.log.wait_for("successfully acquired the delegate IP")
             assert "watchdog escalation successful" in gate.log.since()
-            harness.wait_until(lambda: client.believes_in(ADDRESS) == gate.host.hardware(), "the client has heard")
+            harness.wait_until(lambda: client.believes_in(ADDRESS) == gate.host.hardware(), "the client has the MAC")
             assert ": 0 errors" in gate.check(), gate.check()
 
 
@@ -95,8 +96,8 @@ def test_the_service_leaves_sudo_and_tmp_usable(cluster):
 def test_check_reports_what_cannot_work(cluster):
     sudo = harness.make_directory() / "sudo"
     sudo.touch(mode=0o755)
-    with single(cluster, unit=POWERLESS, trusted_servers="127.0.0.1", failback_command=f"{sudo} true",
-                **RECIPE) as gate:
+    with single(cluster, unit=UNPRIVILEGED, trusted_servers="127.0.0.1", failback_command=f"{sudo} true",
+                **IP_COMMANDS) as gate:
         running = gate.check()
         gate.stop()
         for report in (running, gate.check()):
@@ -106,7 +107,7 @@ def test_check_reports_what_cannot_work(cluster):
         gate.unit = UNIT
         assert ": 0 errors" in gate.check(), gate.check()
         gate.write_conf(work_dir="/tmp", wd_escalation_command="/no/such/script",
-                        **{name: text.replace("eth0", "eth7") for name, text in RECIPE.items()})
+                        **{name: text.replace("eth0", "eth7") for name, text in IP_COMMANDS.items()})
         report = gate.check()
         for words in ("interface eth7", "work_dir is /tmp", "wd_escalation_command cannot be run"):
             assert words in report, report
@@ -124,7 +125,7 @@ def test_an_ipv6_virtual_ip_is_not_the_source_of_outgoing_connections(cluster):
 
 
 def test_leaders_that_cannot_set_the_virtual_ip_step_down_except_the_last(cluster):
-    with Services(cluster.lan, cluster, unit=POWERLESS, wd_heartbeat_deadtime=4, **RECIPE) as trio:
+    with Services(cluster.lan, cluster, unit=UNPRIVILEGED, wd_heartbeat_deadtime=4, **IP_COMMANDS) as trio:
         def elections() -> list[int]:
             return [gate.log.since().count("Starting escalation process") for gate in trio.gates]
         first = trio.wait_for_leader()

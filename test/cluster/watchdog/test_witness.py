@@ -1,4 +1,4 @@
-"""Two pgtorii and a witness, and what an administrator tells all members of a watchdog at once."""
+"""Two pgtorii nodes and a witness, and commands that apply to all watchdog nodes."""
 
 import socket
 import subprocess
@@ -6,7 +6,7 @@ import subprocess
 import harness
 import pcp
 from gate import Gate
-from test_pcp_programs import Place, ours, told
+from test_pcp_programs import Target, our_bin, run_pcp
 from test_watchdog import ELECTION, Trio, info, states_of, table, writes
 from web import Web
 
@@ -15,7 +15,7 @@ WITNESS = 2
 
 
 class Duo(Trio):
-    """The last one is a witness."""
+    """A watchdog of three nodes, of which the last is a witness."""
 
     def __init__(self, cluster: harness.Cluster, **settings):
         super().__init__(cluster, **settings)
@@ -28,14 +28,14 @@ class Duo(Trio):
         return self.gates[WITNESS]
 
     def full(self) -> list[Gate]:
-        """Those that run and have servers."""
+        """Returns the running nodes, except for the witness."""
         return self.others(self.witness)
 
 
 def ask(gate: Gate, letter: str, option: str) -> tuple[str, list[str]]:
-    """The answer to a command of PCP that has one letter as its argument."""
-    with pcp.Pcp(gate.pcp_port) as asker:
-        return asker.log_in().send(pcp.packet_of(letter, option.encode())).read()
+    """Sends a PCP command whose argument is one letter, and returns the response."""
+    with pcp.Pcp(gate.pcp_port) as admin:
+        return admin.log_in().send(pcp.packet_of(letter, option.encode())).read()
 
 
 def test_a_witness_votes_and_never_leads(cluster):
@@ -43,7 +43,7 @@ def test_a_witness_votes_and_never_leads(cluster):
     with Duo(cluster) as duo:
         mark = duo.witness.log.mark()
         first = duo.wait_for_leader()
-        for _ in range(2):  # each of the two once
+        for _ in range(2):  # kills each of the two nodes once
             harness.kill_tree(first.process)
             second = duo.wait_for_leader()
             assert second not in (first, duo.witness)
@@ -73,18 +73,18 @@ def test_a_witness_answers_administrators(cluster):
         assert ask(witness, "Z", "l") == ("z", ["CommandComplete"])
         assert "reload config files." in witness.log.since()
         assert "logging_collector is disabled" in " ".join(ask(witness, "V", "l")[1])
-        with pcp.Pcp(witness.pcp_port) as asker:
-            assert asker.log_in().ask("L") == ("l", ["CommandComplete", "0"])
-            assert asker.ask("N") == ("n", ["CommandComplete", "0"])
+        with pcp.Pcp(witness.pcp_port) as admin:
+            assert admin.log_in().ask("L") == ("l", ["CommandComplete", "0"])
+            assert admin.ask("N") == ("n", ["CommandComplete", "0"])
             refusals = {"C": "is a witness", "D": "is a witness", "d": "is a witness", "O": "is a witness",
                         "J": "node id 0 is not valid", "H": "node ID 0 does not exist"}
             for command, reason in refusals.items():
-                letter, texts = asker.ask(command, "0")
+                letter, texts = admin.ask(command, "0")
                 assert letter == "E" and reason in " ".join(texts), (command, texts)
-            assert "query cache is not enabled" in " ".join(asker.ask("G")[1])
+            assert "query cache is not enabled" in " ".join(admin.ask("G")[1])
         assert ask(witness, "T", "s") == ("t", ["CommandComplete"])
         assert harness.wait_for_end(witness.process) == 0
-        harness.wait_until(lambda: states_of(duo.gates[0])[WITNESS] == "SHUTDOWN", "it has said goodbye")
+        harness.wait_until(lambda: states_of(duo.gates[0])[WITNESS] == "SHUTDOWN", "the witness is shown as shut down")
 
 
 def test_a_witness_needs_a_watchdog(cluster):
@@ -108,7 +108,7 @@ def test_the_last_of_two_with_the_witness_replaces_the_primary():
             assert cluster.servers[1].one("SELECT count(*) FROM t WHERE i = 2") == 1
 
 
-# Orders to all members ------------------------------------------------------------------------------------------------
+# Cluster-wide commands ------------------------------------------------------------------------------------------------
 
 def test_a_reload_reaches_all_members(cluster):
     with Duo(cluster) as duo:
@@ -119,10 +119,10 @@ def test_a_reload_reaches_all_members(cluster):
             assert gate.log.since(mark).count("reload config files.") == 1
         harness.kill_tree(duo.gates[0].process)
         duo.wait_for_leader()
-        assert ask(duo.gates[1], "Z", "c") == ("z", ["CommandComplete"]), "nobody waits for one that is away"
+        assert ask(duo.gates[1], "Z", "c") == ("z", ["CommandComplete"]), "a dead node must not block the reload"
 
 
-def test_a_member_that_refuses_is_named(cluster):
+def test_a_node_that_refuses_a_cluster_wide_command_is_reported(cluster):
     logs = harness.make_directory()
     logs.chmod(0o777)
     collected = {"logging_collector": "on", "log_directory": logs, "log_filename": "one.log"}
@@ -134,18 +134,18 @@ def test_a_member_that_refuses_is_named(cluster):
         assert f"127.0.0.1:{trio.settings['wd_port1']}: " in reasons, texts
 
 
-def test_a_stop_of_all_lets_the_last_client_write_to_its_end(cluster):
+def test_a_cluster_wide_smart_stop_lets_the_last_client_finish_writing(cluster):
     cluster.run("CREATE TABLE IF NOT EXISTS t (i int)")
     with Duo(cluster) as duo:
-        asked = duo.wait_for_leader()
-        writes(asked, 1)
-        with asked.session() as last:
+        receiver = duo.wait_for_leader()
+        writes(receiver, 1)
+        with receiver.session() as last:
             last.run("BEGIN")
-            place = Place(asked.pcp_port, asked.port, asked.directory)
-            assert "Command Successful" in told(ours(), place, "pcp_stop_pgpool", "-m smart -s cluster").out
+            place = Target(receiver.pcp_port, receiver.port, receiver.directory)
+            assert "Command Successful" in run_pcp(our_bin(), place, "pcp_stop_pgpool", "-m smart -s cluster").out
             for gate in duo.gates:
                 gate.log.wait_for("asks to stop|received cluster-wide command")
-            # Without the others it could not write for longer than an election takes.
+            # If the other nodes had stopped, the leader's lease would expire during this sleep.
             last.run(f"SELECT pg_sleep({2 * ELECTION + 1}); COMMIT")
             last.run("INSERT INTO t VALUES (7)")
             assert all(gate.process.poll() is None for gate in duo.gates)
@@ -153,13 +153,13 @@ def test_a_stop_of_all_lets_the_last_client_write_to_its_end(cluster):
             assert harness.wait_for_end(gate.process) == 0
 
 
-def test_a_fast_stop_of_all_ends_all_and_nobody_takes_over(cluster):
+def test_a_cluster_wide_fast_stop_causes_no_election(cluster):
     with Trio(cluster) as trio:
         leader = trio.wait_for_leader()
-        asked = trio.others(leader)[0]
+        receiver = trio.others(leader)[0]
         marks = {gate: gate.log.mark() for gate in trio.gates}
-        with asked.session(), leader.session():
-            assert ask(asked, "t", "f") == ("t", ["CommandComplete"])
+        with receiver.session(), leader.session():
+            assert ask(receiver, "t", "f") == ("t", ["CommandComplete"])
             for gate in trio.gates:
                 assert harness.wait_for_end(gate.process) == 0
         for gate, mark in marks.items():
