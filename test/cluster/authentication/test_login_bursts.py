@@ -74,7 +74,7 @@ def test_ten_thousand_logins_are_all_served(cluster):
         check_burst(cluster, gate, "stored", 10_000)
 
 
-def test_pass_through_clients_each_prove_their_password(cluster):
+def test_each_pass_through_client_is_authenticated_separately(cluster):
     with started(cluster, enable_pool_hba="off", login_count_max=10) as gate, Burst(gate.port) as burst:
         with no_new_connections(cluster):
             for password in 30 * ("right", "wrong"):
@@ -82,7 +82,7 @@ def test_pass_through_clients_each_prove_their_password(cluster):
         assert burst.finish() == {"served": 30, "28P01": 30}, burst.results
 
 
-def test_a_client_that_withholds_its_password_holds_up_no_other(cluster):
+def test_a_client_that_withholds_its_password_blocks_no_other_login(cluster):
     with started(cluster, enable_pool_hba="off", authentication_timeout=600) as gate, Burst(gate.port) as burst:
         with no_new_connections(cluster):
             silent = begin_login(gate, "passed")
@@ -91,7 +91,7 @@ def test_a_client_that_withholds_its_password_holds_up_no_other(cluster):
             assert burst.finish() == {"served": 2}
 
 
-def test_a_clear_text_password_gains_nothing_from_another(cluster):
+def test_concurrent_clear_text_passwords_are_verified_separately(cluster):
     with started(cluster) as gate, contextlib.ExitStack() as stack:
         with no_new_connections(cluster):
             clients = [(stack.enter_context(begin_login(gate, "typed")), each) for each in 5 * ("right", "wrong")]
@@ -101,7 +101,7 @@ def test_a_clear_text_password_gains_nothing_from_another(cluster):
         assert [(client.answer().error or {}).get("C") for client, _ in clients] == 5 * [None, "28P01"]
 
 
-def test_a_rejection_is_shared_but_not_kept(cluster):
+def test_a_rejection_is_shared_by_waiting_logins_but_not_cached(cluster):
     with started(cluster) as gate, Burst(gate.port) as burst:
         mark = cluster.primary.log.mark()
         with no_new_connections(cluster):
@@ -125,7 +125,7 @@ def test_another_login_takes_over_when_the_first_leaves_or_times_out(cluster):
         assert server_logins(cluster, mark, "trusted") <= POOL_SIZE + LOOKUPS + 2
 
 
-def test_a_cancel_request_passes_logins_that_wait_for_a_server(cluster):
+def test_a_cancel_request_bypasses_logins_that_wait_for_a_server(cluster):
     with started(cluster, enable_pool_hba="off", login_count_max=5, num_init_children=1, max_pool=1) as gate, \
             gate.wire() as holder, Burst(gate.port) as burst:
         holder.send(wire.query("SELECT pg_sleep(600)"))

@@ -330,7 +330,7 @@ def test_excessive_output_is_reported_and_shutdown_kills_the_command(cluster):
     assert MARK not in gate.log.since()
 
 
-def test_a_wrong_password_or_a_locked_role_causes_no_storm(cluster):
+def test_a_wrong_password_or_a_locked_role_causes_few_retries(cluster):
     store = Store(cluster)
     with store.gate(auth_cache_expire=0, connection_cache="off") as gate:
         cluster.run("ALTER ROLE app NOLOGIN")
@@ -391,7 +391,7 @@ def test_a_failing_command_causes_no_failover_and_a_failover_uses_the_command():
             store.write("ending", "sleep 600")
             gate.reload()
             assert "server_password_command failed" in login_error(gate)
-            harness.wait_until(lambda: "timed out" in str(web.Web(gate).get("/api/problems").json), "it is killed")
+            harness.wait_until(lambda: "timed out" in str(web.Web(gate).get("/api/problems").json), "it times out")
             session.run(WRITE)
             assert "down" not in [node["status"] for node in gate.nodes(session)]
             assert cluster.standbys[0].one("SELECT pg_is_in_recovery()")

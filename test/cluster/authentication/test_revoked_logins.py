@@ -110,8 +110,8 @@ def test_sessions_follow_pool_passwd_in_either_order(cluster):
                     assert_works(client)
 
 
-def test_an_old_password_gets_no_connection_by_the_new_entry(cluster):
-    """Once the entry is gone, the servers verify what the client types."""
+def test_an_old_password_cannot_log_in_through_the_new_entry(cluster):
+    """Once the pool_passwd entry is removed, the servers verify the client's clear-text password."""
     create(cluster, "typed_old")
     with started(cluster, "typed_old:TEXTone\n") as (gate, connect):
         client = connect("typed_old")
@@ -124,7 +124,7 @@ def test_an_old_password_gets_no_connection_by_the_new_entry(cluster):
             assert refusal(gate, "typed_old", "one") == "28P01"
 
 
-def test_auth_query_takes_a_new_password_at_once(cluster):
+def test_auth_query_accepts_a_new_password_at_once(cluster):
     create(cluster, "bob", "typed_bob")
     with started(cluster, auth_query=AUTH_QUERY) as (gate, connect), lagging(cluster.standbys[0]):
         for user in ("bob", "typed_bob"):
@@ -185,34 +185,34 @@ def test_logins_use_the_cache_while_auth_query_hangs_or_fails(cluster):
 def lock_out_in_every_way(cluster, prefix: str, is_direct: bool, **settings) -> None:
     revoke = "REVOKE CONNECT ON DATABASE private FROM {0};"
     grant = "GRANT CONNECT ON DATABASE private TO {0};"
-    ways = {f"{prefix}{number}": sql for number, sql in enumerate((
+    lockouts = {f"{prefix}{number}": sql for number, sql in enumerate((
         revoke + "DROP ROLE {0}", "ALTER ROLE {0} NOLOGIN", revoke, "ALTER ROLE {0} RENAME TO {0}_renamed",
         revoke + "DROP ROLE {0}; CREATE ROLE {0} LOGIN PASSWORD 'two';" + grant))}
-    create(cluster, *ways)
-    cluster.run("".join(grant.format(user) for user in ways))
+    create(cluster, *lockouts)
+    cluster.run("".join(grant.format(user) for user in lockouts))
     with started(cluster, memory_cache_enabled="on", **settings) as (gate, connect):
         clients = []
-        for user in ways:
-            _, listener, reader = own = [connect(user, database="private") for _ in range(3)]
+        for user in lockouts:
+            _, listener, reader = sessions = [connect(user, database="private") for _ in range(3)]
             assert listener.query("LISTEN orders").tags == ["LISTEN"]
             assert reader.query("SELECT 1").one == reader.query("SELECT 1").one == "1"
-            clients += own
+            clients += sessions
         writer = connect(f"{prefix}1").send(wire.query("INSERT INTO t SELECT 2 FROM pg_sleep(600)"))
         cluster.primary.wait_for_backends(SLEEPING)
         elsewhere, other = connect(f"{prefix}2"), connect("postgres", database="private")
         other.query("LISTEN orders")
         with (cluster.primary if is_direct else gate).session() as admin:
-            for user, sql in ways.items():
+            for user, sql in lockouts.items():
                 admin.run(sql.format(user))
         successor = connect(f"{prefix}4", "two", "private")
         for client in clients:
             assert_ends(client, "57P01")
         assert_ends(writer, "08007")
-        assert all(refusal(gate, user, "one", "private") for user in ways)
+        assert all(refusal(gate, user, "one", "private") for user in lockouts)
         gate.log.wait_for(f'Role "{prefix}1" is not permitted to log in')
         assert_works(elsewhere)
         assert successor.query(PORT).rows
-        # A shared listening connection is that of the dropped role.
+        # The shared listening connection, if there is one, was opened as the dropped role.
         other.query("LISTEN more")
         harness.wait_until(lambda: not cluster.primary.count_backends(SLEEPING), "the statement is canceled")
         cluster.primary.run("NOTIFY orders; NOTIFY more", dbname="private")

@@ -32,7 +32,7 @@ def check(gate: Gate) -> str:
                           text=True).stdout
 
 
-def test_a_failed_auth_query_is_not_a_wrong_password(cluster):
+def test_a_failed_auth_query_is_not_reported_as_a_wrong_password(cluster):
     with Gate(cluster, files={"pool_hba.conf": "host all all all md5\n"}, auth_query=DENIED, **MONITOR) as gate:
         error = login_error(gate, "right")
         assert error["C"] == "57P03" and "auth_query failed" in error["M"] and "pg_authid" not in str(error), error

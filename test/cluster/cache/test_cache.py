@@ -1,4 +1,4 @@
-"""The query cache: the same rows as without it, and fewer questions to servers."""
+"""The query cache returns the same rows as the servers do, and sends them fewer queries."""
 
 import contextlib
 import os
@@ -79,35 +79,35 @@ def prepare(cluster):
 
 
 def hits(gate: Gate) -> int:
-    with gate.session() as asker:
-        return int(asker.rows("SHOW POOL_CACHE")[0][0])
+    with gate.session() as session:
+        return int(session.rows("SHOW POOL_CACHE")[0][0])
 
 
 def misses(gate: Gate) -> dict[str, int]:
-    """Reads that were not answered from the cache, by the reason."""
+    """Returns the number of cache misses for each reason."""
     with urllib.request.urlopen(f"http://127.0.0.1:{gate.rest_port}/metrics", timeout=10) as page:
         found = re.findall(r'^pgtorii_cache_misses_total{reason="(\w+)"} ([1-9]\d*)$', page.read().decode(),
                            re.MULTILINE)
     return {reason: int(count) for reason, count in found}
 
 
-def counted(gate: Gate, work) -> int:
-    """How many hits there are while `work` is done."""
+def count_hits(gate: Gate, work) -> int:
+    """Returns the number of cache hits while `work` runs."""
     before = hits(gate)
     work()
     return hits(gate) - before
 
 
-def client_of(gate: Gate, **start_up) -> wire.Wire:
-    return gate.wire(**{"database": "own", **start_up})
+def client_of(gate: Gate, **startup) -> wire.Wire:
+    return gate.wire(**{"database": "own", **startup})
 
 
 def warm(client: wire.Wire, sql: str, gate: Gate | None = None) -> wire.Answer:
-    """Has the answer in the cache: the catalog and the standby may need a moment for that. What is in memcached only
-    the gate's hits tell."""
+    """Repeats `sql` until its result is cached, which may have to wait for a catalog lookup or the standby. For
+    memcached, pass `gate`: only its hit counter shows that a result is stored there."""
     def is_cached():
         if gate:
-            return counted(gate, lambda: client.query(sql)) == 1
+            return count_hits(gate, lambda: client.query(sql)) == 1
         client.query(sql)
         return "Cache: its result is in the cache" in [row[0] for row in client.query(f"EXPLAIN (ROUTE) {sql}").rows]
 
@@ -115,8 +115,8 @@ def warm(client: wire.Wire, sql: str, gate: Gate | None = None) -> wire.Answer:
     return client.query(sql)
 
 
-def refusal(client: wire.Wire, sql: str) -> str:
-    """Why a read is not cached, once the catalog is known."""
+def cache_status(client: wire.Wire, sql: str) -> str:
+    """Returns the "Cache:" line of EXPLAIN (ROUTE), once the catalog lookup for `sql` has finished."""
     found = []
 
     def is_known():
@@ -130,7 +130,7 @@ def refusal(client: wire.Wire, sql: str) -> str:
 
 @contextlib.contextmanager
 def memcached(size: int = 64):
-    """Settings for results that are kept in a memcached of this many megabytes."""
+    """Starts a memcached of `size` megabytes. Yields pgtorii's settings for it, and its process."""
     port, directory = harness.hold_port(), harness.make_directory()
     process = harness.start_process(["memcached", "-l", "127.0.0.1", "-p", str(port), "-m", str(size), "-U", "0"],
                                     directory / "memcached.log", as_owner=True)
@@ -141,7 +141,7 @@ def memcached(size: int = 64):
         harness.kill_tree(process)
 
 
-# What ends a result --------------------------------------------------------------------------------------------------
+# Invalidation --------------------------------------------------------------------------------------------------------
 
 ITEMS = "SELECT id, name, qty FROM item ORDER BY id"
 WRITES = [
@@ -173,10 +173,10 @@ WRITES = [
 
 
 def check_write(gate: Gate, cluster, reader: wire.Wire, writer: wire.Wire, read: str, write: str) -> bool:
-    """Whether the read has another answer than before: that of the server."""
+    """Checks that `read` returns the primary's rows after `write`. Returns whether its result has changed."""
     before = warm(reader, read)
-    assert counted(gate, lambda: reader.query(read)) == 1, read
-    # One text is one transaction, but for what must not be in one.
+    assert count_hits(gate, lambda: reader.query(read)) == 1, read
+    # Each statement is sent separately. CALL and DO blocks are not split.
     for part in write.split("; ") if "CALL" not in write and "$$" not in write else [write]:
         writer.query(part)
     after = reader.query(read)
@@ -189,19 +189,19 @@ def check_write(gate: Gate, cluster, reader: wire.Wire, writer: wire.Wire, read:
     return after.rows != before.rows
 
 
-def test_writes_end_what_depends_on_them(cluster):
+def test_writes_invalidate_dependent_results(cluster):
     with Gate(cluster, **CACHED) as gate, client_of(gate, database="written") as reader, \
             client_of(gate, database="written") as writer:
         for read, write in WRITES:
             if write.startswith("MERGE") and cluster.major < 15:
                 continue
             assert check_write(gate, cluster, reader, writer, read, write), (read, write)
-            # By now the catalog has told what it writes.
+            # This time, pgtorii already knows which tables the statement writes.
             if not reader.query(read).error:
                 check_write(gate, cluster, reader, writer, read, write)
 
 
-def test_they_do_so_for_all_who_share_a_memcached(cluster):
+def test_writes_invalidate_results_for_all_instances_that_share_memcached(cluster):
     with memcached() as (shared, _), Gate(cluster, **CACHED, **shared, weights=(1, 0)) as one, \
             Gate(cluster, **CACHED, **shared) as two, \
             client_of(one, database="shared") as reader, client_of(two, database="shared") as writer:
@@ -212,23 +212,23 @@ def test_they_do_so_for_all_who_share_a_memcached(cluster):
                 for part in write.split("; ") if "CALL" not in write and "$$" not in write else [write]:
                     writer.query(part)
                 after = reader.query(read)
-                wanted = wire_of_primary(cluster, "shared", read)
+                wanted = query_primary(cluster, "shared", read)
                 assert (after.rows, bool(after.error)) == (wanted.rows, bool(wanted.error)), (read, write)
                 if after.error:
                     break
 
 
-def test_they_go_on_sharing_when_the_schema_has_changed(cluster):
+def test_instances_keep_sharing_results_after_ddl(cluster):
     with memcached() as (shared, _), Gate(cluster, **CACHED, **shared) as one, \
             Gate(cluster, **CACHED, **shared) as two, client_of(one) as first, client_of(two) as second:
         assert not first.query("CREATE TABLE IF NOT EXISTS news (n int)").error
         cluster.wait_for_replay()
-        warm(second, "SELECT count(*) FROM item", two)  # it knows the table
+        warm(second, "SELECT count(*) FROM item", two)  # makes the second instance look up the table
         warm(first, ITEMS, one)
-        assert counted(two, lambda: second.query(ITEMS)) == 1
+        assert count_hits(two, lambda: second.query(ITEMS)) == 1
 
 
-def test_a_lagging_standby_gives_them_nothing_old(cluster):
+def test_a_lagging_standby_puts_no_stale_rows_into_memcached(cluster):
     read = "SELECT note FROM parted_low"
     with memcached() as (shared, _), Gate(cluster, **CACHED, **shared) as one, \
             Gate(cluster, **CACHED, **shared) as two, \
@@ -237,18 +237,18 @@ def test_a_lagging_standby_gives_them_nothing_old(cluster):
         with paused(*cluster.standbys):
             writer.query("UPDATE parted_low SET note = 'by the other one'")
             for _ in range(5):
-                reader.query(read)  # perhaps at the standby
+                reader.query(read)  # may run on the standby
         cluster.wait_for_replay()
         for client in (reader, writer):
             assert {client.query(read).one for _ in range(10)} == {"by the other one"}
 
 
-def wire_of_primary(cluster, database: str, sql: str) -> wire.Answer:
+def query_primary(cluster, database: str, sql: str) -> wire.Answer:
     with wire.Wire(cluster.primary.port).log_in(user="postgres", database=database) as direct:
         return direct.query(sql)
 
 
-def test_a_memcached_that_is_slow_or_gone_holds_nobody_up(cluster):
+def test_a_slow_or_stopped_memcached_blocks_no_client(cluster):
     with memcached() as (shared, process), Gate(cluster, **CACHED, **shared, limits={"memcached": None}) as gate, \
             client_of(gate) as client:
         warm(client, ITEMS, gate)
@@ -265,20 +265,20 @@ def test_a_memcached_that_is_slow_or_gone_holds_nobody_up(cluster):
             assert client.query("UPDATE parent SET id = id").error is None
 
 
-def test_what_is_rolled_back_ends_nothing(cluster):
+def test_an_uncommitted_write_invalidates_nothing(cluster):
     with Gate(cluster, **CACHED) as gate, client_of(gate) as reader, client_of(gate) as writer:
         read = "SELECT id FROM parent ORDER BY id"
         warm(reader, read)
         writer.query("BEGIN")
         writer.query("UPDATE parent SET id = 7")
-        assert counted(gate, lambda: reader.query(read)) == 1, "nothing is committed yet"
-        assert writer.query(read).rows != reader.query(read).rows, "the writer sees its own"
+        assert count_hits(gate, lambda: reader.query(read)) == 1, "nothing is committed yet"
+        assert writer.query(read).rows != reader.query(read).rows, "the writer sees its own write"
         writer.query("ROLLBACK")
         assert writer.query(read).rows == reader.query(read).rows
 
 
-def test_nothing_is_cached_while_it_is_written(cluster):
-    """Its server may commit at any moment before the client hears of it."""
+def test_a_table_is_not_cached_while_a_write_to_it_runs(cluster):
+    """The server may commit the write at any moment before the client receives the reply."""
     read = "SELECT note FROM parted_high"
     with Gate(cluster, **CACHED) as gate, client_of(gate) as reader, client_of(gate) as writer:
         writer.query("SET lock_timeout = 0")
@@ -287,20 +287,20 @@ def test_nothing_is_cached_while_it_is_written(cluster):
             holder.run("BEGIN; LOCK parted_high IN SHARE MODE")
             writer.send(query("UPDATE parted_high SET note = 'slow'"))
             cluster.primary.wait_for_backends("wait_event = 'relation'")
-            assert counted(gate, lambda: [reader.query(read) for _ in range(3)]) == 0
+            assert count_hits(gate, lambda: [reader.query(read) for _ in range(3)]) == 0
             harness.wait_until(lambda: reader.query(read) and "being_written" in misses(gate), "the reason is counted")
         assert writer.answer().tags == ["UPDATE 1"]
         assert reader.query(read).one == "slow"
 
 
-def test_a_write_goes_on_without_its_client(cluster):
-    """Its connection is closed in the middle: by pgtorii, or by the client. The server commits it all the same."""
+def test_a_write_invalidates_results_after_its_client_has_disconnected(cluster):
+    """pgtorii or the client closes the connection during the write, and the server still commits it."""
     read = "SELECT note FROM parted_low"
 
     def begin(client: wire.Wire, note: str) -> None:
         client.send(query(f"UPDATE parted_low SET note = '{note}' WHERE pg_sleep(1) IS NOT NULL"))
         harness.wait_until(lambda: cluster.primary.one("SELECT count(*) FROM pg_stat_activity WHERE query LIKE "
-                                                       "'UPDATE parted_low%' AND state = 'active'"), "it runs")
+                                                       "'UPDATE parted_low%' AND state = 'active'"), "the write runs")
 
     with Gate(cluster, **CACHED, **USERS) as gate, client_of(gate) as writer:
         console = Console(gate)
@@ -308,12 +308,12 @@ def test_a_write_goes_on_without_its_client(cluster):
         console.ask("KILL own")
         console.ask("RESUME own")
         with client_of(gate) as reader:
-            harness.wait_until(lambda: reader.query(read).one == "after KILL", "it is committed")
+            harness.wait_until(lambda: reader.query(read).one == "after KILL", "the write is committed")
             assert warm(reader, read).one == "after KILL"
             with paused(*cluster.standbys):
                 with client_of(gate) as writer:
                     begin(writer, "after its client")
-                harness.wait_until(lambda: wire_of_primary(cluster, "own", read).one == "after its client", "it's done")
+                harness.wait_until(lambda: query_primary(cluster, "own", read).one == "after its client", "it's done")
                 for _ in range(5):
                     reader.query(read)
             cluster.wait_for_replay()
@@ -333,23 +333,23 @@ def test_a_transaction_keeps_its_snapshot(cluster):
         assert old.query(read).one == "after the snapshot"
 
 
-def test_a_lagging_standby_gives_the_cache_nothing_old(cluster):
+def test_a_lagging_standby_puts_no_stale_rows_into_the_cache(cluster):
     with Gate(cluster, memory_cache_enabled="on") as gate, client_of(gate) as reader, client_of(gate) as writer:
         read = "SELECT note FROM parted_low"
         warm(reader, read)
         with paused(*cluster.standbys):
             writer.query("UPDATE parted_low SET note = 'not replayed'")
             old = [reader.query(read).one for _ in range(5)]
-            assert "not replayed" not in old, "reads go to the standby, which can't know"
+            assert "not replayed" not in old, "reads go to the standby, which lacks the write"
         cluster.wait_for_replay()
         for _ in range(20):
             assert reader.query(read).one == "not replayed"
         assert warm(reader, read).one == "not replayed"
 
 
-# Whose it is ---------------------------------------------------------------------------------------------------------
+# Which results are cached, and which sessions share them -------------------------------------------------------------
 
-def test_what_is_not_cached(cluster):
+def test_explain_route_reports_why_a_read_is_not_cached(cluster):
     with Gate(cluster, **CACHED) as gate, client_of(gate) as client:
         client.query("CREATE TEMP TABLE own (id int)")
         rows = [("SELECT * FROM cart", "unlogged"), ("SELECT word FROM secret", "row security"),
@@ -358,18 +358,18 @@ def test_what_is_not_cached(cluster):
                 ("SELECT txid_current_if_assigned()", "read-only SELECT"),
                 ("SELECT count(*) FROM pg_class", "system catalog"), ("SELECT id FROM item FOR SHARE", "locks rows"),
                 ("/*NO QUERY CACHE*/ SELECT id FROM item", "comment"), ("SELECT touch(1)", "read-only SELECT")]
-        for sql, why in rows:
-            told = refusal(client, sql)
-            assert why in told or "session has state" in told, (sql, told)
+        for sql, reason in rows:
+            text = cache_status(client, sql)
+            assert reason in text or "session has state" in text, (sql, text)
     with Gate(cluster, **CACHED) as gate, client_of(gate) as client:
-        for sql, why in rows[:-1]:
-            told = refusal(client, sql)
-            assert why in told, (sql, told)
-        assert refusal(client, "SELECT * FROM item") in ("its result may be cached", "its result is in the cache")
+        for sql, reason in rows[:-1]:
+            text = cache_status(client, sql)
+            assert reason in text, (sql, text)
+        assert cache_status(client, "SELECT * FROM item") in ("its result may be cached", "its result is in the cache")
 
 
-def test_nobody_gets_what_another_one_sees(cluster):
-    """The same text, after another session has had it cached."""
+def test_results_are_not_shared_across_roles_or_search_paths(cluster):
+    """Each session sends a statement whose result another session has put into the cache."""
     read = "SELECT name, qty FROM item ORDER BY id"
     with Gate(cluster, **CACHED) as gate, client_of(gate) as first:
         warm(first, read)
@@ -388,7 +388,7 @@ def test_nobody_gets_what_another_one_sees(cluster):
         first.query("GRANT ALL ON item TO PUBLIC")
 
 
-def test_rights_end_in_all_databases(cluster):
+def test_revoking_a_role_invalidates_results_in_all_databases(cluster):
     cluster.primary.run("CREATE ROLE readers; GRANT readers TO bob")
     read = "SELECT id FROM kept"
     with Gate(cluster, **CACHED) as gate, client_of(gate) as owner, client_of(gate, user="bob") as bob, \
@@ -401,7 +401,7 @@ def test_rights_end_in_all_databases(cluster):
         assert bob.query(read).error["C"] == "42501"
 
 
-def test_a_function_that_was_called_a_read_ends_results(cluster):
+def test_a_writing_function_in_read_only_function_list_invalidates_results(cluster):
     with Gate(cluster, **CACHED, read_only_function_list="touch", weights=(1, 0)) as gate, \
             client_of(gate) as reader, client_of(gate) as writer:
         before = warm(reader, ITEMS).rows
@@ -409,7 +409,7 @@ def test_a_function_that_was_called_a_read_ends_results(cluster):
         assert reader.query(ITEMS).rows != before
 
 
-def test_settings_make_other_results(cluster):
+def test_cached_results_depend_on_output_settings(cluster):
     read = "SELECT at, day, raw, part FROM moments"
     settings = ["SET TimeZone = 'Asia/Tokyo'", "SET DateStyle = 'German'", "SET bytea_output = 'escape'",
                 "SET extra_float_digits = 0", "SET client_encoding = 'LATIN1'"]
@@ -432,11 +432,11 @@ def test_settings_make_other_results(cluster):
 
 
 def interleaved(ports: list[int], steps: list[tuple[int, bytes]]) -> list:
-    """What two sessions answer to these (client, unit) in turn, by each of these ports."""
+    """Runs the (client index, request) steps with two sessions on each port. Returns the replies for each port."""
     found = []
     for port in ports:
         clients = [wire.Wire(port).log_in(user="postgres", database="own") for _ in range(2)]
-        found.append([clients[who].send(unit).answer().messages for who, unit in steps])
+        found.append([clients[i].send(request).answer().messages for i, request in steps])
         for client in clients:
             client.close()
     return found
@@ -444,33 +444,33 @@ def interleaved(ports: list[int], steps: list[tuple[int, bytes]]) -> list:
 
 @contextlib.contextmanager
 def other_search_path(cluster):
-    """Bob's from the next login at a server on."""
+    """Changes bob's default search_path, which applies only to new server connections."""
     alter = "ALTER ROLE bob IN DATABASE own"
-    with cluster.primary.session(dbname="own") as round_it:
-        round_it.run(f"{alter} SET search_path TO shop")
+    with cluster.primary.session(dbname="own") as direct:
+        direct.run(f"{alter} SET search_path TO shop")
         cluster.wait_for_replay()
         try:
             yield
         finally:
-            round_it.run(f"{alter} RESET search_path")
+            direct.run(f"{alter} RESET search_path")
             cluster.wait_for_replay()
 
 
-def test_defaults_are_those_of_the_connection(cluster):
-    """Like all that a server tells at a login, those of ALTER ROLE and ALTER DATABASE stay as they were."""
+def test_cached_results_follow_the_defaults_of_the_server_connection(cluster):
+    """A connection keeps the ALTER ROLE and ALTER DATABASE defaults that were in effect at its login."""
     read = "SELECT name FROM item WHERE id = 1"
     for mode in ("session", "transaction"):
         with Gate(cluster, **CACHED, pool_mode=mode, connection_cache="off") as gate, \
                 client_of(gate, user="bob") as old:
             wanted = warm(old, read).one
             with other_search_path(cluster), client_of(gate, user="bob") as new:
-                old.query("BEGIN")  # or it would lend out its connection
+                old.query("BEGIN")  # keeps the new client from getting this server connection
                 for _ in range(4):
                     assert new.query(read).one == "of the shop", mode
                     assert old.query(read).one == wanted, mode
 
 
-def test_new_connections_bring_new_defaults(cluster):
+def test_cached_results_follow_new_defaults_after_reconnect(cluster):
     read = "SELECT name FROM item WHERE id = 1"
     for mode in ("session", "transaction"):
         # With room in the pool, a client may get a new connection while another worker keeps the old one idle.
@@ -485,13 +485,14 @@ def test_new_connections_bring_new_defaults(cluster):
                     assert {client.query(read).one for _ in range(4)} == {"of the shop"}, mode
 
 
-def test_what_a_session_alone_knows(cluster):
-    """Settings that nobody sees, constants that were read under others, names that the cache has answered for."""
+def test_cached_results_respect_hidden_session_state(cluster):
+    """Covers settings that code changes, constants parsed under earlier settings, and statements whose Parse was
+    answered from the cache."""
     dated = parse("SELECT '02/03/2020'::date - day FROM moments", "s")
     run = bind(statement="s") + execute() + SYNC
     european = query("SET DateStyle = 'ISO, DMY'")
     typed = [parse("SELECT $1 FROM item", types=(kind,)) + BINARY + execute() + SYNC for kind in (23, 25)]
-    stories = [
+    scripts = [
         [(0, query(ITEMS)), (1, query("SELECT set_config('search_path', 'sh' || 'op', false)")), (1, query(ITEMS))],
         [(0, query(ITEMS)), (1, query("DO $$ BEGIN SET search_path = shop; END $$")), (1, query(ITEMS))],
         [(0, dated + SYNC), (0, european), (1, european), (1, dated + run), (1, run), (0, run), (0, run)],
@@ -502,11 +503,11 @@ def test_what_a_session_alone_knows(cluster):
         [(0, parse(ITEMS, "s") + run), (1, parse(ITEMS, "s") + run), (1, query("UPDATE item SET qty = qty")), (1, run)],
     ]
     with Gate(cluster, **CACHED) as gate, client_of(gate) as client:
-        for story in stories:
+        for script in scripts:
             warm(client, ITEMS)
             for _ in range(3):
-                wanted, got = interleaved([cluster.primary.port, gate.port], story)
-                assert got == wanted, (story, got, wanted)
+                wanted, got = interleaved([cluster.primary.port, gate.port], script)
+                assert got == wanted, (script, got, wanted)
 
 
 # The protocol --------------------------------------------------------------------------------------------------------
@@ -517,8 +518,8 @@ BINARY = wire.message(b"B", b"\0\0" + b"\0\0" + b"\0\1\0\0\0\x014" + b"\0\1\0\1"
 TEXT = "SELECT id, qty FROM item WHERE id < $1 ORDER BY id"
 
 
-def units() -> list[bytes]:
-    """Ways to ask for one read, and what must not be answered as one."""
+def requests() -> list[bytes]:
+    """Returns different requests for the same read, and similar requests that must not get its cached result."""
     return [query(ITEMS), parse(TEXT) + bind("4") + describe_portal() + execute() + SYNC,
             parse(TEXT) + bind("4") + execute() + SYNC,
             parse(TEXT, types=(20,)) + bind("4") + describe_portal() + execute() + SYNC,
@@ -543,20 +544,19 @@ def units() -> list[bytes]:
             query("SELECT 1 / 0 FROM item"), query("SELECT 1 / 0 FROM item"), query(ITEMS)]
 
 
-def test_the_same_bytes_as_from_a_server(cluster):
-    """Whole scripts, unit by unit, several times. What they ask for is in the cache whenever a unit comes that could
-    be taken for it."""
+def test_cached_replies_are_identical_to_those_of_a_server(cluster):
+    """Before each request outside a transaction, a read that it could be mistaken for is put into the cache."""
     known = parse(TEXT) + bind("4") + describe_portal() + execute() + SYNC
     with Gate(cluster, **CACHED) as gate, client_of(gate) as through, \
             wire.Wire(cluster.primary.port).log_in(user="postgres", database="own") as direct:
         warm(through, ITEMS)
         before = hits(gate)
         in_transaction = False
-        for turn in range(4):
-            for unit in units():
-                for each in [unit] if in_transaction else [known, known, unit]:
+        for iteration in range(4):
+            for request in requests():
+                for each in [request] if in_transaction else [known, known, request]:
                     wanted, got = direct.send(each).answer(), through.send(each).answer()
-                    assert got.messages == wanted.messages, (turn, each, got.messages, wanted.messages)
+                    assert got.messages == wanted.messages, (iteration, each, got.messages, wanted.messages)
                 in_transaction = got.messages[-1].body != b"I"
         assert hits(gate) - before > 100
 
@@ -577,15 +577,15 @@ def test_a_pipeline_gets_its_answers_in_order(cluster):
 
 # Bounds --------------------------------------------------------------------------------------------------------------
 
-def test_size_and_time_have_limits(cluster):
+def test_the_size_and_age_of_results_are_limited(cluster):
     with Gate(cluster, **CACHED, memqcache_maxcache=2000, memqcache_cache_block_size=10_000,
               memqcache_total_size=100_000, memqcache_expire=1) as gate, client_of(gate) as client:
         warm(client, ITEMS)
-        assert "larger" not in refusal(client, ITEMS)
+        assert "larger" not in cache_status(client, ITEMS)
         long = "SELECT repeat('x', 3000) FROM item"
         for _ in range(5):
             client.query(long)
-        assert counted(gate, lambda: client.query(long)) == 0
+        assert count_hits(gate, lambda: client.query(long)) == 0
         for number in range(300):
             for _ in range(2):
                 client.query(f"SELECT {number}, repeat('y', 100) FROM item")
@@ -593,20 +593,20 @@ def test_size_and_time_have_limits(cluster):
                            gate.session().rows("SHOW POOL_CACHE")[0], strict=True))
         assert int(columns["size"]) <= 100_000 and int(columns["entries"]) > 10
         warm(client, ITEMS)
-        with cluster.primary.session(dbname="own") as round_it:
-            round_it.run("UPDATE item SET name = 'written round pgtorii' WHERE id = 1")
-        harness.wait_until(lambda: client.query(ITEMS).rows[0][1] == "written round pgtorii", "the old result is over")
+        with cluster.primary.session(dbname="own") as direct:
+            direct.run("UPDATE item SET name = 'written round pgtorii' WHERE id = 1")
+        harness.wait_until(lambda: client.query(ITEMS).rows[0][1] == "written round pgtorii", "the old result expires")
 
 
-def test_results_are_forgotten_on_demand(cluster):
+def test_set_cache_delete_removes_a_result(cluster):
     with Gate(cluster, **CACHED) as gate, client_of(gate) as client:
         warm(client, ITEMS)
         answer = client.query(f"PGPOOL SET CACHE DELETE '{ITEMS}'")
         assert answer.tags == ["SET"] and answer.notices[0]["M"] == f'query cache deleted. query: "{ITEMS}"'
         answer = client.query(f"PGPOOL SET CACHE DELETE '{ITEMS}'")
         assert answer.notices[0]["M"] == f'query cache does not exist for query: "{ITEMS}"'
-        assert counted(gate, lambda: client.query(ITEMS)) == 0
-        assert counted(gate, lambda: client.query(ITEMS)) == 1
+        assert count_hits(gate, lambda: client.query(ITEMS)) == 0
+        assert count_hits(gate, lambda: client.query(ITEMS)) == 1
 
 
 # Random sessions -----------------------------------------------------------------------------------------------------
@@ -626,73 +626,73 @@ CHANGES = ["UPDATE item SET qty = qty + 1 WHERE id = {}", "UPDATE item SET name 
            "SELECT touch({})", "CALL bump()", "DO $$ BEGIN UPDATE item SET qty = {}; END $$",
            "INSERT INTO secret VALUES (current_user, 'word {}')",
            "UPDATE item SET qty = 1 / (qty - {})", "SELECT 1; UPDATE item SET qty = {}; SELECT 1 / 0"]
-SHAPES = ["REFRESH MATERIALIZED VIEW item_sum", "CREATE TABLE extra (n int)", "DROP TABLE extra",
-          "ALTER TABLE extra ADD COLUMN m int", "CREATE VIEW extra AS SELECT id FROM item", "DROP VIEW extra",
-          "TRUNCATE seen", "TRUNCATE item CASCADE",
-          "ALTER TABLE secret DISABLE ROW LEVEL SECURITY", "ALTER TABLE secret ENABLE ROW LEVEL SECURITY",
-          "REVOKE SELECT ON item FROM PUBLIC", "GRANT SELECT ON item TO PUBLIC", "INSERT INTO extra VALUES (4)",
-          "CREATE TABLE shop.extra (n text)", "DROP TABLE shop.extra",
-          "CREATE OR REPLACE VIEW item_view AS SELECT id, qty + 1 AS qty FROM item",
-          "CREATE OR REPLACE VIEW item_view AS SELECT id, qty FROM item"]
-STATES = ["SET search_path = shop, public", "RESET search_path", "SET ROLE ann", "SET ROLE bob", "RESET ROLE",
-          "SET TimeZone = 'Asia/Tokyo'", "RESET TimeZone", "SET DateStyle = 'SQL, DMY'", "RESET ALL", "DISCARD ALL",
-          "SET own.word = 'word'", "SELECT set_config('own.word', 'new', false)", "SET LOCAL ROLE ann",
-          "SET bytea_output = 'escape'", "CREATE TEMP TABLE part (id int, item int)", "DISCARD TEMP",
-          "SET SESSION AUTHORIZATION bob", "RESET SESSION AUTHORIZATION", "SET row_security = off"]
-FRAMES = ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT a", "ROLLBACK TO a", "RELEASE a", "COMMIT AND CHAIN",
-          "BEGIN ISOLATION LEVEL REPEATABLE READ", "BEGIN READ ONLY"]
+DDL = ["REFRESH MATERIALIZED VIEW item_sum", "CREATE TABLE extra (n int)", "DROP TABLE extra",
+       "ALTER TABLE extra ADD COLUMN m int", "CREATE VIEW extra AS SELECT id FROM item", "DROP VIEW extra",
+       "TRUNCATE seen", "TRUNCATE item CASCADE",
+       "ALTER TABLE secret DISABLE ROW LEVEL SECURITY", "ALTER TABLE secret ENABLE ROW LEVEL SECURITY",
+       "REVOKE SELECT ON item FROM PUBLIC", "GRANT SELECT ON item TO PUBLIC", "INSERT INTO extra VALUES (4)",
+       "CREATE TABLE shop.extra (n text)", "DROP TABLE shop.extra",
+       "CREATE OR REPLACE VIEW item_view AS SELECT id, qty + 1 AS qty FROM item",
+       "CREATE OR REPLACE VIEW item_view AS SELECT id, qty FROM item"]
+SETTINGS = ["SET search_path = shop, public", "RESET search_path", "SET ROLE ann", "SET ROLE bob", "RESET ROLE",
+            "SET TimeZone = 'Asia/Tokyo'", "RESET TimeZone", "SET DateStyle = 'SQL, DMY'", "RESET ALL", "DISCARD ALL",
+            "SET own.word = 'word'", "SELECT set_config('own.word', 'new', false)", "SET LOCAL ROLE ann",
+            "SET bytea_output = 'escape'", "CREATE TEMP TABLE part (id int, item int)", "DISCARD TEMP",
+            "SET SESSION AUTHORIZATION bob", "RESET SESSION AUTHORIZATION", "SET row_security = off"]
+TRANSACTION_CONTROL = ["BEGIN", "COMMIT", "ROLLBACK", "SAVEPOINT a", "ROLLBACK TO a", "RELEASE a", "COMMIT AND CHAIN",
+                       "BEGIN ISOLATION LEVEL REPEATABLE READ", "BEGIN READ ONLY"]
 
 
-def next_part(chance: random.Random, reads: list[str], calm: float, status: str, may_lock: bool) -> bytes:
-    """One unit. What locks a whole table is done when nobody is in a transaction: a cached read takes no lock, and
-    waits for none. `calm`: so much more often than in the liveliest scripts it is a read."""
-    kind = chance.random()
+def random_request(rng: random.Random, reads: list[str], read_bias: float, status: str, may_lock: bool) -> bytes:
+    """Returns a random request. `may_lock` allows DDL, and requires that no session is in a transaction, because a
+    cached read neither takes locks nor waits for them. A higher `read_bias` makes reads more frequent."""
+    kind = rng.random()
     if status != "I" and kind < 0.3 or kind < 0.04:
-        return query(chance.choice(FRAMES))
-    kind *= 1 - calm
+        return query(rng.choice(TRANSACTION_CONTROL))
+    kind *= 1 - read_bias
     if kind < 0.82:
-        sql = chance.choice(reads)
-        if chance.random() < 0.6:
+        sql = rng.choice(reads)
+        if rng.random() < 0.6:
             return query(sql)
-        if chance.random() < 0.5:
-            return parse(sql) + bind() + chance.choice((b"", describe_portal())) + execute() + SYNC
+        if rng.random() < 0.5:
+            return parse(sql) + bind() + rng.choice((b"", describe_portal())) + execute() + SYNC
         name = f"s{READS.index(sql)}"
-        return chance.choice((close_statement(name) + parse(sql, name), b"")) + bind(statement=name) + execute() + SYNC
+        return rng.choice((close_statement(name) + parse(sql, name), b"")) + bind(statement=name) + execute() + SYNC
     if kind < 0.92:
-        sql = chance.choice(CHANGES).format(chance.randint(1, 6))
-        return query(sql) if ";" in sql or chance.random() < 0.6 else parse(sql) + bind() + execute() + SYNC
+        sql = rng.choice(CHANGES).format(rng.randint(1, 6))
+        return query(sql) if ";" in sql or rng.random() < 0.6 else parse(sql) + bind() + execute() + SYNC
     if kind < 0.95 and may_lock:
-        frame = chance.choice(("{}", "{}", "BEGIN; {}; ROLLBACK", "BEGIN; {}; COMMIT"))
-        return query(frame.format(chance.choice(SHAPES)))
-    return query(chance.choice(STATES))
+        frame = rng.choice(("{}", "{}", "BEGIN; {}; ROLLBACK", "BEGIN; {}; COMMIT"))
+        return query(frame.format(rng.choice(DDL)))
+    return query(rng.choice(SETTINGS))
 
 
 def check_script(gate: Gate, cluster, seed: int) -> None:
-    """Three sessions take turns, on a server and through the gate."""
-    chance = random.Random(seed)
+    """Runs a random script of three sessions directly and through pgtorii, and compares the replies."""
+    rng = random.Random(seed)
     pairs = [(wire.Wire(cluster.primary.port).log_in(database="direct", user=user),
               client_of(gate, database="through", user=user))
              for user in ("postgres", "postgres", "ann")]
-    statuses, story = ["I"] * len(pairs), []
-    reads, calm = chance.sample(READS, chance.choice((1, 4))), chance.choice((0, 0.13))
+    statuses, script = ["I"] * len(pairs), []
+    reads, read_bias = rng.sample(READS, rng.choice((1, 4))), rng.choice((0, 0.13))
     for _ in range(100):
-        who = chance.randrange(len(pairs))
-        part = next_part(chance, reads, calm, statuses[who], all(each == "I" for each in statuses))
-        story.append((who, part))
-        wanted, got = ([replies.comparable(each) for each in side.send(part).answer().messages] for side in pairs[who])
-        told = "\n  ".join(map(str, story))
-        assert got == wanted, f"seed {seed}\n  {told}\n  wanted {wanted}\n  got    {got}"
-        statuses[who] = wanted[-1].body.decode()
+        i = rng.randrange(len(pairs))
+        request = random_request(rng, reads, read_bias, statuses[i], all(each == "I" for each in statuses))
+        script.append((i, request))
+        wanted, got = ([replies.comparable(each) for each in side.send(request).answer().messages] for side in pairs[i])
+        text = "\n  ".join(map(str, script))
+        assert got == wanted, f"seed {seed}\n  {text}\n  wanted {wanted}\n  got    {got}"
+        statuses[i] = wanted[-1].body.decode()
     for pair in pairs:
         for client in pair:
             client.close()
 
 
-def test_random_sessions_see_what_they_see_without_it(cluster):
+def test_random_sessions_match_a_direct_connection(cluster):
     for pool_mode in ("session", "transaction", "memcached"):
-        with contextlib.ExitStack() as open_ones:
-            more = open_ones.enter_context(memcached())[0] if pool_mode == "memcached" else {"pool_mode": pool_mode}
-            gate = open_ones.enter_context(Gate(cluster, **CACHED, **more, causal_reads_poll=1))
+        with contextlib.ExitStack() as stack:
+            settings = stack.enter_context(memcached())[0] if pool_mode == "memcached" else {"pool_mode": pool_mode}
+            gate = stack.enter_context(Gate(cluster, **CACHED, **settings, causal_reads_poll=1))
             for seed in range(FIRST_SEED, FIRST_SEED + COUNT // (4 if Gate.sanitizer else 1)):
                 check_script(gate, cluster, seed)
             found = gate.session().rows("SHOW POOL_CACHE")[0]
@@ -700,14 +700,14 @@ def test_random_sessions_see_what_they_see_without_it(cluster):
             assert int(found[0]) > COUNT / 4
 
 
-def test_writers_and_readers_at_once(cluster):
-    """What was committed before a read began is in its answer."""
+def test_concurrent_readers_get_no_stale_rows(cluster):
+    """A read sees every write that was committed before it began."""
     with Gate(cluster, **CACHED) as gate:
         with client_of(gate) as client:
             client.query("CREATE TABLE IF NOT EXISTS ticks (n int); TRUNCATE ticks; INSERT INTO ticks VALUES (0)")
             cluster.wait_for_replay()
             warm(client, "SELECT n FROM ticks")
-        committed, is_over, wrong = [0], threading.Event(), []
+        committed, done, wrong = [0], threading.Event(), []
 
         def write():
             with client_of(gate) as writer:
@@ -716,11 +716,11 @@ def test_writers_and_readers_at_once(cluster):
                     assert not answer.error
                     committed[0] += 1
                     time.sleep(0.02)
-            is_over.set()
+            done.set()
 
         def read():
             with client_of(gate) as reader:
-                while not is_over.is_set():
+                while not done.is_set():
                     least = committed[0]
                     got = int(reader.query("SELECT n FROM ticks").one)
                     if got < least:

@@ -2,7 +2,7 @@
 
 import wire
 from gate import Gate
-from test_cache import BINARY, counted, hits, memcached, misses
+from test_cache import BINARY, count_hits, hits, memcached, misses
 from test_causal import paused
 from wire import FLUSH, SYNC, bind, close_portal, describe_portal, describe_statement, execute, parse, query
 
@@ -82,7 +82,7 @@ def play(client: wire.Wire, steps: list[bytes]) -> list[wire.Message]:
 
 
 def is_hit(gate: Gate, client: wire.Wire, steps: list[bytes]) -> bool:
-    return counted(gate, lambda: play(client, steps)) == 1
+    return count_hits(gate, lambda: play(client, steps)) == 1
 
 
 def warm(gate: Gate, client: wire.Wire, steps: list[bytes]) -> None:
@@ -114,21 +114,21 @@ def test_the_reads_of_drivers_are_hits(cluster):
     check_reads(cluster, READS, [], [])
 
 
-def test_they_are_hits_in_a_transaction(cluster):
+def test_the_reads_of_drivers_are_hits_in_a_transaction(cluster):
     check_reads(cluster, READS[::-1], [query("BEGIN")], [query("COMMIT")])
 
 
 def test_a_portal_is_open_after_a_hit(cluster):
     suspended = parse(ITEMS) + bind() + execute(rows=1) + SYNC
-    sequels = [[RUN, RUN], [describe_portal() + SYNC], [parse(COUNTER) + describe_portal() + RUN],
-               [close_portal("") + RUN], [query("SHOW work_mem"), RUN],
-               [query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")],
-               [bind("3", portal="p") + execute("p") + SYNC, execute("p") + SYNC, bind("3", portal="p") + SYNC]]
+    follow_ups = [[RUN, RUN], [describe_portal() + SYNC], [parse(COUNTER) + describe_portal() + RUN],
+                  [close_portal("") + RUN], [query("SHOW work_mem"), RUN],
+                  [query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")],
+                  [bind("3", portal="p") + execute("p") + SYNC, execute("p") + SYNC, bind("3", portal="p") + SYNC]]
     for settings in (POOLED, ON_PRIMARY):
         with Gate(cluster, **settings) as gate, gate.wire() as client, direct(cluster) as server:
             for read in (READS[0], READS[4]):
-                for sequel in sequels:
-                    steps = [query("BEGIN"), suspended, *read, *sequel, query("ROLLBACK")]
+                for follow_up in follow_ups:
+                    steps = [query("BEGIN"), suspended, *read, *follow_up, query("ROLLBACK")]
                     warm(gate, client, read)
                     before = hits(gate)
                     assert play(client, steps) == play(server, steps), steps
@@ -136,7 +136,7 @@ def test_a_portal_is_open_after_a_hit(cluster):
             assert "partial" in misses(gate)
 
 
-def test_a_write_after_a_description_invalidates_only_its_table(cluster):
+def test_a_write_after_describe_invalidates_only_its_table(cluster):
     read = describe_first(COUNTER)
     write = describe_first("UPDATE counter SET n = n + $1", "1")
     with memcached() as (shared, _), Gate(cluster, **ON_PRIMARY, **shared) as one, \
@@ -182,7 +182,7 @@ def test_a_transaction_caches_no_result_of_a_revoked_privilege(cluster):
         assert ann.ask(parse(ITEMS) + bind() + RUN).error["C"] == "42501"
 
 
-def test_nor_does_one_that_began_on_a_lagging_standby(cluster):
+def test_a_transaction_on_a_lagging_standby_caches_no_result_of_a_revoked_privilege(cluster):
     cluster.primary.run("GRANT readers TO ann")
     cluster.wait_for_replay()
     with Gate(cluster, **{**CACHED, "causal_reads_timeout": "100ms"}) as gate, gate.wire() as owner, \
@@ -199,19 +199,19 @@ def test_the_second_read_is_a_hit(cluster):
     for settings in (CACHED, POOLED, ON_PRIMARY):
         for steps in ([query(ITEMS)], [query("/*FORCE QUERY CACHE*/ SELECT now()")], READS[0]):
             with Gate(cluster, **settings) as gate, gate.wire() as client:
-                assert counted(gate, lambda: play(client, steps * 2)) == 1, (settings, steps, misses(gate))
+                assert count_hits(gate, lambda: play(client, steps * 2)) == 1, (settings, steps, misses(gate))
 
 
 def test_the_second_read_is_a_hit_in_another_session(cluster):
     with Gate(cluster, **CACHED, num_init_children=1) as gate:
-        assert counted(gate, lambda: [gate.one(COUNTER) for _ in range(2)]) == 1, misses(gate)
+        assert count_hits(gate, lambda: [gate.one(COUNTER) for _ in range(2)]) == 1, misses(gate)
 
 
-def test_only_whole_words_name_a_moment(cluster):
+def test_the_literal_now_prevents_caching_only_as_a_whole_word(cluster):
     with Gate(cluster, **ON_PRIMARY) as gate, gate.wire() as client:
         warm(gate, client, [query("SELECT id FROM item WHERE name <> 'unknown'")])
         warm(gate, client, [wire.ask("SELECT id FROM item WHERE name <> $1", "snow")])
-        # The length of the parameter is the code of a letter.
+        # The length field before the parameter ends with the ASCII code of a letter.
         for request in (query(r"SELECT E'\tnow'::timestamp"), wire.ask("SELECT $1::timestamp", "now".ljust(ord("a")))):
             assert len({client.ask(request).one for _ in range(4)}) == 4
 

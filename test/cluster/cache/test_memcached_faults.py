@@ -1,4 +1,4 @@
-"""Several pgtorii with one memcached, when it drops their connections or is not there, and when one of them dies."""
+"""Instances share a memcached that closes their connections or is down, or one of the instances is killed."""
 
 import signal
 import socket
@@ -16,19 +16,19 @@ UPDATE = "UPDATE t SET v = v + 1"
 
 
 def idle_kicks(memcached: Memcached) -> int:
-    """How many idle connections it has closed."""
-    with socket.create_connection(("127.0.0.1", memcached.port), timeout=harness.WAIT_LIMIT) as asker:
-        asker.sendall(b"stats\r\nquit\r\n")
-        with asker.makefile() as lines:
+    """Returns the number of idle connections that memcached has closed."""
+    with socket.create_connection(("127.0.0.1", memcached.port), timeout=harness.WAIT_LIMIT) as connection:
+        connection.sendall(b"stats\r\nquit\r\n")
+        with connection.makefile() as lines:
             return next(int(line.split()[2]) for line in lines if line.startswith("STAT idle_kicks "))
 
 
-def test_the_first_write_after_a_restart_of_memcached_is_heard(cluster):
-    def story(stage: Stage, *writing):
+def test_the_first_write_after_a_restart_of_memcached_invalidates_results(cluster):
+    def run_case(stage: Stage, *writing):
         stage.define(COUNTER)
         memcached = stage.enter_context(Memcached())
-        quiet = stage.share_results(memcached)
-        reader, writer = stage.client(), stage.client(quiet)
+        idle_gate = stage.share_results(memcached)
+        reader, writer = stage.client(), stage.client(idle_gate)
         run(writer, UPDATE, UPDATE)
         stage.caches(reader, READ)
         memcached.stop()
@@ -37,70 +37,71 @@ def test_the_first_write_after_a_restart_of_memcached_is_heard(cluster):
         run(writer, *writing)
         expect(reader, READ, "4")
 
-    play(cluster, story, CACHED, variants={"a statement": (UPDATE,), "a transaction": ("BEGIN", (UPDATE,), "COMMIT")})
+    play(cluster, run_case, CACHED,
+         variants={"a statement": (UPDATE,), "a transaction": ("BEGIN", (UPDATE,), "COMMIT")})
 
 
-def test_the_first_write_after_an_idle_timeout_is_heard(cluster):
-    def story(stage: Stage):
+def test_the_first_write_after_an_idle_timeout_invalidates_results(cluster):
+    def run_case(stage: Stage):
         stage.define(COUNTER)
         memcached = stage.enter_context(Memcached("-o", "idle_timeout=1"))
-        quiet = stage.share_results(memcached)
-        reader, writer = stage.client(), stage.client(quiet)
+        idle_gate = stage.share_results(memcached)
+        reader, writer = stage.client(), stage.client(idle_gate)
         run(writer, UPDATE, UPDATE)
-        enough = time.monotonic() + 4  # a pgtorii that keeps its connection busy is never thrown out
+        deadline = time.monotonic() + 4  # memcached never closes a connection that pgtorii keeps busy
 
-        def is_thrown_out() -> bool:
+        def is_disconnected() -> bool:
             run(reader, READ)
-            return idle_kicks(memcached) > 0 or time.monotonic() > enough
+            return idle_kicks(memcached) > 0 or time.monotonic() > deadline
 
-        harness.wait_until(is_thrown_out, "memcached has closed a connection")
+        harness.wait_until(is_disconnected, "memcached has closed a connection")
         stage.caches(reader, READ)
         run(writer, UPDATE)
         expect(reader, READ, "4")
 
-    play(cluster, story, CACHED_SESSIONS)
+    play(cluster, run_case, CACHED_SESSIONS)
 
 
-def test_the_writes_of_a_killed_pgtorii_end_and_those_of_a_living_one_do_not(cluster):
-    def story(stage: Stage):
+def test_open_writes_expire_for_a_killed_instance_but_not_for_a_running_one(cluster):
+    def run_case(stage: Stage):
         slow = "SELECT v FROM slow"
         stage.define(COUNTER + "CREATE TABLE slow AS SELECT 1 AS v")
         living = stage.share_results(stage.enter_context(Memcached()))
         killed = stage.start_gate()
-        reader, patient, lost = stage.client(), stage.client(living), stage.client(killed)
-        for _ in range(3):  # until it is known which tables they write
-            run(patient, "UPDATE slow SET v = v")
-            run(lost, "UPDATE t SET v = v")
-            stages.wait_for_catalog(patient)
-            stages.wait_for_catalog(lost)
+        reader, survivor, victim = stage.client(), stage.client(living), stage.client(killed)
+        for _ in range(3):  # until pgtorii has looked up the tables that the statements write
+            run(survivor, "UPDATE slow SET v = v")
+            run(victim, "UPDATE t SET v = v")
+            stages.wait_for_catalog(survivor)
+            stages.wait_for_catalog(victim)
         stage.caches(reader, READ)
-        run(patient, "BEGIN", "UPDATE slow SET v = 2")
-        run(lost, "BEGIN", UPDATE)
+        run(survivor, "BEGIN", "UPDATE slow SET v = 2")
+        run(victim, "BEGIN", UPDATE)
         killed.stop(signal.SIGKILL, code=-signal.SIGKILL)
         harness.wait_until(lambda: stage.is_hit(reader, READ), "there are hits again", seconds=3 * stages.SOON)
         reads(reader, READ, "1")
         reads(reader, slow, "1")
-        run(patient, "COMMIT")
+        run(survivor, "COMMIT")
         expect(reader, slow, "2", "after a long transaction")
-        stages.follow_writes(stage, reader, patient, READ, [UPDATE])
+        stages.follow_writes(stage, reader, survivor, READ, [UPDATE])
 
-    play(cluster, story, CACHED_SESSIONS)
+    play(cluster, run_case, CACHED_SESSIONS)
 
 
-def test_the_log_tells_of_a_memcached_that_is_absent_at_the_start(cluster):
+def test_a_memcached_that_is_down_at_startup_is_logged(cluster):
     memcached = Memcached()
 
-    def story(stage: Stage):
+    def run_case(stage: Stage):
         stage.define(COUNTER)
         gate = stage.gate
-        harness.wait_until(lambda: "could not connect to memcached" in gate.log.since(), "the log tells",
+        harness.wait_until(lambda: "could not connect to memcached" in gate.log.since(), "the failure is logged",
                            seconds=stages.SOON)
         client = stage.client()
         reads(client, READ, "1")
         with memcached:
             stage.caches(client, READ)
 
-    play(cluster, story, CACHED_SESSIONS, **memcached.settings)
+    play(cluster, run_case, CACHED_SESSIONS, **memcached.settings)
 
 
 def test_check_warns_of_an_absent_memcached(cluster):

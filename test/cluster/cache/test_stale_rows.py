@@ -1,4 +1,4 @@
-"""The cache gives no old rows, however a table is written or read, and however the catalog has changed."""
+"""The cache returns no stale rows, however a table is written or read, and however the catalog has changed."""
 
 import harness
 import stage as stages
@@ -13,15 +13,15 @@ prepare = stages.prepare
 
 UPDATE = "UPDATE t SET v = v + 1"
 ENTRY = "CREATE TABLE entry (n int);"
-ENTER = "INSERT INTO entry VALUES (1)"
+INSERT = "INSERT INTO entry VALUES (1)"
 
 
-# Writes under a search path that no SET has shown --------------------------------------------------------------------
+# Writes under a search_path that no separate SET has changed ---------------------------------------------------------
 
 def write_under_a_path(stage: Stage, definitions: str, before: tuple, *writing) -> None:
     stage.define("CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v;" + definitions)
     reader = stage.client()
-    for _ in range(2):  # of the second writer's statements, pgtorii knows the names from the beginning
+    for _ in range(2):  # for the second writer, pgtorii has already looked up the names
         follow_writes(stage, reader, stage.client(), "SELECT v FROM b.t", list(writing), before=before)
 
 
@@ -36,16 +36,16 @@ UNDER_A_PATH = {
 }
 
 
-def test_a_write_under_another_path_ends_results(cluster):
+def test_a_write_under_another_search_path_invalidates_results(cluster):
     play(cluster, write_under_a_path, CACHED, UNDER_A_PATH)
 
 
-def test_it_does_so_when_the_usual_path_has_a_table_of_that_name(cluster):
+def test_a_write_under_another_search_path_is_not_mistaken_for_the_default_table(cluster):
     play(cluster, write_under_a_path, CACHED,
          variants={name: (COUNTER + definitions, *rest) for name, (definitions, *rest) in UNDER_A_PATH.items()})
 
 
-def test_other_ways_to_write_under_another_path(cluster):
+def test_a_write_after_an_indirect_change_of_search_path_invalidates_results(cluster):
     def unsynced(sql: str, *values: str) -> bytes:
         return wire.parse(sql) + wire.bind(*values) + wire.execute()
 
@@ -69,7 +69,7 @@ def test_other_ways_to_write_under_another_path(cluster):
     })
 
 
-def test_a_write_under_the_path_of_another_role(cluster):
+def test_a_write_to_the_user_schema_of_another_role_invalidates_results(cluster):
     def by_role(stage: Stage):
         stage.define(COUNTER + "CREATE SCHEMA seller; CREATE TABLE seller.t AS SELECT 1 AS v")
         for _ in range(2):
@@ -79,7 +79,7 @@ def test_a_write_under_the_path_of_another_role(cluster):
     play(cluster, by_role, CACHED)
 
 
-# Functions that a text does not show ---------------------------------------------------------------------------------
+# Function calls that are not visible in the statement ----------------------------------------------------------------
 
 def writing_function(head: str) -> str:
     return f"CREATE FUNCTION {head} RETURNS int LANGUAGE sql AS '{UPDATE}; SELECT 1';"
@@ -114,7 +114,7 @@ def test_a_read_depends_on_what_its_hidden_functions_read(cluster):
     })
 
 
-def test_an_immutable_function_reads_a_table(cluster):
+def test_an_immutable_function_that_reads_a_table_returns_no_stale_rows(cluster):
     def immutable(signature: str, body: str) -> str:
         return f"CREATE FUNCTION {signature} RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT {body}';"
 
@@ -133,7 +133,7 @@ def test_an_immutable_function_reads_a_table(cluster):
     })
 
 
-def test_a_function_named_like_a_built_in_one_writes(cluster):
+def test_a_writing_function_named_like_a_built_in_one_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, {
         "in a SELECT": (LOG, "SELECT log('x'::text)"),
     }, variants={
@@ -143,7 +143,7 @@ def test_a_function_named_like_a_built_in_one_writes(cluster):
     })
 
 
-def test_a_view_writes(cluster):
+def test_a_view_that_writes_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, {
         "in a SELECT": (VIEW, "SELECT * FROM w"),
         "in a write of another table": (VIEW + ENTRY, "INSERT INTO entry SELECT * FROM w"),
@@ -155,8 +155,8 @@ def test_a_view_writes(cluster):
     })
 
 
-def test_the_cast_of_a_temporary_column_writes(cluster):
-    def story(stage, source, target, request):
+def test_a_writing_cast_of_a_temporary_column_invalidates_results(cluster):
+    def run_case(stage, source, target, request):
         stage.define(COUNTER + f"""CREATE TYPE mood AS ENUM ('1'); CREATE TYPE grade AS ENUM ('1');
             CREATE FUNCTION counted({source}) RETURNS {target} LANGUAGE sql AS $${UPDATE} RETURNING '1'::{target}$$;
             CREATE CAST ({source} AS {target}) WITH FUNCTION counted AS ASSIGNMENT""")
@@ -164,11 +164,11 @@ def test_the_cast_of_a_temporary_column_writes(cluster):
         run(writer, "CREATE TEMP TABLE staged (m mood)", "INSERT INTO staged VALUES ('1')")
         follow_writes(stage, stage.client(), writer, READ, [request])
 
-    play(cluster, story, CACHED, {"to its type": ("int", "mood", "INSERT INTO staged VALUES (1)"),
-                                  "from its type": ("mood", "grade", "SELECT m::grade FROM staged")})
+    play(cluster, run_case, CACHED, {"to its type": ("int", "mood", "INSERT INTO staged VALUES (1)"),
+                                     "from its type": ("mood", "grade", "SELECT m::grade FROM staged")})
 
 
-def test_other_hidden_functions_write(cluster):
+def test_implicitly_called_functions_that_write_invalidate_results(cluster):
     domain = BUMP + "CREATE DOMAIN counted AS int CHECK (bump(VALUE) = 1);"
     play(cluster, write_is_seen, CACHED, variants={
         "a computed column": (ONE + writing_function("bumped(one)"), "SELECT one.bumped FROM one"),
@@ -176,21 +176,21 @@ def test_other_hidden_functions_write(cluster):
         "a cast": (ONE + writing_function("number(one)") + "CREATE CAST (one AS int) WITH FUNCTION number",
                    "SELECT one::int FROM one"),
         "a domain's check": (domain, "SELECT 1::counted"),
-        "a column's domain": (domain + "CREATE TABLE entry (n counted)", ENTER),
+        "a column's domain": (domain + "CREATE TABLE entry (n counted)", INSERT),
         "a column's domain in a read": (domain + "CREATE TABLE entry (n counted[])", "SELECT n = '{1}' FROM entry"),
-        "a column's default": (BUMP + "CREATE TABLE entry (n int, m int DEFAULT bump(1))", ENTER),
+        "a column's default": (BUMP + "CREATE TABLE entry (n int, m int DEFAULT bump(1))", INSERT),
         "a row security policy": (BUMP + ONE + "ALTER TABLE one ENABLE ROW LEVEL SECURITY;"
                                   "CREATE POLICY counted ON one USING (bump(n) = 1)", "SELECT * FROM one"),
-        "a rule": (ENTRY + f"CREATE RULE counted AS ON INSERT TO entry DO ALSO {UPDATE}", ENTER),
+        "a rule": (ENTRY + f"CREATE RULE counted AS ON INSERT TO entry DO ALSO {UPDATE}", INSERT),
         "a deferred trigger": (BUMP + ENTRY + FIRE + "CREATE CONSTRAINT TRIGGER fire AFTER INSERT ON entry INITIALLY "
-                               "DEFERRED FOR EACH ROW EXECUTE FUNCTION fire()", "BEGIN", ENTER, "COMMIT"),
+                               "DEFERRED FOR EACH ROW EXECUTE FUNCTION fire()", "BEGIN", INSERT, "COMMIT"),
         "below a stable function": (BUMP + "CREATE FUNCTION calm() RETURNS int LANGUAGE plpgsql STABLE AS "
                                     "'BEGIN RETURN bump(1); END'", "SELECT calm()"),
     })
 
 
 def test_causal_reads_wait_for_hidden_writes(cluster):
-    def story(stage: Stage, definitions: str, write: str):
+    def run_case(stage: Stage, definitions: str, write: str):
         stage.define(COUNTER + definitions)
         client = stage.client(options="-c synchronous_commit=local")
         run(client, write, READ)
@@ -202,9 +202,9 @@ def test_causal_reads_wait_for_hidden_writes(cluster):
                 run(client, write)
                 expect(client, READ, stage.truth(READ))
 
-    modes = {f"{mode}, causal_reads = {scope}": own | {"causal_reads": scope}
-             for (mode, own), scope in zip(UNCACHED.items(), ("session", "global"), strict=True)}
-    play(cluster, story, modes, {
+    modes = {f"{mode}, causal_reads = {scope}": settings | {"causal_reads": scope}
+             for (mode, settings), scope in zip(UNCACHED.items(), ("session", "global"), strict=True)}
+    play(cluster, run_case, modes, {
         "named like a built-in function": (LOG, "SELECT log('x'::text)"),
     }, variants={
         "a view": (VIEW, "SELECT * FROM w"),
@@ -212,15 +212,15 @@ def test_causal_reads_wait_for_hidden_writes(cluster):
     }, causal_reads_timeout=0)
 
 
-def test_views_of_what_changes_by_itself_are_not_cached(cluster):
-    def story(stage: Stage, definitions: str):
+def test_views_of_the_time_or_of_system_catalogs_are_not_cached(cluster):
+    def run_case(stage: Stage, definitions: str):
         stage.define(COUNTER + definitions)
         client = stage.client()
         stage.caches(client, READ)
         hits = sum(stage.is_hit(client, "SELECT * FROM w") for _ in range(2 * READS))
         assert hits == 0, f"{hits} hits"
 
-    play(cluster, story, CACHED, {
+    play(cluster, run_case, CACHED, {
         "the time from a text": ("CREATE VIEW w AS SELECT ('now'::text)::timestamp",),
         "a system catalog": ("CREATE VIEW w AS SELECT count(*) FROM pg_class",),
     }, variants={
@@ -235,11 +235,11 @@ def test_views_of_what_changes_by_itself_are_not_cached(cluster):
 
 PARTED = "CREATE TABLE p (id int, v int) PARTITION BY LIST (id); CREATE TABLE p0 PARTITION OF p DEFAULT;"
 TRIGGER = "CREATE TRIGGER fire AFTER INSERT ON entry FOR EACH ROW EXECUTE FUNCTION fire()"
-# What there is, the DDL, a read, and a write that changes its result once the DDL is done.
+# Each entry has the initial schema, the DDL, a read, and a write that changes the read's result after the DDL.
 CHANGES = {
     "a partition": (PARTED, "DELETE FROM p; CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)",
                     "SELECT count(*) FROM p1", "INSERT INTO p VALUES (1, 1)"),
-    "a trigger": (COUNTER + BUMP + ENTRY + FIRE, TRIGGER, READ, ENTER),
+    "a trigger": (COUNTER + BUMP + ENTRY + FIRE, TRIGGER, READ, INSERT),
     "a table whose name was asked for": ("", COUNTER, READ, UPDATE),
 }
 RARER_CHANGES = {
@@ -260,7 +260,7 @@ USUAL_CHANGES = {name: CHANGES[name] for name in ("a partition", "a trigger")}
 
 def catalog_changes(stage: Stage, definitions: str, ddl: str, read: str, write: str, by: str, more: str,
                     *changing) -> None:
-    """The function change() runs the DDL. Before that, pgtorii has learnt all about the read and the write."""
+    """The function change() runs the DDL, after pgtorii has looked up the objects of the read and the write."""
     stage.define(f"{definitions} CREATE FUNCTION change() RETURNS int LANGUAGE plpgsql AS $ddl$ BEGIN "
                  f"EXECUTE $text$ {ddl} $text$; RETURN 1; END $ddl$; {more}")
     gate = stage.share_results(stage.enter_context(Memcached())) if by == "another pgtorii" else None
@@ -276,39 +276,39 @@ def catalog_changes(stage: Stage, definitions: str, ddl: str, read: str, write: 
             run(writing, write)
             return outcome(reading, read) == stage.truth(read)
 
-        harness.wait_until(follows, "a write ends the result", seconds=SOON)
+        harness.wait_until(follows, "a write invalidates the result", seconds=SOON)
     follow_writes(stage, reading, writing, read, [write])
 
 
-def by_way(changes: dict, *way) -> dict:
-    return {name: (*change, *way) for name, change in changes.items()}
+def with_args(changes: dict, *args) -> dict:
+    return {name: (*change, *args) for name, change in changes.items()}
 
 
 def test_ddl_in_a_function_is_noticed(cluster):
-    way = ("the same pgtorii", "", "SELECT change()")
-    play(cluster, catalog_changes, CACHED, by_way(CHANGES, *way), variants=by_way(RARER_CHANGES, *way))
+    args = ("the same pgtorii", "", "SELECT change()")
+    play(cluster, catalog_changes, CACHED, with_args(CHANGES, *args), variants=with_args(RARER_CHANGES, *args))
 
 
-def test_ddl_by_other_ways_is_noticed(cluster):
-    door = ("CREATE TABLE door (n int); CREATE FUNCTION knock() RETURNS trigger LANGUAGE plpgsql AS "
-            "'BEGIN PERFORM change(); RETURN NEW; END';")
-    knock = "INSERT INTO door VALUES (1)"
-    ways = {
+def test_ddl_in_procedures_views_and_triggers_is_noticed(cluster):
+    schema = ("CREATE TABLE door (n int); CREATE FUNCTION knock() RETURNS trigger LANGUAGE plpgsql AS "
+              "'BEGIN PERFORM change(); RETURN NEW; END';")
+    insert = "INSERT INTO door VALUES (1)"
+    cases = {
         "the extended protocol": ("", ("SELECT change()",)),
         "a procedure": ("CREATE PROCEDURE migrate() LANGUAGE sql AS 'SELECT change()'", "CALL migrate()"),
         "a view": ("CREATE VIEW changed AS SELECT change()", "SELECT * FROM changed"),
-        "a column's default": ("CREATE TABLE door (n int, m int DEFAULT change())", knock),
-        "a trigger": (door + "CREATE TRIGGER knock AFTER INSERT ON door EXECUTE FUNCTION knock()", knock),
-        "a deferred trigger": (door + "CREATE CONSTRAINT TRIGGER knock AFTER INSERT ON door INITIALLY DEFERRED "
-                               "FOR EACH ROW EXECUTE FUNCTION knock()", "BEGIN", knock, "COMMIT"),
+        "a column's default": ("CREATE TABLE door (n int, m int DEFAULT change())", insert),
+        "a trigger": (schema + "CREATE TRIGGER knock AFTER INSERT ON door EXECUTE FUNCTION knock()", insert),
+        "a deferred trigger": (schema + "CREATE CONSTRAINT TRIGGER knock AFTER INSERT ON door INITIALLY DEFERRED "
+                               "FOR EACH ROW EXECUTE FUNCTION knock()", "BEGIN", insert, "COMMIT"),
         "a text that is not parsed": ("", f"SELECT change(), {TOO_HIGH}"),
     }
     play(cluster, catalog_changes, CACHED,
-         variants={name: (*CHANGES["a trigger"], "the same pgtorii", *way) for name, way in ways.items()})
+         variants={name: (*CHANGES["a trigger"], "the same pgtorii", *args) for name, args in cases.items()})
 
 
 def test_ddl_through_another_pgtorii_is_noticed(cluster):
-    play(cluster, catalog_changes, CACHED, by_way(USUAL_CHANGES, "another pgtorii", ""), variants={
+    play(cluster, catalog_changes, CACHED, with_args(USUAL_CHANGES, "another pgtorii", ""), variants={
         "a view of another table": (*RARER_CHANGES["a view of another table"], "another pgtorii", ""),
         "a trigger, in a function": (*CHANGES["a trigger"], "another pgtorii", "", "SELECT change()"),
     })
@@ -319,28 +319,28 @@ def test_ddl_on_a_direct_connection_is_noticed_soon(cluster):
          variants={"a partition": (*CHANGES["a partition"], "a server", "")})
 
 
-def test_results_end_soon_after_ddl_on_a_direct_connection(cluster):
-    def story(stage: Stage, ddl: str, wanted: str):
+def test_results_are_invalidated_soon_after_ddl_on_a_direct_connection(cluster):
+    def run_case(stage: Stage, ddl: str, wanted: str):
         stage.define(COUNTER + "CREATE VIEW w AS SELECT v FROM t; ALTER VIEW w OWNER TO app")
         client = stage.client(user="app")
         stage.caches(client, "SELECT v FROM w")
         stage.define(ddl)
         harness.wait_until(lambda: outcome(client, "SELECT v FROM w") == wanted, "the result is new", seconds=SOON)
 
-    play(cluster, story, DIRECT | CACHED, variants={
+    play(cluster, run_case, DIRECT | CACHED, variants={
         "another view": ("CREATE OR REPLACE VIEW w AS SELECT v + 1 AS v FROM t", "2"),
         "a right is taken": ("REVOKE ALL ON t FROM PUBLIC", "42501"),
         "row security": ("ALTER TABLE t ENABLE ROW LEVEL SECURITY", ""),
     })
 
 
-# Roles are those of all databases ------------------------------------------------------------------------------------
+# Role changes affect all databases -----------------------------------------------------------------------------------
 
 REVOKE = "REVOKE readers FROM app"
 REVOKING = f"CREATE FUNCTION dismiss() RETURNS void LANGUAGE plpgsql AS 'BEGIN {REVOKE}; END';"
 
 
-def test_a_right_is_taken_in_another_database(cluster):
+def test_a_revoke_in_another_database_invalidates_results(cluster):
     play(cluster, right_is_taken, DIRECT | CACHED, variants={
         "by a function": (REVOKING, "SELECT dismiss()"),
         "by a procedure": (f"CREATE PROCEDURE dismiss() LANGUAGE sql AS '{REVOKE}'", "CALL dismiss()"),
@@ -349,15 +349,15 @@ def test_a_right_is_taken_in_another_database(cluster):
     })
 
 
-def test_a_right_is_taken_elsewhere(cluster):
-    def story(stage: Stage, by: str):
+def test_a_revoke_that_bypasses_this_instance_invalidates_results(cluster):
+    def run_case(stage: Stage, by: str):
         right_is_taken(stage, REVOKING, "SELECT dismiss()", by=by)
 
-    play(cluster, story, CACHED, variants={by: (by,) for by in ("another pgtorii", "a server")})
+    play(cluster, run_case, CACHED, variants={by: (by,) for by in ("another pgtorii", "a server")})
 
 
 def test_a_portal_writes_the_table_that_it_was_bound_to(cluster):
-    def story(stage: Stage):
+    def run_case(stage: Stage):
         stage.define(stages.TENANTS)
         reader, writer = stage.client(), stage.client()
         for value in ("a", "b"):
@@ -365,12 +365,13 @@ def test_a_portal_writes_the_table_that_it_was_bound_to(cluster):
             run(writer, "BEGIN", wire.parse(f"UPDATE t SET v = '{value}'") + wire.bind(portal="p") + wire.SYNC,
                 "SET LOCAL search_path = s1", wire.execute("p") + wire.SYNC, "COMMIT")
             stages.reads(reader, READ, value)
-    play(cluster, story, DIRECT | CACHED)
+    play(cluster, run_case, DIRECT | CACHED)
 
 
 def test_checks_of_the_catalog_need_no_set_config(cluster):
-    """Who uses row security often revokes it. Then results must neither be stale nor end at every write."""
-    def story(stage: Stage):
+    """Sites with row security often revoke set_config(). Results must then be neither stale nor invalidated by every
+    write."""
+    def run_case(stage: Stage):
         stage.define(COUNTER + "CREATE TABLE other (v int)")
         stage.define("REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC")
         stage.callback(stage.define, "GRANT EXECUTE ON FUNCTION set_config TO PUBLIC")
@@ -380,14 +381,14 @@ def test_checks_of_the_catalog_need_no_set_config(cluster):
         run(client, "INSERT INTO other VALUES (1)")
         assert stage.is_hit(client, READ)
         expect(client, READ, "2")
-    play(cluster, story, stages.CACHED_SESSIONS, load_balance_mode="off", **stages.NO_CATALOG_CHECKS)
+    play(cluster, run_case, stages.CACHED_SESSIONS, load_balance_mode="off", **stages.NO_CATALOG_CHECKS)
 
 
-def test_a_result_in_memcached_is_not_of_a_catalog_that_its_reader_never_saw(cluster):
-    def story(stage: Stage):
+def test_a_new_instance_ignores_results_in_memcached_from_before_ddl(cluster):
+    def run_case(stage: Stage):
         stage.define(COUNTER + "CREATE VIEW w AS SELECT v FROM t")
         other = stage.share_results(stage.enter_context(Memcached()))
         stage.caches(stage.client(), "TABLE w")
         stage.define("CREATE OR REPLACE VIEW w AS SELECT v + 1 AS v FROM t")
         stages.reads(stage.client(other), "TABLE w", "2", "the first client of another pgtorii")
-    play(cluster, story, stages.CACHED_SESSIONS)
+    play(cluster, run_case, stages.CACHED_SESSIONS)

@@ -49,7 +49,7 @@ def wait_for_receivers(server: harness.Server, names: str, condition: str = "syn
     harness.wait_until(lambda: server.one(query) == names, f"{names} stream from {server.name}")
 
 
-def test_layouts_in_which_one_failure_stops_commits(cluster):
+def test_check_warns_if_one_failure_would_block_commits(cluster):
     primary, first, second = servers = cluster.servers
     with setting(servers, "synchronous_standby_names", "standby1"):
         wait_for_receivers(primary, "standby1")
@@ -68,13 +68,13 @@ def test_layouts_in_which_one_failure_stops_commits(cluster):
         point(second, primary.port)
 
 
-def test_a_setting_that_only_the_primary_has(cluster):
+def test_check_warns_if_only_the_primary_has_synchronous_standby_names(cluster):
     with setting([cluster.primary], "synchronous_standby_names", ANY):
         wait_for_receivers(cluster.primary, "standby1 standby2")
         expect(cluster.servers, *(f"^node {node} .*will be asynchronous.*synchronous_mode" for node in (1, 2)))
 
 
-def test_synchronous_standbys_that_are_no_backends(cluster):
+def test_check_warns_of_synchronous_standbys_that_are_not_backends(cluster):
     servers = cluster.servers
     with setting(servers, "synchronous_standby_names", ANY):
         wait_for_receivers(cluster.primary, "standby1 standby2")
@@ -95,7 +95,7 @@ def test_synchronous_standbys_that_are_no_backends(cluster):
         harness.kill_tree(archiver)
 
 
-def test_requirements_of_synchronous_mode(cluster):
+def test_check_reports_unmet_requirements_of_synchronous_mode(cluster):
     servers = cluster.servers
     mode = {"synchronous_mode": "on"}
     expect(servers, "error: .*cluster_manager = builtin", cluster_manager="none", auto_promote="off", **mode)
@@ -111,14 +111,14 @@ def test_requirements_of_synchronous_mode(cluster):
     expect(servers[:2], "warning: .*strict, commits will wait", synchronous_mode="strict")
 
 
-def test_a_sealed_standby(cluster):
+def test_check_reports_a_standby_whose_replication_a_failover_has_disabled(cluster):
     standby = cluster.servers[2]
     with setting([standby], "primary_conninfo", "pgtorii_sealed=1 " + standby.one("SHOW primary_conninfo")):
         expect(cluster.servers, "^node 2 .*standby is sealed")
     wait_for_sender(standby, cluster.primary.port)
 
 
-def test_slots_that_are_left_behind_invalid_or_awaited():
+def test_check_reports_inactive_invalid_and_stalling_slots():
     with harness.Cluster(1) as cluster:
         primary, standby = servers = cluster.servers
         for server in servers:
@@ -152,7 +152,7 @@ def test_slots_that_are_left_behind_invalid_or_awaited():
         expect(servers, '^node 0 .*slot "old" is invalid.*pg_drop_replication_slot')
 
 
-def test_a_standby_that_pgpool_has_marked_down(cluster):
+def test_check_reports_a_standby_that_is_down_in_pgpool_status(cluster):
     directory = harness.make_directory()
     (directory / "pgpool_status").write_text("up\ndown\nup\n")
     expect(cluster.servers, "^node 1 .*marked down in pgpool_status.*pcp_attach_node 1", work_dir=directory)
@@ -185,7 +185,7 @@ def test_the_state_file_is_compared_with_the_servers():
         expect(servers, **stored)
 
 
-def test_a_watchdog_node_without_a_quorum(cluster):
+def test_check_reports_a_watchdog_node_without_a_quorum(cluster):
     settings = {"use_watchdog": "on", "wd_authkey": "secret", "waits": False}
     for node in range(3):
         settings |= {f"hostname{node}": "127.0.0.1", f"wd_port{node}": harness.hold_port(),

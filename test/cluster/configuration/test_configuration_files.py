@@ -1,4 +1,4 @@
-"""Configuration files as people have them: old versions, other editors; and what stops a start."""
+"""Configuration files of old versions or in other encodings, and errors that prevent a start or a reload."""
 
 import os
 import signal
@@ -30,20 +30,20 @@ wd_port = 9000
 
 
 def call(*arguments, **options) -> subprocess.CompletedProcess:
-    """Runs the program to its end."""
+    """Runs pgtorii and waits for it to exit."""
     return subprocess.run([str(Gate.program), *(str(each) for each in arguments)], stdin=subprocess.DEVNULL,
                           capture_output=True, text=True, timeout=harness.WAIT_LIMIT, **options)
 
 
 def directory_with(**files) -> Path:
-    """A directory with a pgpool.conf and others; their names have no dots here: pool_hba is pool_hba.conf."""
-    made = harness.make_directory()
+    """Creates a directory with these files. The keywords omit the extension: pool_hba stands for pool_hba.conf."""
+    directory = harness.make_directory()
     names = {"pgpool": "pgpool.conf", "pool_hba": "pool_hba.conf", "pcp": "pcp.conf", "key": "key"}
     for name, text in files.items():
-        path = made / names.get(name, name)
+        path = directory / names.get(name, name)
         path.write_bytes(text if isinstance(text, bytes) else text.encode())
         path.chmod(0o600)
-    return made
+    return directory
 
 
 def check(directory: Path, **options) -> subprocess.CompletedProcess:
@@ -51,44 +51,44 @@ def check(directory: Path, **options) -> subprocess.CompletedProcess:
                 directory / "pcp.conf", "-k", directory / "key", **options)
 
 
-def ignore_children():
+def ignore_sigchld():
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)
 
 
-def test_a_check_reads_all_files_of_a_start():
+def test_check_config_reads_all_files_that_startup_reads():
     right = {"pgpool": "port = 5433\nenable_pool_hba = on\n", "pool_hba": "local all all trust\n",
              "pool_passwd": f"bob:{HASH}\n", "pcp": "bob:" + "a" * 32 + "\n"}
     good = check(directory_with(**right))
     assert good.returncode == 0 and "0 errors, 1 warnings, 0 notices" in good.stdout, good  # no backend
-    for wrong, told in (({"pool_hba": "local all all trust\nlocal all all thrust\n"}, "pool_hba.conf:2: error: "),
-                        ({"pool_hba": "local all all trust".encode("utf-16")},
-                         "pool_hba.conf: error: the file is in UTF-16"),
-                        ({"pool_passwd": "bob\n"}, "pool_passwd:1: warning: "),
-                        ({"pool_passwd": "bob:AESabcd\n", "key": "\n"}, "key: error: "),
-                        ({"pcp": "\nbob:secret\n"}, "pcp.conf:2: warning: ")):
+    for wrong, message in (({"pool_hba": "local all all trust\nlocal all all thrust\n"}, "pool_hba.conf:2: error: "),
+                           ({"pool_hba": "local all all trust".encode("utf-16")},
+                            "pool_hba.conf: error: the file is in UTF-16"),
+                           ({"pool_passwd": "bob\n"}, "pool_passwd:1: warning: "),
+                           ({"pool_passwd": "bob:AESabcd\n", "key": "\n"}, "key: error: "),
+                           ({"pcp": "\nbob:secret\n"}, "pcp.conf:2: warning: ")):
         checked = check(directory_with(**{**right, **wrong}))
-        assert told in checked.stdout and checked.returncode == int("error" in told), checked
+        assert message in checked.stdout and checked.returncode == int("error" in message), checked
         assert "secret" not in checked.stdout, checked
 
 
-def test_a_check_tells_that_rules_do_not_count():
-    told = check(directory_with(pgpool="port = 5433\n", pool_hba="local all all thrust\n"))
-    assert told.returncode == 0 and "pool_hba.conf: notice: enable_pool_hba is off" in told.stdout, told
+def test_check_config_reports_that_pool_hba_is_disabled():
+    result = check(directory_with(pgpool="port = 5433\n", pool_hba="local all all thrust\n"))
+    assert result.returncode == 0 and "pool_hba.conf: notice: enable_pool_hba is off" in result.stdout, result
 
 
-def test_a_folder_that_may_not_be_entered_gives_the_usual_report():
+def test_check_config_reports_an_inaccessible_directory():
     directory = directory_with(pgpool="port = 5433\n")
     (directory / "closed").mkdir(mode=0o700)
     (directory / "closed" / "pgpool.conf").write_text("port = 5433\n")
     directory.chmod(0o755)
     (directory / "closed").chmod(0)
     unprivileged = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
-    told = call("--check-config", "-f", directory / "closed" / "pgpool.conf", cwd="/", **unprivileged)
+    result = call("--check-config", "-f", directory / "closed" / "pgpool.conf", cwd="/", **unprivileged)
     (directory / "closed").chmod(0o700)
-    assert told.returncode == 1 and "Permission denied" in told.stdout and "1 errors" in told.stdout, told
+    assert result.returncode == 1 and "Permission denied" in result.stdout and "1 errors" in result.stdout, result
 
 
-def test_an_old_file_works_and_is_written_anew():
+def test_an_old_file_is_accepted_and_can_be_upgraded():
     directory = directory_with(pgpool=OLD_FILE)
     old = check(directory)
     assert old.returncode == 0 and "backend_clustering_mode = streaming_replication" in old.stdout, old
@@ -100,18 +100,18 @@ def test_an_old_file_works_and_is_written_anew():
     assert new.returncode == 0 and "0 errors, 0 warnings" in new.stdout, new
 
 
-def test_what_can_not_be_written_anew_is_told():
+def test_upgrade_config_reports_files_that_it_cannot_convert():
     for text in ("replication_mode = on\n", "port = abc\n"):
-        told = call("upgrade-config", directory_with(pgpool=text) / "pgpool.conf")
-        assert told.returncode == 1 and told.stdout == "" and "pgpool.conf:1: error: " in told.stderr, told
-    # As "upgrade-config pgpool.conf > pgpool.conf" finds it.
-    told = call("upgrade-config", directory_with(pgpool="") / "pgpool.conf")
-    assert told.returncode == 1 and "must be different files" in told.stderr, told
+        result = call("upgrade-config", directory_with(pgpool=text) / "pgpool.conf")
+        assert result.returncode == 1 and result.stdout == "" and "pgpool.conf:1: error: " in result.stderr, result
+    # The shell empties the file like this for "upgrade-config pgpool.conf > pgpool.conf".
+    result = call("upgrade-config", directory_with(pgpool="") / "pgpool.conf")
+    assert result.returncode == 1 and "must be different files" in result.stderr, result
     for wrong in ([], ["/nonexistent/pgpool.conf"], ["a", "b"], ["--nothing"]):
-        told = call("upgrade-config", *wrong)
-        assert told.returncode == 1 and told.stdout == "" and told.stderr, told
-    told = call("upgrade-config", "--help")
-    assert told.returncode == 0 and "upgrade-config OLD" in told.stdout, told
+        result = call("upgrade-config", *wrong)
+        assert result.returncode == 1 and result.stdout == "" and result.stderr, result
+    result = call("upgrade-config", "--help")
+    assert result.returncode == 0 and "upgrade-config OLD" in result.stdout, result
 
 
 def encrypted_key(directory: Path) -> None:
@@ -122,37 +122,37 @@ def encrypted_key(directory: Path) -> None:
     (directory / "server.key").chmod(0o600)
 
 
-def test_a_locked_key_needs_its_command():
+def test_an_encrypted_key_needs_ssl_passphrase_command():
     text = "ssl = on\nssl_cert = 'server.crt'\nssl_key = 'server.key'\n"
     directory = directory_with(pgpool=text)
     encrypted_key(directory)
     locked = check(directory)
     assert locked.returncode == 1 and "is encrypted, and ssl_passphrase_command is not set" in locked.stdout, locked
     (directory / "pgpool.conf").write_text(text + "ssl_passphrase_command = 'echo sesame'\n")
-    for options in ({}, {"preexec_fn": ignore_children}):
+    for options in ({}, {"preexec_fn": ignore_sigchld}):
         opened = check(directory, **options)
         assert opened.returncode == 0, opened
 
 
-def test_a_parent_that_ignores_its_children_learns_that_a_start_has_failed():
+def test_a_failed_start_is_reported_although_sigchld_is_ignored():
     directory = directory_with(pgpool="port = abc\n")
-    for options in ({}, {"preexec_fn": ignore_children}):
+    for options in ({}, {"preexec_fn": ignore_sigchld}):
         assert call("-f", directory / "pgpool.conf", **options).returncode == 3
 
 
-def test_a_key_that_can_not_be_used_stops_a_start_that_needs_it(cluster):
+def test_an_unusable_key_prevents_startup_only_with_encrypted_passwords(cluster):
     with Gate(cluster, files={"pool_passwd": "bob:AESabcd\n", "key": "mykey\n"}) as gate:
         gate.stop()
         (gate.directory / "key").write_text("")
         environment = {"PGPOOLKEYFILE": str(gate.directory / "key")}
-        told = call("-n", "-f", gate.conf, env=environment)
-        assert told.returncode == 3 and "FATAL" in told.stderr and "is empty" in told.stderr, told
-        # Where nothing is encrypted, it does not matter.
+        result = call("-n", "-f", gate.conf, env=environment)
+        assert result.returncode == 3 and "FATAL" in result.stderr and "is empty" in result.stderr, result
+        # Without encrypted passwords, the key is not needed.
         gate.write_files({"pool_passwd": f"bob:{HASH}\n"})
         gate.start()
 
 
-def test_blocked_signals_of_a_parent_stop_nothing_here(cluster):
+def test_signals_that_the_parent_has_blocked_are_unblocked(cluster):
     def block():
         signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM, signal.SIGINT})
 
@@ -202,7 +202,7 @@ def test_a_reload_that_cannot_read_the_passwords_does_not_prevent_a_failover():
             gate.wait_for_primary(1)
 
 
-def test_a_reload_warns_of_a_password_file_that_has_gone(cluster):
+def test_a_reload_warns_of_a_deleted_password_file(cluster):
     with Gate(cluster, files={"pool_passwd": "alice:TEXTright\n"}) as gate:
         gate.reload()
         assert "missing or empty" not in gate.log.since()

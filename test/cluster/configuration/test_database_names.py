@@ -9,7 +9,7 @@ from test_console import Console
 
 STANDBYS = 0
 SECRETS = "ann:TEXTa\nbob:TEXTb\napp:TEXTfor clients\nserver_user/app:TEXTfor servers\nadmin:TEXTsecret\n"
-WHO = "SELECT current_user || '@' || current_database()"
+WHOAMI = "SELECT current_user || '@' || current_database()"
 
 
 def prepare(cluster):
@@ -32,7 +32,7 @@ def test_only_allowed_databases_are_served(cluster):
     for hba in ("off", "on"):
         with Gate(cluster, allowed_database_list="shop, hr", denied_database_list="hr", enable_pool_hba=hba,
                   files={"pool_hba.conf": "host all all all trust\nhost replication all all trust\n"}) as gate:
-            assert gate.one(WHO, dbname="shop") == "postgres@shop"
+            assert gate.one(WHOAMI, dbname="shop") == "postgres@shop"
             for name in ("hr", "postgres", "Shop", "shop ", "*"):
                 assert f"no such database: {name}" in refusal(gate, dbname=name)
             for kind in ("true", "database"):
@@ -40,15 +40,15 @@ def test_only_allowed_databases_are_served(cluster):
                     answer = client.send(wire.start_up(user="postgres", database="hr", replication=kind)).answer()
                     assert answer.error["C"] == "3D000"
             gate.reload(allowed_database_list="", denied_database_list="shop")
-            assert gate.one(WHO, dbname="hr") == "postgres@hr" and "no such database" in refusal(gate, dbname="shop")
+            assert gate.one(WHOAMI, dbname="hr") == "postgres@hr" and "no such database" in refusal(gate, dbname="shop")
 
 
 def test_an_alias_has_its_own_rules_and_pool_mode(cluster):
     hba = "host shop,brief all all trust\nhost pgbouncer admin all trust\n"
     with Gate(cluster, database_alias_list="shop:shop_v2, brief:shop_v2", database_pool_mode_list="brief:statement",
               enable_pool_hba="on", console_database="pgbouncer", admin_users="admin",
-              files={"pool_hba.conf": hba}) as gate, gate.session(dbname="shop") as own:
-        assert own.one(WHO) == "postgres@shop_v2" and own.run("BEGIN") == "BEGIN"
+              files={"pool_hba.conf": hba}) as gate, gate.session(dbname="shop") as session:
+        assert session.one(WHOAMI) == "postgres@shop_v2" and session.run("BEGIN") == "BEGIN"
         assert 'database "shop_v2"' in refusal(gate, dbname="shop_v2")
         with gate.wire(database="brief") as brief:
             assert brief.query("BEGIN").status == "T" and brief.answer().error["C"] == "0A000"
@@ -79,29 +79,29 @@ def test_clients_of_a_server_user_authenticate_as_themselves(cluster):
                   files={"pool_passwd": SECRETS, "pool_hba.conf": f"host all all all {method or 'trust'}\n"}) as gate:
             with gate.session(dbname="shop", user="ann", password="a") as ann, \
                     gate.session(dbname="shop", user="bob", password="b") as bob:
-                assert ann.one(WHO) == bob.one(WHO) == "app@shop"
+                assert ann.one(WHOAMI) == bob.one(WHOAMI) == "app@shop"
                 assert ann.one("SELECT pg_backend_pid() + 0") == bob.one("SELECT pg_backend_pid() + 0")
                 ann.run("BEGIN; SELECT 'private'")
                 assert "private" not in str(bob.rows("SHOW POOL_POOLS"))
                 assert "private" in str(ann.rows("SHOW POOL_POOLS"))
             gate.log.wait_for("user=bob database=shop")
-            assert gate.one(WHO, dbname="shop", user="app", password="for clients") == "app@shop"
-            assert gate.one(WHO, dbname="hr", user="ann", password="a") == "ann@hr"
+            assert gate.one(WHOAMI, dbname="shop", user="app", password="for clients") == "app@shop"
+            assert gate.one(WHOAMI, dbname="hr", user="ann", password="a") == "ann@hr"
             # The servers trust postgres, and would accept the second password.
             for user, password in (("ann", "b"), ("postgres", "any"), ("app", "for servers"),
                                    ("server_user/app", "for servers")):
                 assert "password authentication failed" in refusal(gate, dbname="shop", user=user, password=password)
 
 
-def test_a_server_user_without_its_password_is_no_question_to_the_client(cluster):
+def test_a_client_is_not_asked_for_the_password_of_its_server_user(cluster):
     for secrets in ("ann:TEXTa\n", "ann:TEXTa\napp:TEXTwrong\n"):
         with Gate(cluster, server_user_list="*:app, hr:*", files={"pool_passwd": secrets}) as gate:
             with wire.Wire(gate.port) as client:
                 assert client.prove("a", user="ann", database="shop").error["C"] == "28000"
-            assert gate.one(WHO, dbname="hr", user="ann", password="a") == "ann@hr"
+            assert gate.one(WHOAMI, dbname="hr", user="ann", password="a") == "ann@hr"
 
 
-def test_the_console_takes_no_password_that_nobody_has_checked(cluster):
+def test_the_console_rejects_a_password_that_it_cannot_verify(cluster):
     with Gate(cluster, console_database="pgbouncer", admin_users="admin", enable_pool_hba="on",
               files={"pool_hba.conf": "host all all all password\n"}) as gate:
         assert "password authentication failed" in refusal(gate, dbname="pgbouncer", user="admin", password="any")

@@ -1,4 +1,4 @@
-"""pgtorii check: each fault has a line with the cause and what to write, and nothing is changed."""
+"""pgtorii check reports each problem in one line with its cause and remedy, and changes nothing."""
 
 import re
 import shutil
@@ -30,7 +30,7 @@ def prepare(cluster):
 
 
 class Doctor:
-    """A pgpool.conf, and what the program says about it."""
+    """Writes a pgpool.conf, runs pgtorii check on it, and holds the output."""
 
     def __init__(self, *servers: harness.Server, passwords: str = "", **settings):
         self.directory = harness.make_directory()
@@ -49,18 +49,18 @@ class Doctor:
             path = self.directory / "pool_passwd"
             path.touch(mode=0o600)
             path.write_text(passwords)
-        told = subprocess.run([Gate.program, "check", "-f", self.conf, "-F", self.directory / "pcp.conf",
-                               "-a", self.directory / "pool_hba.conf"],
-                              stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=harness.WAIT_LIMIT,
-                              check=False)
-        assert not told.stderr, told
-        *lines, self.summary = told.stdout.splitlines()
+        result = subprocess.run([Gate.program, "check", "-f", self.conf, "-F", self.directory / "pcp.conf",
+                                 "-a", self.directory / "pool_hba.conf"],
+                                stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=harness.WAIT_LIMIT,
+                                check=False)
+        assert not result.stderr, result
+        *lines, self.summary = result.stdout.splitlines()
         self.verdicts = [each for each in lines if re.match("failover( to node|:)|failure detection:", each)]
         self.lines = [each for each in lines if each not in self.verdicts]
-        assert told.returncode == (0 if ": 0 errors," in self.summary else 1), told
+        assert result.returncode == (0 if ": 0 errors," in self.summary else 1), result
 
     def has_one(self, *words: str) -> None:
-        """There is this finding, and no other."""
+        """Asserts that there is exactly one finding, and that it contains all `words`."""
         assert len(self.lines) == 1 and all(word in self.lines[0] for word in words), self.lines
 
 
@@ -77,12 +77,12 @@ def test_a_good_configuration_has_no_finding_and_nothing_is_changed(cluster):
         assert "|pgtorii check|" in server.log.since(mark)
 
 
-def test_files_come_first(cluster):
+def test_servers_are_not_checked_if_a_file_has_an_error(cluster):
     doctor = Doctor(*cluster.servers, port="abc")
     assert "pgpool.conf:" in doctor.lines[0] and "servers were not checked" in doctor.lines[-1], doctor.lines
 
 
-def test_users_who_can_not_log_in(cluster):
+def test_check_reports_users_that_cannot_log_in(cluster):
     Doctor(cluster.primary, sr_check_user="salted").has_one(
         'sr_check_user "salted" could not log in', "none is configured", "pgtorii passwd -m -u salted")
     Doctor(cluster.primary, sr_check_user="other", sr_check_password="wrong").has_one(
@@ -98,12 +98,12 @@ def test_users_who_can_not_log_in(cluster):
     Doctor(cluster.primary, auth_query="SELECT 1, 2").has_one("auth_query failed", "$1")
 
 
-def test_a_port_of_pcp_that_is_taken(cluster):
+def test_check_warns_if_the_pcp_port_is_in_use(cluster):
     Doctor(cluster.primary, pcp_port=cluster.primary.port, pcp_listen_addresses="127.0.0.1").has_one(
         "warning: could not bind", "pcp_port")
 
 
-def test_secrets_that_do_not_log_in(cluster):
+def test_check_reports_wrong_entries_of_pool_passwd(cluster):
     verifier = cluster.primary.one("SELECT rolpassword FROM pg_authid WHERE rolname = 'kept'")
     doctor = Doctor(cluster.primary, passwords=f"salted:wrong\nother:md5{'0' * 32}\nkept:{verifier}\nnobody:x\n")
     assert len(doctor.lines) == 3, doctor.lines
@@ -114,34 +114,34 @@ def test_secrets_that_do_not_log_in(cluster):
     Doctor(cluster.primary, passwords=f"kept:{stale}\n").has_one('SCRAM verifier of user "kept"')
 
 
-def test_sums_of_connections(cluster):
+def test_check_warns_if_the_pools_exceed_max_connections(cluster):
     doctor = Doctor(cluster.primary, num_init_children=50, max_pool=4)
     doctor.has_one("accepts 97 connections", "50 * 4 = 200", "Set num_init_children = 23.")
     assert "1 warnings" in doctor.summary
 
 
-def test_a_name_that_no_standby_has(cluster):
+def test_check_reports_an_application_name_that_no_standby_has(cluster):
     Doctor(*cluster.servers, backend_application_name1="server1").has_one(
         "backend_application_name1 = 'server1'", 'has "standby1"', "Set backend_application_name1 = 'standby1'")
 
 
-def test_rights_of_the_check(cluster):
+def test_check_reports_missing_privileges_of_sr_check_user(cluster):
     Doctor(*cluster.servers, sr_check_user="plain").has_one('GRANT pg_monitor TO "plain"')
     Doctor(*cluster.servers, sr_check_user="watcher", auto_promote="on").has_one("ALTER ROLE \"watcher\" SUPERUSER")
 
 
-def test_settings_that_pg_rewind_needs():
-    with harness.Cluster(standbys=1) as own:
-        own.standbys[0].set("full_page_writes", "off")
-        own.primary.set("wal_keep_size", "0")
-        assert not Doctor(*own.servers).lines
-        found = "\n".join(Doctor(*own.servers, auto_promote="on").lines)
+def test_check_reports_settings_that_pg_rewind_needs():
+    with harness.Cluster(standbys=1) as cluster:
+        cluster.standbys[0].set("full_page_writes", "off")
+        cluster.primary.set("wal_keep_size", "0")
+        assert not Doctor(*cluster.servers).lines
+        found = "\n".join(Doctor(*cluster.servers, auto_promote="on").lines)
         assert re.findall(r"^node (\d).*Enable full_page_writes", found, re.MULTILINE) == ["1"], found
         assert re.findall(r"^node (\d).*Set wal_keep_size", found, re.MULTILINE) == ["0"], found
-        assert found.count("Enable wal_log_hints") == (2 if own.primary.one("SHOW data_checksums") == "off" else 0)
+        assert found.count("Enable wal_log_hints") == (2 if cluster.primary.one("SHOW data_checksums") == "off" else 0)
 
 
-def test_commands_that_can_not_run(cluster):
+def test_check_reports_commands_that_cannot_run(cluster):
     directory = harness.make_directory()
     script = directory / "failover.sh"
     Doctor(*cluster.servers, failover_command=f"{script} %d").has_one(
@@ -150,13 +150,13 @@ def test_commands_that_can_not_run(cluster):
     Doctor(*cluster.servers, fence_command=f"{script} %d").has_one("fence_command", f"Run chmod +x {script}")
 
 
-def test_what_online_recovery_lacks(cluster):
+def test_check_reports_missing_prerequisites_of_online_recovery(cluster):
     doctor = Doctor(*cluster.servers, recovery_user="postgres", recovery_1st_stage_command="copy")
     assert len(doctor.lines) == 3, doctor.lines
     assert "CREATE EXTENSION pgpool_recovery" in doctor.lines[0] and 'no script "copy"' in doctor.lines[1]
 
 
-def test_servers_that_are_gone_or_hang(cluster):
+def test_check_reports_servers_that_are_down_or_hang(cluster):
     standby = cluster.standbys[0]
     standby.freeze()
     try:
@@ -164,32 +164,32 @@ def test_servers_that_are_gone_or_hang(cluster):
     finally:
         standby.thaw()
     cluster.wait_for_replay()
-    nobody = harness.hold_port()
-    Doctor(*cluster.servers, backend_hostname2="127.0.0.1", backend_port2=nobody).has_one(
-        f"node 2 (127.0.0.1:{nobody})", "Connection refused", "correct backend_hostname2 and backend_port2")
+    closed_port = harness.hold_port()
+    Doctor(*cluster.servers, backend_hostname2="127.0.0.1", backend_port2=closed_port).has_one(
+        f"node 2 (127.0.0.1:{closed_port})", "Connection refused", "correct backend_hostname2 and backend_port2")
     Doctor(standby).has_one("there is no primary")
 
 
-def test_two_primaries_a_lone_standby_and_a_stranger():
+def test_check_reports_two_primaries_a_disconnected_standby_and_a_foreign_server():
     with harness.Cluster(standbys=2) as cluster, harness.Cluster(standbys=0) as other:
-        lone = cluster.standbys[1]
-        lone.run("ALTER SYSTEM SET primary_conninfo = ''")
-        lone.run("SELECT pg_reload_conf()")
-        harness.wait_until(lambda: lone.one("SELECT count(*) FROM pg_stat_wal_receiver") == 0, "it streams no more")
-        Doctor(cluster.primary, lone).has_one("node 1 ", "is not streaming", f"port {cluster.primary.port}")
+        isolated = cluster.standbys[1]
+        isolated.run("ALTER SYSTEM SET primary_conninfo = ''")
+        isolated.run("SELECT pg_reload_conf()")
+        harness.wait_until(lambda: isolated.one("SELECT count(*) FROM pg_stat_wal_receiver") == 0, "streaming ends")
+        Doctor(cluster.primary, isolated).has_one("node 1 ", "is not streaming", f"port {cluster.primary.port}")
         cluster.standbys[0].promote()
         Doctor(cluster.primary, cluster.standbys[0]).has_one("nodes 0 and 1 are running as primaries")
-        stranger = other.primary
-        stranger.stop(signal.SIGINT)
-        shutil.rmtree(stranger.directory)
-        harness.call(other.programs / "initdb", "-D", stranger.directory, "-U", "postgres", "-A", "trust", "--no-sync",
+        foreign = other.primary
+        foreign.stop(signal.SIGINT)
+        shutil.rmtree(foreign.directory)
+        harness.call(other.programs / "initdb", "-D", foreign.directory, "-U", "postgres", "-A", "trust", "--no-sync",
                      log=Path(other.directory) / "initdb.log")
-        stranger.start()
-        Doctor(cluster.primary, stranger).has_one("node 1 ", "is not in the same cluster")
+        foreign.start()
+        Doctor(cluster.primary, foreign).has_one("node 1 ", "is not in the same cluster")
 
 
-def test_no_byte_of_a_server_reaches_the_terminal_as_it_is(cluster):
-    """A server that refuses with escapes in its words."""
+def test_control_characters_from_a_server_are_escaped(cluster):
+    """A mock server rejects the login with a message that contains terminal escape sequences."""
     text = b"SFATAL\0VFATAL\0C28000\0M\x1b[2Jgone\x07\nnode 9: error: forged\0\0"
 
     def answer(listener: socket.socket) -> None:
@@ -208,10 +208,10 @@ def test_no_byte_of_a_server_reaches_the_terminal_as_it_is(cluster):
         doctor.has_one("node 1 ", r"\x1b[2Jgone\x07\x0anode 9")
 
 
-def test_watchdog_nodes_with_caches_of_their_own(cluster):
+def test_check_warns_of_watchdog_nodes_with_separate_caches(cluster):
     settings = {"use_watchdog": "on", "memory_cache_enabled": "on"}
     for node in range(3):
         settings |= {f"hostname{node}": "127.0.0.1", f"wd_port{node}": 9000 + node, f"pgpool_port{node}": 9990 + node}
-    for more, warns in (({}, True), ({"memqcache_expire": 5}, False), ({"use_watchdog": "off"}, False)):
-        lines = Doctor(*cluster.servers, **(settings | more)).lines
+    for changes, warns in (({}, True), ({"memqcache_expire": 5}, False), ({"use_watchdog": "off"}, False)):
+        lines = Doctor(*cluster.servers, **(settings | changes)).lines
         assert any("its own query cache" in line for line in lines) == warns, lines

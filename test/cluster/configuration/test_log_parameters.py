@@ -1,4 +1,4 @@
-"""Parameters on the log: what each writes, and what of it the client is told. Pgpool-II is the judge of the words."""
+"""What each logging parameter writes to the log and sends to the client. The texts must match Pgpool-II's."""
 
 import json
 import re
@@ -12,7 +12,7 @@ from run import Skip
 
 STANDBYS = 1
 MODES = ("session", "transaction")  # of pool_mode
-ROW_BYTES = 16 << 20  # more than all buffers between a server and a client that takes little
+ROW_BYTES = 16 << 20  # more than all buffers between a server and a slow client can hold
 
 
 def prepare(cluster):
@@ -20,7 +20,7 @@ def prepare(cluster):
 
 
 def entries(log: str) -> list[str]:
-    """Severity and text of what was written for clients, each with its detail on the same line."""
+    """Returns the severity and text of each log entry of the client "app", with its DETAIL on the same line."""
     found = []
     for line in log.splitlines():
         match = re.match(r"[-\d]+ [:.\d]+: app pid \d+: (\w+):  (.*)", line)
@@ -31,22 +31,22 @@ def entries(log: str) -> list[str]:
     return found
 
 
-def written(front, act, count: int = 1) -> list[str]:
-    """What one session's deeds have written, when there are so many entries."""
-    mark = front.log.mark()
+def logged_by(proxy, act, count: int = 1) -> list[str]:
+    """Runs `act`, waits until it has caused `count` log entries, and returns them."""
+    mark = proxy.log.mark()
     act()
-    return harness.wait_until(lambda: (found := entries(front.log.since(mark)))[count - 1:] and found, "it is logged")
+    return harness.wait_until(lambda: (found := entries(proxy.log.since(mark)))[count - 1:] and found, "it is logged")
 
 
 def port_of(client: wire.Wire) -> int:
     return client.socket.getsockname()[1]
 
 
-def app(front) -> wire.Wire:
-    return front.wire(application_name="app")
+def app(proxy) -> wire.Wire:
+    return proxy.wire(application_name="app")
 
 
-def told(answer: wire.Answer) -> list[str]:
+def notices(answer: wire.Answer) -> list[str]:
     return [f"{each['S']}: {each['M']}" for each in answer.notices]
 
 
@@ -56,8 +56,8 @@ def copy(client: wire.Wire, end: bytes) -> None:
     client.ask(*(wire.message(b"d", b"%d\n" % i) for i in range(3)), end)
 
 
-def converse(client: wire.Wire) -> None:
-    """Statements of all kinds; each is answered."""
+def send_all_kinds(client: wire.Wire) -> None:
+    """Sends requests of all kinds, and waits for the reply to each."""
     for sql in ("select 1", "SHOW POOL_VERSION", "PGPOOL SHOW port", "selec 1", "", "PREPARE x AS SELECT 1",
                 "EXECUTE x", "DEALLOCATE x", "BEGIN", "SELECT 1/0", "ROLLBACK"):
         client.query(sql)
@@ -72,56 +72,56 @@ def converse(client: wire.Wire) -> None:
     copy(client, wire.message(b"f", b"enough\0"))
 
 
-def test_the_log_reads_as_pgpools(cluster):
-    """log_client_messages and log_statement. What only Pgpool-II writes are errors that servers have answered."""
+def test_the_log_matches_that_of_pgpool(cluster):
+    """Compares log_client_messages and log_statement. Errors from servers are ignored: only Pgpool-II logs them."""
     if not Pgpool.program():
         raise Skip("the package pgpool2 is not installed")
     logs = []
-    gates = (lambda mode=mode, **more: Gate(cluster, pool_mode=mode, **more) for mode in MODES)
-    for make in (lambda **more: Pgpool(cluster, **more), *gates):
-        with make(log_client_messages="on", log_statement="on") as front, front.wire(application_name="app") as client:
-            mark = front.log.mark()
-            converse(client)
+    gates = (lambda mode=mode, **extra: Gate(cluster, pool_mode=mode, **extra) for mode in MODES)
+    for make in (lambda **extra: Pgpool(cluster, **extra), *gates):
+        with make(log_client_messages="on", log_statement="on") as proxy, proxy.wire(application_name="app") as client:
+            mark = proxy.log.mark()
+            send_all_kinds(client)
             client.close()
-            front.log.wait_for("Terminate message from frontend.", mark)
-            log = [re.sub(r"\(\d+\)$", "(port)", each) for each in entries(front.log.since(mark))
+            proxy.log.wait_for("Terminate message from frontend.", mark)
+            log = [re.sub(r"\(\d+\)$", "(port)", each) for each in entries(proxy.log.since(mark))
                    if "rror" not in each]
-        # Pgpool-II writes a statement of the extended protocol between the messages, pgtorii behind them.
+        # Pgpool-II logs an extended-protocol statement between its messages, and pgtorii logs it after them.
         logs.append([[each for each in log if ("from frontend" in each) == is_message] for is_message in (True, False)])
     assert len(logs[0][0]) > 35 and len(logs[0][1]) > 15, logs[0]
     for found in logs[1:]:
         assert found == logs[0]
 
 
-def test_client_min_messages(cluster):
+def test_client_min_messages_filters_the_notices_of_a_session(cluster):
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, log_statement="on") as gate, app(gate) as client, app(gate) as other:
-            assert told(client.query("SELECT 1")) == []
+            assert notices(client.query("SELECT 1")) == []
             client.query("PGPOOL SET client_min_messages TO log")
-            assert told(client.query("SELECT 1")) == ["LOG: statement: SELECT 1"]
-            assert told(client.query("SELEC 1")) == [
+            assert notices(client.query("SELECT 1")) == ["LOG: statement: SELECT 1"]
+            assert notices(client.query("SELEC 1")) == [
                 "LOG: statement: SELEC 1",
                 f'LOG: Unable to parse the query: "SELEC 1" from client 127.0.0.1({port_of(client)})']
-            assert told(client.ask(wire.ask("SELECT 2"))) == ["LOG: statement: SELECT 2"]
-            assert told(client.query("SHOW POOL_VERSION")) == ["LOG: statement: SHOW POOL_VERSION"]
-            assert told(other.query("SELECT 1")) == []
+            assert notices(client.ask(wire.ask("SELECT 2"))) == ["LOG: statement: SELECT 2"]
+            assert notices(client.query("SHOW POOL_VERSION")) == ["LOG: statement: SHOW POOL_VERSION"]
+            assert notices(other.query("SELECT 1")) == []
             client.query("PGPOOL SET client_min_messages TO notice")
             client.query("PGPOOL SET notice_per_node_statement TO on")
-            assert told(client.query("SELECT 3")) == ["NOTICE: DB node id: 1 statement: SELECT 3"]
+            assert notices(client.query("SELECT 3")) == ["NOTICE: DB node id: 1 statement: SELECT 3"]
             client.query("PGPOOL SET client_min_messages TO warning")
             answer = client.query("SELECT 4")
-            assert answer.one == "4" and told(answer) == []
+            assert answer.one == "4" and notices(answer) == []
             client.query("PGPOOL SET client_min_messages TO panic")
             assert client.query("SELECT 1/0").error["C"] == "22012"
             assert client.query("PGPOOL SHOW nosuch").error["C"] == "42704"
         with Gate(cluster, pool_mode=mode, log_statement="on", client_min_messages="debug1") as gate:
             with app(gate) as client:
                 assert "N" not in client.welcome.kinds
-                assert "LOG: statement: SELECT 1" in told(client.query("SELECT 1"))
+                assert "LOG: statement: SELECT 1" in notices(client.query("SELECT 1"))
 
 
 def test_a_notice_waits_for_the_end_of_a_row(cluster):
-    """The client is told of its next statement while half of a long row is on its way."""
+    """The notice for the next statement arises while a long row is only partly sent."""
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, notice_per_node_statement="on", log_per_node_statement="on") as gate, \
                 app(gate) as client:
@@ -134,10 +134,10 @@ def test_a_notice_waits_for_the_end_of_a_row(cluster):
             gate.log.wait_for("statement: Execute: SELECT 5$")
             answer = client.answer()
             assert [len(row[0]) for row in answer.rows] == [ROW_BYTES, 1]
-            assert "NOTICE: DB node id: 0 statement: Execute: SELECT 5" in told(answer)
+            assert "NOTICE: DB node id: 0 statement: Execute: SELECT 5" in notices(answer)
 
 
-def test_log_min_messages_of_one_session(cluster):
+def test_log_min_messages_can_be_set_for_one_session(cluster):
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, log_statement="on", notice_per_node_statement="on") as gate:
             with app(gate) as client, app(gate) as other:
@@ -155,27 +155,27 @@ def test_log_min_messages_of_one_session(cluster):
                 "LOG: statement: SELECT 'of the other'", "LOG: statement: SELECT 'last'"]
 
 
-def test_log_error_verbosity_of_one_session(cluster):
+def test_log_error_verbosity_can_be_set_for_one_session(cluster):
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, log_client_messages="on") as gate, app(gate) as client, app(gate) as other:
-            def lines(asker, sql):
+            def lines(sender, sql):
                 mark = gate.log.mark()
-                asker.query(sql)
+                sender.query(sql)
                 return re.findall(r": (\w+):  (.*)", gate.log.since(mark))
             message, detail = ("LOG", "Query message from frontend."), ("DETAIL", 'query: "SELECT 1"')
             client.query("PGPOOL SET log_error_verbosity TO terse")
             assert lines(client, "SELECT 1") == [message]
             assert lines(other, "SELECT 1") == [message, detail]
             client.query("PGPOOL SET log_error_verbosity TO verbose")
-            *first, (word, place) = lines(client, "SELECT 1")
+            *first, (word, location) = lines(client, "SELECT 1")
             assert first == [message, detail] and word == "LOCATION"
-            assert re.fullmatch(r"log_message, client_log\.cpp:\d+", place), place
+            assert re.fullmatch(r"log_message, client_log\.cpp:\d+", location), location
             client.query("PGPOOL RESET log_error_verbosity")
             assert lines(client, "SELECT 1") == [message, detail]
 
 
-def test_the_log_as_json(cluster):
-    """One object a line; those of a session are found by the number that its client knows."""
+def test_the_json_log_has_one_object_per_line(cluster):
+    """The session_id of an entry is the process ID that the client has received."""
     sql = "SELECT '\"\\ \t\n\u00e4'"
     with Gate(cluster, log_format="json", log_connections="on", log_statement="on", log_disconnections="on") as gate:
         client = app(gate)
@@ -184,11 +184,11 @@ def test_the_log_as_json(cluster):
         client.close()
         gate.log.wait_for("frontend disconnection")
         all_entries = [json.loads(line) for line in gate.log.since().splitlines()]
-        own = [each for each in all_entries if each.get("session_id") == str(client.pid)]
-        assert [each["message"].split(":")[0] for each in own] == [
+        of_session = [each for each in all_entries if each.get("session_id") == str(client.pid)]
+        assert [each["message"].split(":")[0] for each in of_session] == [
             "new connection received", "statement", "frontend disconnection"], all_entries
-        assert own[1]["message"] == f"statement: {sql}"
-        for each in own:
+        assert of_session[1]["message"] == f"statement: {sql}"
+        for each in of_session:
             assert each["user"] == each["dbname"] == "postgres" and each["application_name"] == "app"
             assert (each["remote_host"], each["remote_port"]) == ("127.0.0.1", port)
             assert each["pid"] == gate.process.pid and each["error_severity"] == "LOG"
@@ -203,17 +203,17 @@ def test_a_flood_of_refused_logins_is_counted(cluster):
               files={"pool_hba.conf": "host all all all password\n", "pool_passwd": "joe:right\n"}) as gate:
         def count() -> int:
             log = gate.log.since()
-            held_back = re.findall(rf"LOG:  message repeated (\d+) times: \[{refused}\]$", log, re.MULTILINE)
-            return log.count(f"LOG:  {refused}\n") + sum(map(int, held_back))
+            suppressed = re.findall(rf"LOG:  message repeated (\d+) times: \[{refused}\]$", log, re.MULTILINE)
+            return log.count(f"LOG:  {refused}\n") + sum(map(int, suppressed))
         for _ in range(60):
             with wire.Wire(gate.port) as client:
                 client.prove("wrong", user="joe", database="postgres")
-        harness.wait_until(lambda: count() == 60, "all of them are told or counted")
+        harness.wait_until(lambda: count() == 60, "all failures are logged or counted")
         assert gate.log.since().count("new connection received") >= 60
 
 
-def test_log_hostname(cluster):
-    """For log lines and SHOW. /etc/hosts knows the name of 127.0.0.1."""
+def test_log_hostname_applies_to_the_log_and_to_show(cluster):
+    """Requires a name for 127.0.0.1 in /etc/hosts."""
     name = socket.getnameinfo(("127.0.0.1", 0), 0)[0]
     if name == "127.0.0.1":
         raise Skip("127.0.0.1 has no name here")
@@ -235,21 +235,21 @@ def test_log_hostname(cluster):
         harness.wait_until(shows_address, "new clients are known by their addresses again")
 
 
-def test_log_backend_messages(cluster):
+def test_log_backend_messages_is_verbose_terse_or_off(cluster):
     rows = "SELECT generate_series(1, 1000)"
     for mode in MODES:
         with Gate(cluster, pool_mode=mode) as gate, app(gate) as client:
             client.query(rows)
             client.query("PGPOOL SET log_backend_messages TO verbose")
-            assert written(gate, lambda: client.query(rows), 1003) == [
+            assert logged_by(gate, lambda: client.query(rows), 1003) == [
                 f"LOG: {name} message from backend 1"
                 for name in ("RowDescription", *["DataRow"] * 1000, "CommandComplete", "ReadyForQuery")]
             client.query("PGPOOL SET log_backend_messages TO terse")
-            assert written(gate, lambda: client.query(rows), 5) == [
+            assert logged_by(gate, lambda: client.query(rows), 5) == [
                 "LOG: RowDescription message from backend 1", "LOG: DataRow message from backend 1",
                 "LOG: last DataRow message from backend 1 repeated 999 times",
                 "LOG: CommandComplete message from backend 1", "LOG: ReadyForQuery message from backend 1"]
-            assert written(gate, lambda: client.ask(wire.ask("UPDATE t SET i = i")), 5) == [
+            assert logged_by(gate, lambda: client.ask(wire.ask("UPDATE t SET i = i")), 5) == [
                 f"LOG: {name} message from backend 0" for name in ("ParseComplete", "BindComplete", "NoData",
                                                                    "CommandComplete", "ReadyForQuery")]
             client.query("PGPOOL SET log_backend_messages TO none")
@@ -261,11 +261,11 @@ def test_log_backend_messages(cluster):
 def test_a_client_gets_the_log_of_replies_with_their_request(cluster):
     with Gate(cluster, log_backend_messages="verbose", client_min_messages="log") as gate, app(gate) as client:
         for request, first in ((wire.query("SELECT 1"), "RowDescription"), (wire.ask("SELECT 1"), "ParseComplete")):
-            told = [each["M"].split()[0] for each in client.ask(request).notices if "from backend" in each["M"]]
-            assert told[:1] == [first] and told[-1] == "ReadyForQuery", told
+            names = [each["M"].split()[0] for each in client.ask(request).notices if "from backend" in each["M"]]
+            assert names[:1] == [first] and names[-1] == "ReadyForQuery", names
 
 
-def test_long_texts_are_logged_by_their_beginning(cluster):
+def test_long_statements_are_truncated_in_the_log(cluster):
     sql = f"SELECT length('{'x' * 200_000}')"
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, log_statement="on", log_client_messages="on",

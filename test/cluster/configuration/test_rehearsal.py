@@ -14,7 +14,7 @@ CLIENTS = "host all app,monitor 127.0.0.1/32 trust"
 
 
 def write_passwords(cluster, *passwords: str) -> None:
-    """One for each server. An empty one leaves out the line."""
+    """Writes a password file with one password for each server. An empty password omits the line."""
     path = cluster.directory / "pgpass"
     path.write_text("".join(f"127.0.0.1:{server.port}:replication:repl:{password}\n"
                             for server, password in zip(cluster.servers, passwords, strict=True) if password))
@@ -50,7 +50,7 @@ def rules(server: harness.Server, *lines: str):
         server.write_hba(REPLICATION, CLIENTS)
 
 
-def test_a_sound_cluster_is_ready_and_stays_unchanged(cluster):
+def test_a_healthy_cluster_is_ready_and_stays_unchanged(cluster):
     def state() -> list:
         return [((each.directory / "postgresql.auto.conf").read_text(), sorted(each.directory.iterdir()),
                  each.one("SELECT (pg_conf_load_time(), pg_is_in_recovery(), count(*)) FROM pg_replication_slots"),
@@ -60,7 +60,7 @@ def test_a_sound_cluster_is_ready_and_stays_unchanged(cluster):
     assert state() == before
 
 
-def test_servers_that_could_not_stream_from_a_candidate(cluster):
+def test_check_reports_servers_that_could_not_stream_from_a_candidate(cluster):
     def expect(cause: str) -> None:
         verdicts, findings = rehearse(cluster)
         assert verdicts == ["at risk: node 0 cannot become its standby; node 2 will not follow", "ready"], verdicts
@@ -76,7 +76,7 @@ def test_servers_that_could_not_stream_from_a_candidate(cluster):
         write_passwords(cluster, "right", "right", "right")
 
 
-def test_logins_that_only_a_candidate_rejects(cluster):
+def test_check_reports_logins_that_only_a_candidate_rejects(cluster):
     with rules(cluster.servers[2], REPLICATION):
         verdicts, findings = rehearse(cluster, passwords="app:any\n")
         assert verdicts == ["ready", 'at risk: clients cannot log in as "app"'] and "no pg_hba.conf entry" in findings
@@ -87,7 +87,7 @@ def test_logins_that_only_a_candidate_rejects(cluster):
             "will fail: sr_check_user is not a superuser", "will fail: sr_check_user cannot connect to it"]
 
 
-def test_scripts_priorities_and_other_findings(cluster):
+def test_verdicts_reflect_scripts_priorities_and_other_findings(cluster):
     verdicts, _ = rehearse(cluster, auto_promote="off", failover_command="/bin/true", backend_failover_priority2=0)
     assert verdicts[0].startswith("no problem found; not verified: failover_command, replication from it"), verdicts
     assert verdicts[1] == "not a candidate: its priority is 0"
@@ -97,7 +97,7 @@ def test_scripts_priorities_and_other_findings(cluster):
         assert "commits will wait" in findings
 
 
-def test_limits_of_a_candidate():
+def test_check_reports_unsuitable_settings_of_a_candidate():
     with harness.Cluster(1) as cluster:
         primary, standby = cluster.servers
         primary.run("SELECT pg_create_physical_replication_slot('one')")
@@ -113,7 +113,7 @@ def test_limits_of_a_candidate():
         assert "max_connections = 100 is lower than 120 on node 1" in findings
 
 
-def test_check_and_the_history_include_the_detection():
+def test_check_and_the_failover_history_report_the_detection_time():
     limits = {"health_check_period": 1, "health_check_timeout": 2, "connect_timeout": 1000}
     with scenario(1, **limits) as (servers, gate):
         verdicts = Doctor(*servers, **limits).verdicts
@@ -128,8 +128,8 @@ def test_check_and_the_history_include_the_detection():
         assert first["name"] == "detecting" and first["seconds"] >= limits["health_check_timeout"], event
         gate.restart()
         gate.until_primary(1)
-        with gate.session() as own:
-            duration, phases = own.rows("SHOW POOL_FAILOVERS")[0][5:7]
+        with gate.session() as session:
+            duration, phases = session.rows("SHOW POOL_FAILOVERS")[0][5:7]
         assert phases.startswith(f"detecting {round(first['seconds'] * 1000)} ms, "), phases
         assert int(duration) == sum(int(each) for each in re.findall(r"\d+", phases))
         assert verdicts == ["failure detection: at most 2 s for a lost host, and 3 s for a hung server"]

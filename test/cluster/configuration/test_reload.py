@@ -84,7 +84,7 @@ def test_an_error_in_any_file_changes_nothing_and_reaches_every_caller(cluster):
         assert console.ask("RELOAD") and pending in console.connection.notices[-1]
 
 
-def test_only_a_line_that_says_so_loosens_access(cluster):
+def test_only_an_explicit_setting_loosens_access(cluster):
     for name, value, default in (("enable_pool_hba", "on", "off"), ("allowed_database_list", "postgres", "''")):
         with Gate(cluster, files=GUARDED["files"], old_typo=1, **{name: value}) as gate:
             assert "old_typo" in reload(gate)
@@ -113,9 +113,9 @@ def test_a_cluster_wide_reload_names_the_node(cluster):
             for change, wanted in (({"pool_mode": "transation"}, "E"), ({"worker_threads": 13}, "z")):
                 gate.write_conf(**change)
                 letter, texts = ask(duo.gates[0], "Z", "c")
-                told = " ".join(texts)
-                assert letter == wanted and [each for each in names if each in told] == [name], told
-                assert next(iter(change)) in told
+                message = " ".join(texts)
+                assert letter == wanted and [each for each in names if each in message] == [name], message
+                assert next(iter(change)) in message
                 gate.write_conf(**dict.fromkeys(change))
         assert "new_typo" in reload(duo.witness, 3, new_typo=1)
 
@@ -147,7 +147,7 @@ def test_standbys_are_removed_and_added_under_load(cluster):
             assert load.errors == {} and node_ids(gate) == [0, 1, 2]
 
 
-def test_a_removal_waits_for_transactions_but_not_for_ever(cluster):
+def test_removing_a_node_waits_a_limited_time_for_transactions(cluster):
     with Gate(cluster, weights=(0, 0, 1)) as gate, gate.session() as brief, gate.session() as endless:
         for session in (brief, endless):
             harness.wait_until(lambda s=session: s.one(PORT) == cluster.servers[2].port, "the standby serves reads")

@@ -29,7 +29,7 @@ def prepare(cluster):
 
 
 @contextlib.contextmanager
-def logging(gate: Gate, *patterns: str):
+def expect_log(gate: Gate, *patterns: str):
     """Waits until the block has caused these log entries."""
     mark = gate.log.mark()
     yield
@@ -54,76 +54,76 @@ def encrypt(key: Path) -> None:
 
 def test_a_change_during_the_start_is_not_missed(cluster):
     """ssl_passphrase_command runs after pool_passwd has been read."""
-    own, path = cluster.authority.issue("own"), harness.make_directory() / "pool_passwd"
-    encrypt(own.key)
-    with Gate(cluster, secret_check_period=1, ssl="on", ssl_cert=own.certificate, ssl_key=own.key, pool_passwd=path,
+    cert, path = cluster.authority.issue("own"), harness.make_directory() / "pool_passwd"
+    encrypt(cert.key)
+    with Gate(cluster, secret_check_period=1, ssl="on", ssl_cert=cert.certificate, ssl_key=cert.key, pool_passwd=path,
               ssl_passphrase_command=f"echo ann:TEXTa >{path}; echo word", enable_pool_hba="on",
               files={"pool_hba.conf": HBA}) as gate:
         gate.log.wait_for(RELOADED)
         assert logs_in(gate, password="a")
 
 
-def test_a_certificate_waits_for_its_key_and_holds_up_no_password(cluster):
+def test_a_certificate_waits_for_its_key_without_delaying_passwords(cluster):
     first, second = cluster.authority.issue("first"), cluster.authority.issue("second")
     old, new = first.certificate.read_text(), second.certificate.read_text()
     runs = harness.make_directory() / "runs"
     encrypt(first.key)
     with Gate(cluster, secret_check_period=1, ssl="on", rest_ssl="on", ssl_cert=first.certificate, ssl_key=first.key,
-              ssl_passphrase_command=f"echo >>{runs}; echo word") as gate, gate.session(sslmode="require") as own:
-        with logging(gate, "problem secret_rejected: changed TLS files"):
+              ssl_passphrase_command=f"echo >>{runs}; echo word") as gate, gate.session(sslmode="require") as client:
+        with expect_log(gate, "problem secret_rejected: changed TLS files"):
             second.certificate.rename(first.certificate)
-        with logging(gate, RELOADED + ".*pool_passwd"):
+        with expect_log(gate, RELOADED + ".*pool_passwd"):
             gate.write_files({"pool_passwd": "ann:TEXTa\n"})
         assert served_certificate(gate.port) == old
         assert runs.read_text() == "\n\n", "at the start, and for the changed certificate"
-        with logging(gate, RELOADED + ".*first.crt", "secret_rejected .* is resolved"):
+        with expect_log(gate, RELOADED + ".*first.crt", "secret_rejected .* is resolved"):
             second.key.rename(first.key)
         assert served_certificate(gate.port) == ssl.get_server_certificate(("127.0.0.1", gate.rest_port)) == new
-        assert own.one("SELECT 1") == 1
+        assert client.one("SELECT 1") == 1
         assert gate.log.since().count("could not load private key") == 1
 
 
 def test_a_revocation_takes_effect_once_a_reload_has_enabled_the_checks(cluster):
     authority = Authority()
-    own, ann = authority.issue("own"), authority.issue("ann")
+    cert, ann = authority.issue("own"), authority.issue("ann")
     os.chown(ann.key, os.geteuid(), -1)
     client = {"sslmode": "require", "sslcert": ann.certificate, "sslkey": ann.key}
-    with Gate(cluster, ssl="on", ssl_cert=own.certificate, ssl_key=own.key, ssl_ca_cert=authority.root,
+    with Gate(cluster, ssl="on", ssl_cert=cert.certificate, ssl_key=cert.key, ssl_ca_cert=authority.root,
               ssl_crl_file=authority.revocations) as gate:
         gate.reload(secret_check_period=1)
         assert logs_in(gate, **client)
-        with logging(gate, RELOADED + ".*root.crl"):
+        with expect_log(gate, RELOADED + ".*root.crl"):
             authority.revoke(ann)
         assert not logs_in(gate, **client)
 
 
 def test_server_connections_follow_the_ca_and_the_client_certificate():
     authority, other = Authority(), Authority("Another Root")
-    issued, own = authority.issue("db"), authority.issue("first", file="own")
+    issued, cert = authority.issue("db"), authority.issue("first", file="own")
     subject = "SELECT s::text FROM pg_stat_ssl s WHERE pid = pg_backend_pid()"
     with harness.Cluster(0) as cluster:
         for name, value in (("ssl_cert_file", issued.certificate), ("ssl_key_file", issued.key),
                             ("ssl_ca_file", authority.root), ("ssl", "on")):
             cluster.primary.set(name, str(value))
         with Gate(cluster, waits=False, secret_check_period=1, backend_ssl_mode="verify-ca",
-                  backend_ssl_cert=own.certificate, backend_ssl_key=own.key, connection_cache="off",
+                  backend_ssl_cert=cert.certificate, backend_ssl_key=cert.key, connection_cache="off",
                   backend_ssl_ca_cert=other.root, backend_flag0="DISALLOW_TO_FAILOVER") as gate:
-            with logging(gate, RELOADED, "primary node is 0"):
+            with expect_log(gate, RELOADED, "primary node is 0"):
                 shutil.copyfile(authority.root, other.root)
             assert "CN=first" in gate.one(subject)
-            with logging(gate, RELOADED + ".*own.crt"):
+            with expect_log(gate, RELOADED + ".*own.crt"):
                 authority.issue("second", file="own")
             assert "CN=second" in gate.one(subject)
 
 
-def test_passwords_change_without_the_edits_of_other_files(cluster):
+def test_a_password_change_does_not_apply_edits_of_other_files(cluster):
     files = {"pool_hba.conf": HBA, "pool_passwd": "ann:TEXTa\nchecker:TEXTwrong\n", "tokens": "rest_read_token = a\n"}
     with Gate(cluster, waits=False, secret_check_period=1, enable_pool_hba="on", sr_check_user="checker",
               include_secrets="tokens", files=files) as gate:
         path = gate.directory / "pool_passwd"
         before = path.stat()
         gate.write_conf(client_idle_limit=777, rest_act_token="staged")
-        with logging(gate, RELOADED + ".*pool_passwd", RELOADED + ".*tokens", "primary node is 0"):
+        with expect_log(gate, RELOADED + ".*pool_passwd", RELOADED + ".*tokens", "primary node is 0"):
             gate.write_files({"pool_hba.conf": "host all all all reject\n", "tokens": "rest_read_token = b\n",
                               "pool_passwd": "ann:TEXTb\nchecker:TEXTright\n"})
             os.utime(path, ns=(before.st_atime_ns, before.st_mtime_ns))  # the inode and the size are the same, too
@@ -132,7 +132,7 @@ def test_passwords_change_without_the_edits_of_other_files(cluster):
         for token, status in (("b", 200), ("a", 401), ("staged", 401)):
             assert Web(gate, f"Bearer {token}").get("/api/problems").status == status
 
-        with logging(gate, "(?s)secret_rejected.*tokens"):
+        with expect_log(gate, "(?s)secret_rejected.*tokens"):
             gate.write_files({"tokens": "rest_read_token = c\nenable_pool_hba = off\n"})
         assert "not allowed in a file of include_secrets" in output_of("--check-config", "-f", gate.conf)
 
@@ -153,7 +153,7 @@ def test_incomplete_password_files_leave_the_old_passwords(cluster):
             gate.write_files({"pool_passwd": text})
             is_rejected(reason)
         assert "changed password files were rejected" in output_of("check", "-f", gate.conf, *gate.arguments)
-        with logging(gate, RELOADED, "secret_rejected .* is resolved"):
+        with expect_log(gate, RELOADED, "secret_rejected .* is resolved"):
             gate.write_files({"key": "new\n"})
         assert logs_in(gate, password="new")
         assert gate.log.since().count("problem secret_rejected:") == 1
@@ -163,7 +163,7 @@ def test_a_refresh_command_may_issue_a_new_secret_at_each_run(cluster):
     path = harness.make_directory() / "pool_passwd"
     with Gate(cluster, secret_check_period=1, pool_passwd=path,
               secret_refresh_command=f"echo ann:TEXT$$ >{path}") as gate:
-        harness.wait_until(lambda: gate.log.since().count(RELOADED) >= 2, "two of them have taken effect")
+        harness.wait_until(lambda: gate.log.since().count(RELOADED) >= 2, "two secrets have taken effect")
 
 
 def test_a_failing_refresh_command_rejects_a_reload_unless_that_corrects_it(cluster):
@@ -178,7 +178,7 @@ def test_a_failing_refresh_command_rejects_a_reload_unless_that_corrects_it(clus
         assert gate.log.since().count("reload result: applied") == 1 and logs_in(gate, password="a")
 
 
-def test_a_refresh_command_that_hangs_holds_up_neither_rest_nor_a_stop(cluster):
+def test_a_hanging_refresh_command_blocks_neither_the_rest_api_nor_shutdown(cluster):
     started = harness.make_directory() / "started"
     with Gate(cluster, secret_check_period=1, secret_refresh_command=f"touch {started}; sleep 600") as gate:
         harness.wait_until(started.exists, "the command runs")
@@ -191,7 +191,7 @@ def test_a_witness_joins_with_its_renewed_certificate(cluster):
     expired = cluster.authority.issue("witness", "IP:127.0.0.1", expired=True)
     own = tuple({"ssl_cert": each.certificate, "ssl_key": each.key} for each in (good, good, expired))
     with Duo(cluster, secret_check_period=1, wd_ssl="on", ssl_ca_cert=cluster.authority.root, own=own) as duo:
-        with logging(duo.witness, RELOADED):
+        with expect_log(duo.witness, RELOADED):
             cluster.authority.issue("witness", "IP:127.0.0.1")
         duo.wait_for_leader()
 
@@ -200,7 +200,7 @@ def test_an_unreadable_pcp_conf_is_a_problem(cluster):
     with Gate(cluster) as gate:
         gate.stop()
         (gate.directory / "pcp.conf").mkdir()  # not even root can read that
-        with logging(gate, "(?s)problem pcp_conf_unreadable.*Is a directory"):
+        with expect_log(gate, "(?s)problem pcp_conf_unreadable.*Is a directory"):
             gate.start()
-        with logging(gate, "pcp_conf_unreadable is resolved"):
+        with expect_log(gate, "pcp_conf_unreadable is resolved"):
             (gate.directory / "pcp.conf").rmdir()

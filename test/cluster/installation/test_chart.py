@@ -1,4 +1,4 @@
-"""What Helm makes of the chart. test_kubernetes and test_pods install and run it."""
+"""The manifests that Helm renders from the chart. test_kubernetes and test_pods install and run them."""
 
 import json
 import re
@@ -13,7 +13,7 @@ from image import BUILD
 def test_lint_passes():
     for values in ({}, PATRONI, OPTIONS, CUSTOM_RESOURCES):
         call("helm", "lint", "--strict", CHART, "--values=-", given=values)
-        render(values)  # lint passes over `fail`
+        render(values)  # helm lint ignores `fail`
 
 
 def test_the_chart_has_the_version_of_the_program():
@@ -24,19 +24,19 @@ def test_the_chart_has_the_version_of_the_program():
 def test_the_plain_manifests_are_current():
     fresh = harness.make_directory()
     call(PACKAGING / "helm/render", fresh)
-    wanted, found = ({path.relative_to(home): path.read_text() for path in home.rglob("*.yaml")}
-                     for home in (fresh, PACKAGING / "kubernetes"))
+    wanted, found = ({path.relative_to(root): path.read_text() for path in root.rglob("*.yaml")}
+                     for root in (fresh, PACKAGING / "kubernetes"))
     assert found == wanted, "run packaging/helm/render"
 
 
 def test_the_package_has_the_alert_rules_and_the_dashboard():
     directory = harness.make_directory()
     call("helm", "package", CHART, "--destination", directory)
-    made = render(OPTIONS | CUSTOM_RESOURCES, *directory.glob("*.tgz"))
-    dashboard = made["ConfigMap/pgtorii-dashboard"]["data"]["pgtorii.json"]
+    objects = render(OPTIONS | CUSTOM_RESOURCES, *directory.glob("*.tgz"))
+    dashboard = objects["ConfigMap/pgtorii-dashboard"]["data"]["pgtorii.json"]
     assert dashboard.strip() == (PACKAGING / "grafana-dashboard.json").read_text().strip()
     (shipped,) = yaml.safe_load((PACKAGING / "prometheus-alerts.yml").read_text())["groups"]
-    rules = made["PrometheusRule/pgtorii"]["spec"]["groups"][0]["rules"]
+    rules = objects["PrometheusRule/pgtorii"]["spec"]["groups"][0]["rules"]
     for rule, origin in zip(rules, shipped["rules"], strict=True):
         assert origin.pop("expr") in rule.pop("expr") and rule == {"for": "1m", **origin}
 
@@ -59,10 +59,10 @@ def test_a_release_alerts_for_its_own_pods_and_for_their_absence():
 
 def test_a_load_balancer_does_not_expose_the_metrics():
     for values, job in (({}, "pgtorii"), (OPTIONS, "pgtorii-peers")):
-        made = render(values | CUSTOM_RESOURCES)
-        assert [name for name, each in made.items() if each["kind"] == "Service"
+        objects = render(values | CUSTOM_RESOURCES)
+        assert [name for name, each in objects.items() if each["kind"] == "Service"
                 for port in each["spec"]["ports"] if port["name"] == "http"] == [f"Service/{job}"]
-        assert f'job="{job}"' in str(made["PrometheusRule/pgtorii"])
+        assert f'job="{job}"' in str(objects["PrometheusRule/pgtorii"])
 
 
 def test_parameters_override_derived_ones_and_are_quoted():
@@ -75,7 +75,7 @@ def test_parameters_override_derived_ones_and_are_quoted():
     assert len({line.split()[0] for line in lines} - {"worker_threads"}) == len(lines)
 
 
-def test_wrong_values_are_named():
+def test_invalid_values_are_reported():
     for values, words in (
             ({"replicas": 3}, "replicas"),
             ({"cluster": {"type": "stolon"}}, "cloudnativepg"),
@@ -97,7 +97,7 @@ def test_wrong_values_are_named():
         "helm", "install", "a", CHART, "--dry-run=client", "--set=cluster.discovery=false")
 
 
-def test_the_build_of_the_image_names_wrong_arguments():
+def test_the_image_build_reports_invalid_arguments():
     for arguments, words in ((["--tag"], "requires a value"), (["pgtorii"], "unrecognized argument"),
                              (["--engine", "/nowhere"], "is not installed"),
                              (["--engine", "true", "--from", CHART], "neither a .deb nor a build directory")):

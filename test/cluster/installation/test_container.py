@@ -28,15 +28,15 @@ TEST_LIMIT = 3000 if BUILDS_IMAGE else 180  # seconds
 
 PACKAGING = Path(__file__).parents[3] / "packaging"
 ENTRY_POINT = PACKAGING / "container/entrypoint"
-CONTENT = "0 errors, 0 warnings, 0 notices"
-ODD = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""  # with all that a shell or pgpool.conf might take for its own
+NO_FINDINGS = "0 errors, 0 warnings, 0 notices"
+ODD = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""  # has every character that is special to a shell or pgpool.conf
 USERS = ("ann", "bob", "checker")
 OFFICIAL_USER = {"POSTGRES_USERNAME": "ann", "POSTGRES_PASSWORD": "ann-secret", "PGPOOL_ENABLE_POOL_PASSWD": "true",
                  "PGPOOL_PASSWORD_ENCRYPTION_METHOD": "scram-sha-256", "PGPOOL_SKIP_PASSWORD_ENCRYPTION": "false"}
 
 
 class Entry:
-    """The entry script with directories of its own. `files`: what is mounted, by names."""
+    """Runs the entry script in private directories. `files` maps the names of mounted files to their contents."""
 
     def __init__(self, files: dict[str, str] | None = None, **variables):
         self.home = harness.make_directory()
@@ -53,7 +53,7 @@ class Entry:
         self.log = harness.LogFile(self.home / "log")
 
     def call(self, *arguments: str) -> tuple[int, str]:
-        """The exit code and what it says."""
+        """Returns the script's exit code and output."""
         done = subprocess.run([ENTRY_POINT, *arguments], env=self.environment, stdin=subprocess.DEVNULL,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_LIMIT)
         return done.returncode, done.stdout
@@ -68,12 +68,12 @@ class Entry:
         return done.returncode, done.stdout
 
     def settings(self) -> dict[str, str]:
-        """The lines of the pgpool.conf that it has written."""
+        """Returns the settings of the generated pgpool.conf."""
         return dict(re.findall(r"^(\w+) = '(.*)'$", (self.home / "run/pgpool.conf").read_text(), re.MULTILINE))
 
     @contextlib.contextmanager
     def started(self):
-        """Its process, which has to end well by the signal that the image names."""
+        """Yields the process, which must exit cleanly on the image's stop signal afterward."""
         process = harness.start_process([ENTRY_POINT], self.log.path, as_owner=False, environment=self.environment)
         try:
             self.log.wait_for(r"primary node is \d", alive=process)
@@ -87,7 +87,7 @@ class Entry:
 
 
 def bitnami(cluster: harness.Cluster) -> dict:
-    """Variables for that image's way, with a user whose name and password are odd."""
+    """Returns variables of Bitnami's image, with special characters in the user's name and password."""
     nodes = ",".join(f"{number}:127.0.0.1:{server.port}" for number, server in enumerate(cluster.servers))
     return {"PGPOOL_BACKEND_NODES": nodes, "PGPOOL_PORT_NUMBER": harness.hold_port(),
             "PGPOOL_PARAMS_PCP_PORT": harness.hold_port(), "PGPOOL_PARAMS_REST_PORT": harness.hold_port(),
@@ -97,14 +97,14 @@ def bitnami(cluster: harness.Cluster) -> dict:
 
 # The entry script -----------------------------------------------------------------------------------------------------
 
-def test_variables_of_both_images_give_a_configuration_without_a_remark():
+def test_variables_of_both_images_give_a_configuration_without_diagnostics():
     entry = Entry(PGPOOL_BACKEND_NODES="0:pg-0:5432, 1:[::1];2:pg-2:5433:3::DISALLOW_TO_FAILOVER",
                   PGPOOL_SR_CHECK_USER="checker", PGPOOL_SR_CHECK_PASSWORD="a", PGPOOL_SR_CHECK_DATABASE="app",
                   PGPOOL_POSTGRES_CUSTOM_USERS="ann,bob", PGPOOL_POSTGRES_CUSTOM_PASSWORDS="x;y",
                   PGPOOL_ADMIN_USERNAME="admin", PGPOOL_ADMIN_PASSWORD="b", PGPOOL_ENABLE_LOAD_BALANCING="yes",
                   PGPOOL_ENABLE_LDAP="no", PGPOOL_MAX_POOL="2", PGPOOL_NUM_INIT_CHILDREN="")
-    code, told = entry.call("--check-config")
-    assert code == 0 and CONTENT in told and len(told.splitlines()) == 1, told
+    code, output = entry.call("--check-config")
+    assert code == 0 and NO_FINDINGS in output and len(output.splitlines()) == 1, output
     wanted = {"backend_hostname1": "::1", "backend_port1": "5432", "backend_port2": "5433", "backend_weight2": "3",
               "backend_flag2": "DISALLOW_TO_FAILOVER", "port": "5432", "enable_pool_hba": "on", "max_pool": "2",
               "sr_check_password": "TEXTa", "load_balance_mode": "yes"}
@@ -114,21 +114,21 @@ def test_variables_of_both_images_give_a_configuration_without_a_remark():
 
     entry = Entry(PGPOOL_PARAMS_BACKEND_HOSTNAME0="pg", PGPOOL_PARAMS_BACKEND_FLAG0="ALWAYS_PRIMARY",
                   POSTGRES_USERNAME="ann", POSTGRES_PASSWORD="x", PGPOOL_PCP_USER="admin", PGPOOL_PCP_PASSWORD="b")
-    code, told = entry.call("--check-config")
-    assert code == 0 and CONTENT in told and len(told.splitlines()) == 1, told
+    code, output = entry.call("--check-config")
+    assert code == 0 and NO_FINDINGS in output and len(output.splitlines()) == 1, output
     assert {"backend_port0": "5432", "sr_check_period": "0"}.items() <= entry.settings().items()
 
 
-def test_an_unknown_variable_is_named_and_the_link_to_a_service_is_not():
+def test_unknown_variables_are_reported_except_kubernetes_service_links():
     entry = Entry(PGPOOL_BACKEND_NODES="0:pg-0", PGPOOL_SR_CHECK_USER="checker", PGPOOL_TIMEOUTS="1",
                   PGPOOL_STATS_PORT="tcp://10.0.0.1:9719", PGPOOL_STATS_SERVICE_HOST="10.0.0.1",
                   PGPOOL_STATS_PORT_9719_TCP_ADDR="10.0.0.1")
-    code, told = entry.call("--check-config")
+    code, output = entry.call("--check-config")
     assert code == 0
-    assert told.splitlines()[:-1] == ["entrypoint: warning: PGPOOL_TIMEOUTS is not recognized and has no effect"]
+    assert output.splitlines()[:-1] == ["entrypoint: warning: PGPOOL_TIMEOUTS is not recognized and has no effect"]
 
 
-def test_what_is_missing_or_wrong_is_one_line():
+def test_a_missing_or_invalid_variable_is_reported_in_one_line():
     nodes = {"PGPOOL_BACKEND_NODES": "0:pg"}
     for variables, words in (
             ({}, "no backend is configured"),
@@ -138,8 +138,8 @@ def test_what_is_missing_or_wrong_is_one_line():
             ({**nodes, "PGPOOL_SR_CHECK_USER": "a\nb"}, "contains a line break"),
             ({**nodes, "PGPOOL_POSTGRES_CUSTOM_USERS": "a,b"}, "names 2 users"),
             ({**nodes, "PGPOOL_ENABLE_LDAP": "yes"}, "ldap")):
-        code, told = Entry(**variables).call("--check-config")
-        assert code == 1 and words in told and len(told.splitlines()) == 1, told
+        code, output = Entry(**variables).call("--check-config")
+        assert code == 1 and words in output and len(output.splitlines()) == 1, output
 
 
 def test_the_node_id_is_found_in_bitnamis_directory():
@@ -157,7 +157,7 @@ def test_the_node_id_is_found_in_bitnamis_directory():
             assert "host all all all scram-sha-256" in (entry.home / "run/pool_hba.conf").read_text()
 
 
-def test_values_arrive_as_they_are_and_the_health_check_follows():
+def test_special_characters_are_preserved_and_readiness_reflects_draining():
     with harness.Cluster(0) as cluster:
         entry = Entry(**bitnami(cluster), PGPOOL_PARAMS_SYSLOG_IDENT=ODD)
         port = entry.environment["PGPOOL_PORT_NUMBER"]
@@ -165,8 +165,8 @@ def test_values_arrive_as_they_are_and_the_health_check_follows():
         assert entry.call("check")[0] == 0
         with entry.started():
             client = {"host": "127.0.0.1", "port": port, "user": "it's:me\\", "dbname": "postgres"}
-            with harness.Session(**client, password=ODD) as own:
-                assert own.one("PGPOOL SHOW syslog_ident") == ODD
+            with harness.Session(**client, password=ODD) as session:
+                assert session.one("PGPOOL SHOW syslog_ident") == ODD
             with contextlib.suppress(psycopg2.OperationalError):
                 harness.Session(**client, password="x")
                 raise AssertionError("a wrong password has been taken")
@@ -176,7 +176,7 @@ def test_values_arrive_as_they_are_and_the_health_check_follows():
         assert entry.call("ready")[0] == 1
 
 
-def test_variables_count_before_mounted_files():
+def test_variables_override_mounted_files():
     with harness.Cluster(0) as cluster:
         ports = [harness.hold_port() for _ in range(3)]
         secret = harness.make_directory() / "secret"
@@ -194,13 +194,13 @@ def test_variables_count_before_mounted_files():
         with entry.started():
             for user, password in (("ann", "from a file"), ("bob", "mounted")):
                 with harness.Session(host="127.0.0.1", port=ports[0], user=user, password=password,
-                                     dbname="postgres") as own:
-                    assert own.one("PGPOOL SHOW max_pool") == "3"
-                    assert own.one("PGPOOL SHOW child_max_connections") == "77"
+                                     dbname="postgres") as session:
+                    assert session.one("PGPOOL SHOW max_pool") == "3"
+                    assert session.one("PGPOOL SHOW child_max_connections") == "77"
             assert entry.call("ready") == (0, "")
 
 
-# Deployments of the images that it replaces ---------------------------------------------------------------------------
+# Deployments of the images that this one replaces ---------------------------------------------------------------------
 
 @contextlib.contextmanager
 def cluster_with_passwords():
@@ -212,7 +212,7 @@ def cluster_with_passwords():
         yield cluster
 
 
-def own_ports() -> dict:
+def held_ports() -> dict:
     return {"PGPOOL_PARAMS_LISTEN_ADDRESSES": "127.0.0.1", "PGPOOL_PARAMS_REST_LISTEN_ADDRESSES": "localhost",
             **{f"PGPOOL_PARAMS_{name}": harness.hold_port() for name in ("PORT", "PCP_PORT", "REST_PORT")}}
 
@@ -224,13 +224,13 @@ def official(cluster: harness.Cluster, **changes) -> dict:
         for name, value in (("HOSTNAME", "127.0.0.1"), ("PORT", cluster.servers[number].port), ("WEIGHT", number),
                             ("FLAG", flag)):
             servers[f"PGPOOL_PARAMS_BACKEND_{name}{number}"] = value
-    return {**own_ports(), **servers, **OFFICIAL_USER, **changes}
+    return {**held_ports(), **servers, **OFFICIAL_USER, **changes}
 
 
 def chart(cluster: harness.Cluster, **changes) -> dict:
     """The variables that Bitnami's chart postgresql-ha sets by default. The standby gets all reads."""
     nodes = "".join(f"{number}:127.0.0.1:{server.port}:{number}," for number, server in enumerate(cluster.servers))
-    return {**own_ports(), "BITNAMI_DEBUG": "false", "PGPOOL_BACKEND_NODES": nodes, "PGPOOL_SR_CHECK_USER": "checker",
+    return {**held_ports(), "BITNAMI_DEBUG": "false", "PGPOOL_BACKEND_NODES": nodes, "PGPOOL_SR_CHECK_USER": "checker",
             "PGPOOL_SR_CHECK_PASSWORD": "checker-secret", "PGPOOL_SR_CHECK_DATABASE": "postgres",
             "PGPOOL_POSTGRES_USERNAME": "ann", "PGPOOL_POSTGRES_PASSWORD": "ann-secret", "PGPOOL_ENABLE_LDAP": "no",
             "PGPOOL_ADMIN_USERNAME": "admin", "PGPOOL_ADMIN_PASSWORD": "a", "PGPOOL_ENABLE_LOAD_BALANCING": "yes",
@@ -255,12 +255,12 @@ def refusal(entry: Entry, user: str, **changes) -> str:
 
 def wait_for_balancing(entry: Entry, user: str, **changes) -> None:
     def reads_on_standby() -> bool:
-        with log_in(entry, user, **changes) as own:
-            return own.one("SELECT inet_server_port()") != int(entry.settings()["backend_port0"])
+        with log_in(entry, user, **changes) as session:
+            return session.one("SELECT inet_server_port()") != int(entry.settings()["backend_port0"])
     harness.wait_until(reads_on_standby, f"{user} reads on the standby", 15)
 
 
-def test_the_official_variables_make_a_certificate_and_demand_tls():
+def test_the_official_variables_generate_a_certificate_and_require_tls():
     with cluster_with_passwords() as cluster:
         entry = Entry(**official(cluster, PGPOOL_PARAMS_SSL="on", PGPOOL_PARAMS_ENABLE_POOL_HBA="on",
                                  OTHER_APP_USERNAME="bob", OTHER_APP_PASSWORD="bob-secret"))
@@ -270,9 +270,9 @@ def test_the_official_variables_make_a_certificate_and_demand_tls():
             assert "pool_hba.conf" in refusal(entry, "ann", sslmode="disable")
             assert "password" in refusal(entry, "ann", password="x")
             assert "password" in refusal(entry, "bob")
-            with log_in(entry, "ann", host=f"{entry.home}/run/pgpool") as own:
+            with log_in(entry, "ann", host=f"{entry.home}/run/pgpool") as session:
                 for name, value in (("num_init_children", "32"), ("failover_on_backend_error", "off")):
-                    assert own.one(f"PGPOOL SHOW {name}") == value
+                    assert session.one(f"PGPOOL SHOW {name}") == value
         assert "entrypoint:" not in entry.log.since()
 
 
@@ -286,7 +286,7 @@ def test_the_official_config_map_takes_a_mounted_certificate():
                                       "backend_flag0 = 'ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER'\nsr_check_period = 0\n"
                                       "include = 'more.conf'\nssl_prefer_server_ciphers = off\nenable_pool_hba = on",
                        "more.conf": "ssl = on"},
-                      **own_ports(), **OFFICIAL_USER)
+                      **held_ports(), **OFFICIAL_USER)
         (entry.home / "mounted/tls").mkdir()
         for name, origin in (("tls.crt", issued.certificate), ("tls.key", issued.key)):
             shutil.copyfile(origin, entry.home / "mounted/tls" / name)
@@ -306,11 +306,11 @@ def test_without_pool_passwd_the_official_variables_ask_for_the_password_over_tl
             assert "password" in refusal(entry, "bob", password="x")
             assert "pool_hba.conf" in refusal(entry, "ann", sslmode="disable")
             assert (entry.home / "run/pool_passwd").read_text() == ""
-        code, told = Entry({"pool_hba.conf": "host all all all password\n"}, **variables).call("--check-config")
-        assert code == 1 and "hostssl" in told, told
+        code, output = Entry({"pool_hba.conf": "host all all all password\n"}, **variables).call("--check-config")
+        assert code == 1 and "hostssl" in output, output
 
 
-def test_the_defaults_of_the_chart_let_31_clients_in():
+def test_the_defaults_of_bitnamis_chart_accept_31_clients():
     with cluster_with_passwords() as cluster:
         entry = Entry(**chart(cluster))
         with entry.started(), contextlib.ExitStack() as stack:
@@ -338,8 +338,8 @@ def test_the_probes_of_the_chart_succeed_where_only_its_volumes_are_writable():
 
         with entry.started():
             assert is_healthy()
-            with log_in(entry, "ann", host=sockets, password="") as own:  # empty where the password is in a file
-                assert own.one("SELECT 1") == 1
+            with log_in(entry, "ann", host=sockets, password="") as session:  # empty where the password is in a file
+                assert session.one("SELECT 1") == 1
         assert not is_healthy()
         assert (logs / "pgpool_status").exists()
 
@@ -349,22 +349,22 @@ def test_the_probes_of_the_chart_succeed_where_only_its_volumes_are_writable():
 
 
 def test_the_entry_script_runs_as_a_user_without_a_name():
-    """Bitnami's chart names a number that the image's /etc/passwd lacks."""
+    """Bitnami's chart sets a user ID that is not in the image's /etc/passwd."""
     if os.geteuid() != 0:
         raise Skip("only root can become another user")
     entry = Entry(PGPOOL_BACKEND_NODES="0:pg", PGPOOL_SR_CHECK_USER="checker", PGPOOL_ADMIN_USERNAME="admin",
                   PGPOOL_ADMIN_PASSWORD="a")
     (entry.home / "bin/pgtorii").unlink()
     for program, name in ((Gate.program, "pgtorii"), (ENTRY_POINT, "entrypoint")):
-        shutil.copy(program, entry.home / "bin" / name)  # the tree may be closed to that user
+        shutil.copy(program, entry.home / "bin" / name)  # that user may be unable to read the source tree
     os.chown(entry.home / "run", 41001, 41001)
     done = subprocess.run([entry.home / "bin/entrypoint", "--check-config"], env=entry.environment, user=41001,
                           group=41001, cwd="/", stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    assert done.returncode == 0 and CONTENT in done.stdout, done.stdout
+    assert done.returncode == 0 and NO_FINDINGS in done.stdout, done.stdout
     assert (entry.home / "run/pcp.conf").read_text() == f"admin:{hashlib.md5(b'a').hexdigest()}\n"
 
 
-def test_bitnamis_variables_let_in_only_the_users_that_they_do_there():
+def test_bitnamis_variables_accept_only_the_users_that_its_image_accepts():
     with cluster_with_passwords() as cluster:
         entry = Entry(**chart(cluster, REPMGR_USERNAME="bob", REPMGR_PASSWORD="bob-secret"))
         with entry.started():
@@ -372,7 +372,7 @@ def test_bitnamis_variables_let_in_only_the_users_that_they_do_there():
             assert "password" in refusal(entry, "bob")
 
 
-def test_bitnamis_trust_leaves_out_the_administrator():
+def test_bitnamis_trust_method_excludes_the_administrator():
     with cluster_with_passwords() as cluster:
         entry = Entry(**chart(cluster, PGPOOL_AUTHENTICATION_METHOD="trust"))
         with entry.started():
@@ -390,7 +390,7 @@ def test_without_pool_hba_bitnamis_variables_balance_unlisted_users():
             assert "password" in refusal(entry, "bob", password="x")
 
 
-def test_bitnamis_variables_take_an_open_key_and_a_password_file_and_discard_the_status():
+def test_bitnamis_variables_accept_a_readable_key_and_a_password_file_and_discard_the_status():
     authority = Authority()
     issued = authority.issue("pgpool", "IP:127.0.0.1")
     issued.key.chmod(0o644)
@@ -405,21 +405,21 @@ def test_bitnamis_variables_take_an_open_key_and_a_password_file_and_discard_the
             log_in(entry, "ann", sslmode="disable").close()
 
 
-def test_what_the_images_refuse_or_run_is_not_passed_over():
+def test_unsupported_values_and_init_scripts_are_reported():
     nodes = {"PGPOOL_BACKEND_NODES": "0:pg", "PGPOOL_SR_CHECK_USER": "checker"}
     server = {"PGPOOL_PARAMS_BACKEND_HOSTNAME0": "pg", **OFFICIAL_USER}
     for variables, name, value in ((nodes, "PGPOOL_AUTHENTICATION_METHOD", "password"),
                                    (nodes, "PGPOOL_ENABLE_POOL_PASSWD", "no"),
                                    (server, "PGPOOL_PASSWORD_ENCRYPTION_METHOD", "trust")):
-        code, told = Entry(**{**variables, name: value}).call("--check-config")
-        assert code == 1 and name in told and len(told.splitlines()) == 1, told
+        code, output = Entry(**{**variables, name: value}).call("--check-config")
+        assert code == 1 and name in output and len(output.splitlines()) == 1, output
     entry = Entry(**nodes)
     (entry.home / "docker-entrypoint-initdb.d").mkdir()
     (entry.home / "docker-entrypoint-initdb.d/rules.sh").touch()
     assert "are not run" in entry.call("--check-config")[1]
 
 
-# Changes while it runs ------------------------------------------------------------------------------------------------
+# Changes while the container runs -------------------------------------------------------------------------------------
 
 def test_commands_in_the_container_need_no_options():
     with cluster_with_passwords() as cluster:
@@ -432,18 +432,18 @@ def test_commands_in_the_container_need_no_options():
                           RUNTIME_DIRECTORY="", PGPOOL_CONF_VOLUME=volume.directory)
             (entry.home / writable).mkdir()
             with entry.started():
-                assert entry.call("check")[0] == 0  # which must leave the files of the running process
+                assert entry.call("check")[0] == 0  # must not change the files of the running process
                 for command in ("status", "check", "route"):
-                    code, told = entry.execute(command)
-                    assert code == 0 and "already in use" not in told, told
+                    code, output = entry.execute(command)
+                    assert code == 0 and "already in use" not in output, output
                 assert "pool_hba.conf" in refusal(entry, "bob")
                 encrypted = entry.execute("passwd", "-u", "bob", "bob-secret")[1].split()[-1]
                 volume.update({"pgpool.conf": f"{conf}max_client_connections = 777\n",
                                "pool_hba.conf": "host all all all scram-sha-256\n",
                                "pool_passwd": f"checker:TEXTchecker-secret\nbob:{encrypted}\n"})
                 assert entry.execute("reload") == (0, "")
-                with log_in(entry, "bob") as own:
-                    assert own.one("PGPOOL SHOW max_client_connections") == "777"
+                with log_in(entry, "bob") as session:
+                    assert session.one("PGPOOL SHOW max_client_connections") == "777"
 
                 assert entry.execute("passwd", "-m", "-u", "postgres", "postgres-secret")[0] == 0
                 assert entry.execute("reload") == (0, "")
@@ -461,7 +461,7 @@ def test_changed_secrets_take_effect_in_the_container():
     with cluster_with_passwords() as cluster:
         entry = Entry(**chart(cluster, PGPOOL_ENABLE_TLS="yes", PGPOOL_PARAMS_SECRET_CHECK_PERIOD=1,
                               PGPOOL_SR_CHECK_PERIOD=1, **files))
-        with entry.started(), log_in(entry, "ann") as own:
+        with entry.started(), log_in(entry, "ann") as session:
             volume.update({"ann": ""})
             entry.log.wait_for("(?s)problem secret_refresh_failed.*ann is empty")
             log_in(entry, "ann").close()
@@ -481,7 +481,7 @@ def test_changed_secrets_take_effect_in_the_container():
             assert (entry.home / "run/pcp.conf").read_text() == f"admin:{hashlib.md5(b'b').hexdigest()}\n"
             assert "rest_act_token = 'new'" in (entry.home / "run/.secrets.conf").read_text()
             assert entry.call("drain", "0") == (0, "")
-            assert own.one("SELECT 1") == 1
+            assert session.one("SELECT 1") == 1
         assert entry.log.since().count("ann is empty") == 1
 
 
@@ -501,32 +501,32 @@ def test_a_secret_that_was_deleted_after_use_does_not_prevent_a_reload():
 def test_discovery_needs_no_configured_backend():
     entry = Entry(PGPOOL_PARAMS_BACKEND_DISCOVERY="patroni", PGPOOL_PARAMS_CLUSTER_MANAGER="patroni",
                   PGPOOL_PARAMS_PATRONI_URLS=f"http://127.0.0.1:{harness.hold_port()}", **OFFICIAL_USER)
-    code, told = entry.call("--check-config")
-    assert code == 0 and "sr_check_period" not in entry.settings(), told
+    code, output = entry.call("--check-config")
+    assert code == 0 and "sr_check_period" not in entry.settings(), output
 
 
 # Kubernetes and Aurora ------------------------------------------------------------------------------------------------
 
 def objects() -> dict[str, dict]:
-    """What packaging/kubernetes makes, by kind."""
+    """Returns the objects in packaging/kubernetes, by kind."""
     texts = [path.read_text() for path in (PACKAGING / "kubernetes").glob("*.yaml")]
     return {each["kind"]: each for text in texts for each in yaml.safe_load_all(text)}
 
 
-def test_objects_of_kubernetes_fit_together():
-    made = objects()
-    assert set(made) == {"ConfigMap", "Deployment", "Service", "PodDisruptionBudget", "ServiceMonitor"}
-    assert [find_unknown(each, kind, kind) for kind, each in made.items()] == [[]] * len(made)
-    pod = made["Deployment"]["spec"]["template"]
+def test_the_kubernetes_objects_are_consistent():
+    by_kind = objects()
+    assert set(by_kind) == {"ConfigMap", "Deployment", "Service", "PodDisruptionBudget", "ServiceMonitor"}
+    assert [find_unknown(each, kind, kind) for kind, each in by_kind.items()] == [[]] * len(by_kind)
+    pod = by_kind["Deployment"]["spec"]["template"]
     labels = pod["metadata"]["labels"]
-    assert made["Service"]["spec"]["selector"] == labels
+    assert by_kind["Service"]["spec"]["selector"] == labels
     for kind in ("Deployment", "PodDisruptionBudget"):
-        assert made[kind]["spec"]["selector"]["matchLabels"] == labels
-    assert made["ServiceMonitor"]["spec"]["selector"]["matchLabels"] == made["Service"]["metadata"]["labels"]
+        assert by_kind[kind]["spec"]["selector"]["matchLabels"] == labels
+    assert by_kind["ServiceMonitor"]["spec"]["selector"]["matchLabels"] == by_kind["Service"]["metadata"]["labels"]
     (container,) = pod["spec"]["containers"]
     ports = {each["name"] for each in container["ports"]}
-    assert {each["targetPort"] for each in made["Service"]["spec"]["ports"]} <= ports
-    assert {each["port"] for each in made["ServiceMonitor"]["spec"]["endpoints"]} <= ports
+    assert {each["targetPort"] for each in by_kind["Service"]["spec"]["ports"]} <= ports
+    assert {each["port"] for each in by_kind["ServiceMonitor"]["spec"]["endpoints"]} <= ports
     assert {container[probe]["httpGet"]["port"] for probe in ("livenessProbe", "readinessProbe")} <= ports
     assert {each["name"] for each in container["volumeMounts"]} == {each["name"] for each in pod["spec"]["volumes"]}
     assert container["lifecycle"]["preStop"]["exec"]["command"][1] == "drain"
@@ -534,11 +534,11 @@ def test_objects_of_kubernetes_fit_together():
     secret = harness.make_directory() / "secret"
     secret.write_text("x")
     secrets = {each["name"]: secret for each in container["env"]}
-    code, told = Entry(made["ConfigMap"]["data"], **secrets).call("--check-config")
-    assert code == 0 and CONTENT in told and len(told.splitlines()) == 1, told
+    code, output = Entry(by_kind["ConfigMap"]["data"], **secrets).call("--check-config")
+    assert code == 0 and NO_FINDINGS in output and len(output.splitlines()) == 1, output
 
 
-def test_the_configuration_for_aurora_has_no_fault():
+def test_the_configuration_for_aurora_is_valid():
     directory = harness.make_directory()
     shutil.copy(PACKAGING / "aurora/pgpool.conf", directory)
     for name in ("pool_passwd", "pcp.conf"):
@@ -547,11 +547,11 @@ def test_the_configuration_for_aurora_has_no_fault():
     for option, name in (("-f", "pgpool.conf"), ("-F", "pcp.conf"), ("-a", "pool_hba.conf")):
         command += [option, directory / name]
     done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
-    assert done.returncode == 0 and CONTENT in done.stdout, done.stdout
+    assert done.returncode == 0 and NO_FINDINGS in done.stdout, done.stdout
 
 
 def test_sessions_follow_the_addresses_of_an_operator_or_of_aurora():
-    """Its address for writes moves to the promoted server, and that for reads to another standby."""
+    """The writer endpoint moves to the promoted server, and the reader endpoint to another standby."""
     texts = [objects()["ConfigMap"]["data"]["pgpool.conf"], (PACKAGING / "aurora/reader-endpoint.conf").read_text()]
     for text in texts:
         with harness.Cluster(2) as cluster, Relay() as writer, Relay() as reader:
@@ -559,27 +559,27 @@ def test_sessions_follow_the_addresses_of_an_operator_or_of_aurora():
             writer.target, reader.target = first, second
             ports = {name: harness.hold_port() for name in ("port", "rest_port", "pcp_port")}
             changes = "".join(f"{name} = {port}\n" for name, port in ports.items())
-            changes += "catalog_wait_timeout = '60s'\n"  # after it, a read rightly goes to the primary
+            changes += "catalog_wait_timeout = '60s'\n"  # after this timeout, a read would go to the primary
             changes += "peer_hosts = ''\n"
             entry = Entry({"pgpool.conf": f"{text}\nbackend_ssl_mode = disable\n{changes}"
                                           "backend_hostname0 = '127.0.0.1'\nbackend_hostname1 = '127.0.0.1'\n"
                                           f"backend_port0 = {writer.port}\nbackend_port1 = {reader.port}\n"},
                           PGPOOL_HEALTH_CHECK_USER="postgres", PGPOOL_HEALTH_CHECK_PASSWORD="x")
             with entry.started(), harness.Session(host="127.0.0.1", port=ports["port"], user="postgres", password="x",
-                                                  dbname="postgres") as own:
-                own.run("CREATE TABLE t (i int)")
+                                                  dbname="postgres") as session:
+                session.run("CREATE TABLE t (i int)")
                 cluster.wait_for_replay()
-                assert own.one("SELECT inet_server_port() FROM (SELECT count(*) FROM t) AS t") == second
+                assert session.one("SELECT inet_server_port() FROM (SELECT count(*) FROM t) AS t") == second
                 cluster.primary.stop(signal.SIGKILL)
                 cluster.standbys[0].promote()
                 writer.target, reader.target = second, third
-                own.run("INSERT INTO t VALUES (1)")
+                session.run("INSERT INTO t VALUES (1)")
                 assert cluster.standbys[0].one("SELECT count(*) FROM t") == 1
 
 
 # The image ------------------------------------------------------------------------------------------------------------
 
-def test_the_image_serves_by_variables_and_by_mounted_files():
+def test_the_image_can_be_configured_by_variables_or_mounted_files():
     builder = Builder()
     builder.make_base()
     builder.make_image()
@@ -601,8 +601,8 @@ def test_the_image_serves_by_variables_and_by_mounted_files():
             f"backend_hostname0 = '127.0.0.1'\nbackend_port0 = {cluster.primary.port}\n")
         volume = f"--volume={mounted}:/etc/pgtorii:ro"
         with builder.running(volume) as name:
-            with harness.Session(host="127.0.0.1", port=ports["port"], user="postgres", dbname="postgres") as own:
-                assert len(own.rows("SHOW POOL_NODES")) == 1
+            with harness.Session(host="127.0.0.1", port=ports["port"], user="postgres", dbname="postgres") as session:
+                assert len(session.rows("SHOW POOL_NODES")) == 1
             builder.check_health(name, volume)
 
 

@@ -1,4 +1,4 @@
-"""An ordinary user brings pgtorii before a cluster with SCRAM and TLS: init, check, their hints, and the start."""
+"""An unprivileged user sets up pgtorii for a cluster with SCRAM and TLS: init, check, their hints, and the start."""
 
 import contextlib
 import os
@@ -40,7 +40,7 @@ def prepare(cluster):
 
 
 class User:
-    """Somebody without privileges, in a home directory."""
+    """An unprivileged operating system user with a home directory."""
 
     def __init__(self, cluster):
         self.cluster = cluster
@@ -51,14 +51,14 @@ class User:
         self.port = harness.hold_port()
         self.conninfo = f"host=127.0.0.1 port={cluster.primary.port} user=boss"
 
-    def call(self, command: str, typed: str = "", **variables) -> subprocess.CompletedProcess:
-        """stdout has both streams."""
-        return subprocess.run(["bash", "-c", command], cwd=self.home, env=self.environment | variables, input=typed,
+    def call(self, command: str, stdin: str = "", **variables) -> subprocess.CompletedProcess:
+        """Runs a shell command as this user. The result's stdout includes stderr."""
+        return subprocess.run(["bash", "-c", command], cwd=self.home, env=self.environment | variables, input=stdin,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, start_new_session=True,
                               timeout=harness.WAIT_LIMIT, check=False, **IDENTITY)
 
-    def run(self, command: str, typed: str = "", **variables) -> str:
-        done = self.call(command, typed, **variables)
+    def run(self, command: str, stdin: str = "", **variables) -> str:
+        done = self.call(command, stdin, **variables)
         assert done.returncode == 0 and not SANITIZER_REPORT.search(done.stdout), done
         return done.stdout
 
@@ -72,7 +72,7 @@ class User:
             self.run(rf"cd {directory} && sed -i 's/\b{port}\b/{harness.hold_port()}/' pgpool.conf pcppass")
 
     def write_conf(self, **changes) -> None:
-        """A file by hand, with paths that this user can write."""
+        """Writes a pgpool.conf without init, with paths that this user can write."""
         values = {"port": self.port, "pcp_port": harness.hold_port(), "rest_port": 0, "pid_file_name": "pid",
                   "unix_socket_directories": self.home, "pcp_socket_dir": self.home, "work_dir": self.home,
                   "sr_check_user": "watcher", "sr_check_password": "watches", "num_init_children": 8,
@@ -116,26 +116,26 @@ class User:
         raise AssertionError(f"the client was let in: {changes}")
 
     def is_pooled_and_balanced(self, **changes) -> None:
-        """Sessions reach both standbys, and get connections that others have had."""
+        """Waits until sessions have reached both standbys and have reused a server connection."""
         seen = []
 
-        def look() -> bool:
-            with self.session(**changes) as own:
-                seen.extend(own.rows(WHERE))
+        def probe() -> bool:
+            with self.session(**changes) as client:
+                seen.extend(client.rows(WHERE))
             ports = {port for port, _ in seen}
             return ports >= {each.port for each in self.cluster.standbys} and len(set(seen)) < len(seen)
-        harness.wait_until(look, "sessions are pooled and balanced")
+        harness.wait_until(probe, "sessions are pooled and balanced")
 
 
-def commands_in(told: str) -> list[str]:
-    return re.findall(r"^    ((?:psql|pgtorii) .*)$", told, re.MULTILINE)
+def commands_in(output: str) -> list[str]:
+    return re.findall(r"^    ((?:psql|pgtorii) .*)$", output, re.MULTILINE)
 
 
-def test_from_a_stock_cluster_to_a_pooled_and_balanced_client(cluster):
+def test_init_sets_up_pooling_and_balancing_for_a_stock_cluster(cluster):
     user = User(cluster)
-    told = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PASSWORDS["boss"] + "\n")
-    assert "0 errors, 0 warnings" in told and "CREATE ROLE pgtorii" in told and "WARNING" not in told, told
-    start, connect = commands_in(told)
+    output = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PASSWORDS["boss"] + "\n")
+    assert "0 errors, 0 warnings" in output and "CREATE ROLE pgtorii" in output and "WARNING" not in output, output
+    start, connect = commands_in(output)
     files = user.home / "gate"
     assert all(PASSWORDS["boss"] not in each.read_text() for each in files.iterdir())
     assert {each.name for each in files.iterdir() if each.stat().st_mode & 0o077} == {
@@ -145,9 +145,9 @@ def test_from_a_stock_cluster_to_a_pooled_and_balanced_client(cluster):
         assert user.run(f"{connect} -Atc 'SELECT current_user'", PGPASSWORD=PASSWORDS["boss"]) == "boss\n"
         user.is_pooled_and_balanced(sslmode="verify-full", sslrootcert=str(files / "server.crt"),
                                     channel_binding="require")
-        with user.session() as own:
-            assert own.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") == cluster.primary.port
-            assert own.rows("SHOW POOL_PINS") == []
+        with user.session() as client:
+            assert client.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") == cluster.primary.port
+            assert client.rows("SHOW POOL_PINS") == []
         assert "password authentication failed" in user.refusal(password="wrong")
         pcp_port = re.search(r"pcp_port = (\d+)", (files / "pgpool.conf").read_text())[1]
         assert user.run(f"pcp_node_count -h localhost -p {pcp_port} -U admin -w",
@@ -159,10 +159,10 @@ def test_without_a_superuser_clients_log_in_and_are_balanced(cluster):
     cluster.run("CREATE ROLE managed LOGIN CREATEROLE PASSWORD 'cloud'; GRANT pg_monitor TO managed WITH ADMIN OPTION")
     for option in ("", "--apply"):
         user = User(cluster)
-        told = user.run(f"pgtorii init {option} -p {user.port} '{user.conninfo} user=managed'", PGPASSWORD="cloud")
+        output = user.run(f"pgtorii init {option} -p {user.port} '{user.conninfo} user=managed'", PGPASSWORD="cloud")
         user.move_to_held_ports(".")
         if not option:
-            user.run(commands_in(told)[0], PGPASSWORD="cloud")
+            user.run(commands_in(output)[0], PGPASSWORD="cloud")
             cluster.wait_for_replay()
         assert "0 errors, 0 warnings" in user.run("pgtorii check -f pgpool.conf")
         with user.served():
@@ -172,16 +172,16 @@ def test_without_a_superuser_clients_log_in_and_are_balanced(cluster):
 
 def test_one_application_can_use_all_sessions_that_init_announces(cluster):
     user = User(cluster)
-    told = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PGPASSWORD=PASSWORDS["boss"])
-    assert "will serve 81 sessions at a time" in told, told
+    output = user.run(f"pgtorii init --apply -D gate -p {user.port} '{user.conninfo}'", PGPASSWORD=PASSWORDS["boss"])
+    assert "will serve 81 sessions at a time" in output, output
     user.move_to_held_ports("gate")
-    with user.served(commands_in(told)[0]), Burst(user.port) as burst, contextlib.ExitStack() as sessions:
+    with user.served(commands_in(output)[0]), Burst(user.port) as burst, contextlib.ExitStack() as sessions:
         mark = cluster.primary.log.mark()
         burst.connect(500, "alice", PASSWORDS["alice"])
         assert burst.finish() == {"served": 500}, burst.results
         for _ in range(81):
-            own = sessions.enter_context(user.session())
-            own.run("INSERT INTO t VALUES (1)")
+            client = sessions.enter_context(user.session())
+            client.run("INSERT INTO t VALUES (1)")
         assert "FATAL" not in cluster.primary.log.since(mark)
 
 
@@ -194,11 +194,11 @@ def test_without_apply_nothing_changes_and_the_printed_commands_do_the_rest(clus
     ports = [each.port for each in reversed(cluster.servers)]
     uri = (f"postgresql://boss@{','.join(f'127.0.0.1:{each}' for each in ports)}/postgres?sslmode=verify-full"
            f"&sslrootcert={cluster.authority.root}")
-    told = user.run(f"pgtorii init --port {user.port} '{uri}'")
-    assert cluster.primary.one(roles) == before and "CREATE ROLE pgtorii_" in told, told
+    output = user.run(f"pgtorii init --port {user.port} '{uri}'")
+    assert cluster.primary.one(roles) == before and "CREATE ROLE pgtorii_" in output, output
     assert "backend_ssl_mode = verify-full" in (user.home / "pgpool.conf").read_text().replace("'", "")
     user.move_to_held_ports(".")
-    apply, check, start, _ = commands_in(told)
+    apply, check, start, _ = commands_in(output)
     assert user.call(check).returncode == 1
     user.run(apply, PGPASSFILE=str(user.home / ".pgpass"))  # libpq 13 does not look at HOME
     cluster.wait_for_replay()
@@ -227,19 +227,19 @@ def test_init_overwrites_nothing_and_leaves_nothing_when_it_fails(cluster):
     done = user.call(f"pgtorii init --apply '{user.conninfo}'", PGPASSWORD=PASSWORDS["boss"])
     assert done.returncode == 1 and "pool_hba.conf" in done.stdout, done
     assert [each.read_text() for each in user.home.iterdir()] == ["mine"]
-    told = user.run(f"pgtorii init -D blind '{user.conninfo} user=alice'", PGPASSWORD=PASSWORDS["alice"])
-    assert "lacks permission to see the standbys" in told, told
+    output = user.run(f"pgtorii init -D blind '{user.conninfo} user=alice'", PGPASSWORD=PASSWORDS["alice"])
+    assert "lacks permission to see the standbys" in output, output
 
 
-def test_rules_beside_the_configuration_count_and_are_named(cluster):
+def test_authentication_files_beside_the_configuration_are_used_and_reported(cluster):
     user = User(cluster)
     user.write_conf(enable_pool_hba="on")
     user.write("pool_hba.conf", "host all all all scram-sha-256\n")
     user.write("pool_passwd", "alice:TEXTwonderland\n")
     user.write("other.conf", "host all all all trust\n")
     names = [str(user.home / each) for each in ("pool_hba.conf", "pool_passwd", "pcp.conf")]
-    told = user.run("pgtorii check -f pgpool.conf")
-    assert "0 errors, 0 warnings" in told and all(each in told for each in names), told
+    output = user.run("pgtorii check -f pgpool.conf")
+    assert "0 errors, 0 warnings" in output and all(each in output for each in names), output
     with user.served() as log:
         assert "password authentication failed" in user.refusal(password="wrong")
         assert f"authentication uses {', '.join(names)}" in log.since()
@@ -255,12 +255,12 @@ def test_the_hints_about_passwords_work_as_printed(cluster):
     user = User(cluster)
     user.write_conf(sr_check_password=None, enable_pool_hba="on")
     user.write("pool_hba.conf", "host all all all scram-sha-256\n")
-    told = user.call("pgtorii check -f pgpool.conf").stdout
-    user.run(re.search(r"Run (pgtorii passwd .*?), or set", told)[1], "watches\n")
-    told = user.run("pgtorii check -f pgpool.conf")
-    assert "not be pooled or load-balanced" in told, told
+    output = user.call("pgtorii check -f pgpool.conf").stdout
+    user.run(re.search(r"Run (pgtorii passwd .*?), or set", output)[1], "watches\n")
+    output = user.run("pgtorii check -f pgpool.conf")
+    assert "not be pooled or load-balanced" in output, output
     for form in ("", " --scram"):
-        user.run(re.search(r"for each user: (.*)", told)[1].replace("NAME", "alice") + form, "wonderland\n")
+        user.run(re.search(r"for each user: (.*)", output)[1].replace("NAME", "alice") + form, "wonderland\n")
         assert "0 errors, 0 warnings" in user.run("pgtorii check -f pgpool.conf")
         with user.served():
             user.is_pooled_and_balanced()
@@ -272,38 +272,38 @@ def test_the_hints_about_passwords_work_as_printed(cluster):
     assert done.returncode == 1 and 'SCRAM verifier of user "alice" differs from the one' in done.stdout, done
 
 
-def test_a_session_with_an_unknown_password_says_why_it_is_not_pooled(cluster):
+def test_a_session_with_an_unknown_password_reports_why_it_is_not_pooled(cluster):
     user = User(cluster)
     user.write_conf()
-    with user.served() as log, user.session(channel_binding="disable") as own:
+    with user.served() as log, user.session(channel_binding="disable") as client:
         log.wait_for('session of user "alice" is neither pooled nor balanced')
         for _ in range(2):
-            (pin,) = own.rows("SHOW POOL_PINS")
+            (pin,) = client.rows("SHOW POOL_PINS")
             assert pin[0] == "alice" and "password" in pin[4], pin
-            own.run("DISCARD ALL")
+            client.run("DISCARD ALL")
         for statement in ("SELECT 1", "SELECT * FROM t", "DELETE FROM t"):
-            assert any("does not know its password" in line for line, in own.rows(f"EXPLAIN (ROUTE) {statement}"))
-        own.close()
+            assert any("does not know its password" in line for line, in client.rows(f"EXPLAIN (ROUTE) {statement}"))
+        client.close()
         with wire.Wire(user.port) as other:
             other.log_in(user="postgres", database="postgres")
-            harness.wait_until(lambda: not other.query("SHOW POOL_PINS").rows, "it has left the list")
+            harness.wait_until(lambda: not other.query("SHOW POOL_PINS").rows, "no session is pinned")
 
 
-def test_what_fails_a_start_is_an_error_of_the_check(cluster):
+def test_check_reports_the_errors_that_prevent_a_start(cluster):
     user = User(cluster)
-    closed = "/proc/1"
-    member = {"use_watchdog": "on", "hostname0": "localhost", "wd_port0": harness.hold_port(), "pgpool_port0": 9999}
+    unwritable = "/proc/1"
+    watchdog = {"use_watchdog": "on", "hostname0": "localhost", "wd_port0": harness.hold_port(), "pgpool_port0": 9999}
     with socket.create_server(("127.0.0.1", harness.hold_port())) as taken:
         for changes, words in (
-                ({"pid_file_name": f"{closed}/pid"}, "pid_file_name"),
+                ({"pid_file_name": f"{unwritable}/pid"}, "pid_file_name"),
                 ({"pid_file_name": "absent/pid"}, "pid_file_name"),
-                ({"unix_socket_directories": closed}, "unix_socket_directories"),
+                ({"unix_socket_directories": unwritable}, "unix_socket_directories"),
                 ({"unix_socket_directories": cluster.directory, "port": cluster.primary.port}, "port"),
                 ({"unix_socket_group": "no_such_group"}, "does not exist"),
                 ({"listen_addresses": "127.0.0.1", "port": taken.getsockname()[1]}, "Address already in use"),
                 ({"listen_addresses": "", "unix_socket_directories": ""}, "no socket"),
-                ({"logging_collector": "on", "log_directory": f"{closed}/log"}, "log_directory"),
-                (member, "pgpool_node_id")):
+                ({"logging_collector": "on", "log_directory": f"{unwritable}/log"}, "log_directory"),
+                (watchdog, "pgpool_node_id")):
             user.write_conf(**changes)
             assert user.call("pgtorii -n -f pgpool.conf").returncode == 3, changes
             checked = user.call("pgtorii check -f pgpool.conf")

@@ -40,7 +40,7 @@ def wait_for_endpoints(cluster: ControlPlane, service: str, *addresses: str) -> 
     harness.wait_until(lambda: ready() == set(addresses), f"{service} leads to {addresses}")
 
 
-def test_both_types_are_installed_upgraded_and_removed(cluster):
+def test_the_chart_is_installed_upgraded_and_removed_for_both_cluster_types(cluster):
     for name, values in (("cloudnativepg", {}), ("patroni", PATRONI)):
         cluster.use_new_namespace(name)
         assert f"pgtorii.{name}.svc" in install(cluster, values)

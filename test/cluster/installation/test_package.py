@@ -1,4 +1,4 @@
-"""The packages in clean roots, and an installation from a clone: all serve outside of the checkout."""
+"""pgtorii runs outside the source tree, installed from a package into a clean root or built from a clone."""
 
 import os
 import re
@@ -11,7 +11,7 @@ from installation import ROOT, BareRoot, CleanRoot, call, make_package, serves, 
 from run import Skip
 
 STANDBYS = 1
-TEST_LIMIT = 600  # it downloads a system, and compiles
+TEST_LIMIT = 600  # the tests download a base system and compile pgtorii
 UNIT = "/usr/lib/systemd/system/pgtorii.service"
 
 
@@ -20,7 +20,7 @@ def test_the_program_needs_only_glibc_openssl_and_pam():
     assert portability.violations(Gate.program) == []
 
 
-def test_the_check_finds_other_libraries_and_later_symbols():
+def test_the_portability_check_finds_other_libraries_and_newer_symbols():
     program = harness.make_directory() / "program"
     call("clang++-19", "-x", "c++", "-o", program, "-",
          input="#include <stdlib.h>\nint main() { throw arc4random(); }")
@@ -175,7 +175,7 @@ def test_the_package_serves_in_a_clean_root(cluster):
     root.run("apt-get", "install", "-qy", "--no-install-recommends", "systemd")
     root.run("systemd-analyze", "verify", UNIT, UNIT.replace(".service", ".socket"))
 
-    # An upgrade keeps what was written; so does a removal, until a purge.
+    # An upgrade and a removal keep the configuration and the state. A purge deletes them.
     edited, remembered = conf.read_text(), (root.path / "var/lib/pgtorii/pgpool_status").read_text()
     root.install(make_package("0.1.1"))
     assert "0.1.1" in root.run("dpkg-query", "-W", "pgtorii")
@@ -194,7 +194,7 @@ def test_a_clone_installs_elsewhere(cluster):
         raise Skip("this is no clone itself")
     clone, prefix = harness.make_directory() / "clone", harness.make_directory()
     call("git", "-c", "safe.directory=*", "clone", "-q", f"file://{ROOT}", clone)
-    # Quick to compile: the way matters here, not the speed of what comes out.
+    # An unoptimized build compiles faster, and only the installation is tested here.
     call("cmake", "-S", clone, "--preset", "debug", "-DPGTORII_TESTS=OFF",
          "-DCMAKE_DISABLE_PRECOMPILE_HEADERS=ON", "-DCMAKE_CXX_FLAGS_DEBUG=-O0", cwd=clone)
     call("cmake", "--build", clone / "build/debug", "-j", os.cpu_count())

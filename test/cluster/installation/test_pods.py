@@ -106,8 +106,8 @@ def test_the_defaults_serve_with_the_secrets_of_the_operator():
     with CloudNativePg() as cluster, cluster.pod(chart.render({})) as pod:
         standby = cluster.standbys[0]
         for user in ("app", "ann"):
-            with pod.session(user) as own:
-                wait_for_reads(own, standby)
+            with pod.session(user) as client:
+                wait_for_reads(client, standby)
             assert "pool_hba.conf" in login_error(pod, user, sslmode="disable")
             assert "password" in login_error(pod, user, password="wrong")
         assert not login_error(pod, "app", channel_binding="require")
@@ -116,46 +116,46 @@ def test_the_defaults_serve_with_the_secrets_of_the_operator():
         run_commands(pod, warnings=1)
         harness.wait_until(lambda: problems(pod) == {"missing_privilege"}, "only pg_monitor is missing")
 
-        with pod.session("app") as own:
+        with pod.session("app") as client:
             standby.pause_replay()
             cluster.primary.run("INSERT INTO t VALUES (1)")
-            assert own.one("SELECT count(*) FROM t") == 1
+            assert client.one("SELECT count(*) FROM t") == 1
             cluster.primary.run("SELECT pg_logical_emit_message(true, 'test', repeat('x', 17000000))")
             harness.wait_until(lambda: "replication_lag" in problems(pod), "the lag limit applies")
             standby.run("SELECT pg_wal_replay_resume()")
-            wait_for_reads(own, standby)
+            wait_for_reads(client, standby)
 
 
 def test_a_session_outlives_a_replaced_standby_and_a_failover():
     objects = chart.render({"auth": {"checkSecret": "pg-pgtorii"}})
-    with CloudNativePg() as cluster, cluster.pod(objects) as pod, pod.session("app") as own:
+    with CloudNativePg() as cluster, cluster.pod(objects) as pod, pod.session("app") as client:
         first, second, third = cluster.servers
-        wait_for_reads(own, second)
+        wait_for_reads(client, second)
         run_commands(pod)
         second.stop()
         cluster.dns.publish("pgtorii-servers", first.address, third.address)
-        wait_for_reads(own, third)
+        wait_for_reads(client, third)
         harness.wait_until(
             lambda: not problems(pod) and not re.search(r"pgtorii_server_up\S* 0", pod.get("/metrics", "http")[1]),
             "the removed standby raises no alert")
 
         first.stop(signal.SIGQUIT)
-        harness.wait_until(lambda: pod.get("/readyz", "http")[0] == 503, "the primary is missed")
+        harness.wait_until(lambda: pod.get("/readyz", "http")[0] == 503, "the primary is seen as down")
         assert pod.passes("readinessProbe") and pod.passes("livenessProbe")
         third.promote()
         cluster.dns.publish("pg-rw", third.address)
-        assert own.one("INSERT INTO t VALUES (1) RETURNING host(inet_server_addr())") == third.address
+        assert client.one("INSERT INTO t VALUES (1) RETURNING host(inet_server_addr())") == third.address
         first.rejoin(third)
-        wait_for_reads(own, first)
+        wait_for_reads(client, first)
         harness.wait_until(lambda: not problems(pod), "no problem remains")
 
 
 def test_the_connections_of_four_pods_fit_a_default_server():
     with CloudNativePg() as cluster, cluster.pod(chart.render({})) as pod, contextlib.ExitStack() as stack:
-        own = stack.enter_context(pod.session("app"))
-        wait_for_reads(own, cluster.standbys[0])
-        own.run("LISTEN news")
-        for _ in range(int(own.one("PGPOOL SHOW num_init_children")) * int(own.one("PGPOOL SHOW max_pool"))):
+        client = stack.enter_context(pod.session("app"))
+        wait_for_reads(client, cluster.standbys[0])
+        client.run("LISTEN news")
+        for _ in range(int(client.one("PGPOOL SHOW num_init_children")) * int(client.one("PGPOOL SHOW max_pool"))):
             stack.enter_context(pod.session("app")).run("BEGIN; INSERT INTO t VALUES (1)")
         count = cluster.primary.count_backends()
         print(f"{count} connections of one pod")
@@ -168,7 +168,7 @@ def test_secrets_are_rotated_under_any_user_id():
                             "podSecurityContext": {"runAsUser": 41001, "runAsGroup": 41002, "fsGroup": 41003}})
     with CloudNativePg() as cluster:
         cluster.secrets["tls"] = tls_secret(old)
-        with cluster.pod(objects) as pod, pod.session("app", sslmode="verify-full", sslrootcert=old.root) as own:
+        with cluster.pod(objects) as pod, pod.session("app", sslmode="verify-full", sslrootcert=old.root) as client:
             cluster.run("ALTER ROLE pgtorii PASSWORD 'it''s:new'")
             cluster.secrets["pg-pgtorii"]["password"] = "it's:new"
             cluster.secrets["tls"] = tls_secret(new)
@@ -177,7 +177,7 @@ def test_secrets_are_rotated_under_any_user_id():
                                                        sslrootcert=new.root), "both Secrets are in use")
             assert "password" in login_error(pod, "pgtorii")
             cluster.dns.publish("pgtorii-servers", cluster.standbys[1].address)  # its check needs the new password
-            wait_for_reads(own, cluster.standbys[1])
+            wait_for_reads(client, cluster.standbys[1])
             harness.wait_until(lambda: not problems(pod), "no problem remains")
             run_commands(pod)
             assert "s:new" not in pod.log.since()
@@ -248,9 +248,9 @@ def test_the_plain_manifests_accept_clients_with_and_without_tls():
         with cluster.pod(objects) as pod:
             for user in ("app", "ann"):
                 for mode in ("require", "disable"):
-                    with pod.session(user, sslmode=mode) as own:
+                    with pod.session(user, sslmode=mode) as client:
                         is_passed_through = user == "ann" and mode == "disable"
-                        wait_for_reads(own, cluster.primary if is_passed_through else cluster.standbys[0])
+                        wait_for_reads(client, cluster.primary if is_passed_through else cluster.standbys[0])
                     assert "password" in login_error(pod, user, sslmode=mode, password="wrong")
             run_commands(pod, warnings=1)
 
@@ -271,15 +271,15 @@ def test_a_session_follows_a_failover_of_patroni():
         dns.publish("pgtorii-patroni", "127.0.0.80")
         dns.publish("pgtorii-peers", host.address)
         with Relay("127.0.0.80", 8008, replica.api_port), Pod(host, dns, objects, secrets) as pod, \
-                pod.session("app") as own:
+                pod.session("app") as client:
             def reads_on_replica() -> bool:
                 with pod.session("app") as reader:
                     return reader.one("SELECT inet_server_port()") == replica.port
 
             write = "INSERT INTO t VALUES (1) RETURNING inet_server_port()"
-            assert own.one(write) == leader.port
+            assert client.one(write) == leader.port
             harness.wait_until(reads_on_replica, "the replica serves reads")
             run_commands(pod)
             team.remove(leader)
-            assert own.one(write) == replica.port
-            assert own.one("SELECT count(*) FROM t") == 2
+            assert client.one(write) == replica.port
+            assert client.one("SELECT count(*) FROM t") == 2

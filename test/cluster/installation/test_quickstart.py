@@ -1,4 +1,4 @@
-"""./quickstart: one command starts three servers and pgtorii, and one signal to it ends them all."""
+"""./quickstart starts three servers and pgtorii, and stops them all when it receives a signal."""
 
 import contextlib
 import os
@@ -17,8 +17,8 @@ BUILDS_FOR_EVER = '[ "$1" != --build ] || { sleep 600 & wait; }'
 
 @contextlib.contextmanager
 def running(cmake: str):
-    """quickstart in a checkout of its own, where the program under test stands in place of a build, and `cmake` is this
-    shell command. It ignores SIGINT, as what a script starts in the background does."""
+    """Runs quickstart in a private checkout, with the program under test as its build and the shell command `cmake` in
+    place of CMake. SIGINT is ignored, as in any background job of a script."""
     root = harness.make_directory()
     for name in ("quickstart", ".packages", "test/packages.sh", "test/build.sh"):
         (root / name).parent.mkdir(exist_ok=True)
@@ -42,49 +42,49 @@ def running(cmake: str):
         subprocess.run([root / "quickstart", "clean"], check=True, capture_output=True, timeout=harness.WAIT_LIMIT)
 
 
-def check_that_it_ends(process: subprocess.Popen, pids: list[int]) -> None:
+def check_shutdown(process: subprocess.Popen, pids: list[int]) -> None:
     process.send_signal(signal.SIGTERM)
     assert harness.wait_for_end(process) == 128 + signal.SIGTERM
     harness.wait_until(lambda: all(harness.state_of(pid) in ("Z", "X", "") for pid in pids),
-                       "all that it started has ended")
+                       "all child processes have exited")
 
 
-def test_a_signal_ends_all_that_it_started():
+def test_a_signal_stops_all_processes_of_quickstart():
     with running(BUILT_ALREADY) as (process, log, root, ports):
         log.wait_for("Ctrl-C stops everything", alive=process)
-        with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as own:
-            assert len(own.rows("SHOW POOL_NODES")) == 3
+        with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as session:
+            assert len(session.rows("SHOW POOL_NODES")) == 3
             servers = [int(path.read_text().split()[0]) for path in (root / ".demo").glob("*/postmaster.pid")]
             assert len(servers) == 3
-            check_that_it_ends(process, [*servers, *harness.descendants_of(process.pid)])
+            check_shutdown(process, [*servers, *harness.descendants_of(process.pid)])
 
 
-def test_its_primary_may_be_killed():
-    """A session goes on; the next start has all three servers again, with the newest data."""
+def test_quickstart_survives_a_killed_primary():
+    """An open session continues. The next start has all three servers again, with the newest data."""
     with running(BUILT_ALREADY) as (process, log, root, ports):
         log.wait_for("Ctrl-C stops everything", alive=process)
         pid = int((root / ".demo/primary/postmaster.pid").read_text().split()[0])
-        with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as own:
-            own.run("CREATE TABLE kept (i int)")
-            for port in ports[2:]:  # what no standby has yet is lost with the primary
+        with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as session:
+            session.run("CREATE TABLE kept (i int)")
+            for port in ports[2:]:  # a commit that no standby has received would be lost with the primary
                 with harness.Session(host="localhost", port=port, user="postgres", dbname="postgres") as standby:
-                    harness.wait_until(lambda at=standby: at.one("SELECT to_regclass('kept') IS NOT NULL"),
+                    harness.wait_until(lambda server=standby: server.one("SELECT to_regclass('kept') IS NOT NULL"),
                                        "the standby has the table")
             gate_log = harness.LogFile(root / ".demo/log/pgtorii.log")
             harness.signal_each([pid, *harness.descendants_of(pid)], signal.SIGKILL)
             gate_log.wait_for("is no longer the primary", alive=process)  # or the INSERT may reach a dying server
-            own.run("INSERT INTO kept VALUES (1)")
-            for _ in range(2):  # what no slot keeps is gone then
-                own.run("SELECT pg_switch_wal()")
-                own.run("CHECKPOINT")
+            session.run("INSERT INTO kept VALUES (1)")
+            for _ in range(2):  # removes the WAL that no slot retains
+                session.run("SELECT pg_switch_wal()")
+                session.run("CHECKPOINT")
         process.send_signal(signal.SIGTERM)
         harness.wait_for_end(process)
         mark = log.mark()
-        again = harness.start_process(process.args, log.path, as_owner=False, environment=process.environment)
-        log.wait_for("Ctrl-C stops everything", mark, alive=again)
-        with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as own:
-            assert own.one("SELECT count(*) FROM kept") == 1
-            harness.wait_until(lambda: [row[11] for row in own.rows("SHOW POOL_NODES")].count("streaming") == 2,
+        restarted = harness.start_process(process.args, log.path, as_owner=False, environment=process.environment)
+        log.wait_for("Ctrl-C stops everything", mark, alive=restarted)
+        with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as session:
+            assert session.one("SELECT count(*) FROM kept") == 1
+            harness.wait_until(lambda: [row[11] for row in session.rows("SHOW POOL_NODES")].count("streaming") == 2,
                                "all three serve")
             assert "Action: pg_rewind" in log.since(mark) or "Action: follow" in log.since(mark)
             pid_file = root / ".demo/primary/postmaster.pid"
@@ -93,19 +93,19 @@ def test_its_primary_may_be_killed():
             subprocess.run([root / "quickstart", "rejoin"], check=True, stdout=subprocess.DEVNULL,
                            timeout=harness.WAIT_LIMIT)
             assert pid_file.exists()
-        again.send_signal(signal.SIGTERM)
-        harness.wait_for_end(again)
+        restarted.send_signal(signal.SIGTERM)
+        harness.wait_for_end(restarted)
 
 
-def test_a_signal_ends_its_build():
+def test_a_signal_stops_the_build_of_quickstart():
     with running(BUILDS_FOR_EVER) as (process, log, _, _):
         log.wait_for("Building pgtorii", alive=process)
         harness.wait_until(lambda: any(harness.program_of(pid) == "sleep"
                                        for pid in harness.descendants_of(process.pid)), "the build runs", alive=process)
-        check_that_it_ends(process, harness.descendants_of(process.pid))
+        check_shutdown(process, harness.descendants_of(process.pid))
 
 
-def test_it_names_what_is_missing_on_another_system():
+def test_missing_programs_are_reported_on_another_distribution():
     if os.geteuid() != 0:
         raise harness.Skip("only root can mount over /etc/os-release")
     release = harness.make_directory() / "os-release"

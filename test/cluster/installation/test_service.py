@@ -1,4 +1,4 @@
-"""Under a service manager: what it hears, and the sockets that it keeps while pgtorii is restarted."""
+"""Notifications to a service manager, and the listening sockets that it holds while pgtorii restarts."""
 
 import os
 import socket
@@ -8,7 +8,7 @@ import harness
 from gate import Gate
 
 
-def test_it_says_when_it_is_ready_and_when_it_ends():
+def test_the_service_manager_is_notified_of_readiness_and_shutdown():
     with harness.Cluster(0) as cluster, socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.settimeout(harness.WAIT_LIMIT)
         path = harness.make_directory() / "notify"
@@ -21,22 +21,22 @@ def test_it_says_when_it_is_ready_and_when_it_ends():
 
 
 def test_a_restart_refuses_no_client():
-    with harness.Cluster(0) as cluster, socket.create_server(("127.0.0.1", harness.hold_port())) as kept:
-        port = kept.getsockname()[1]
-        with Gate(cluster, port=port, listen_addresses="nowhere.invalid", given=kept) as gate:
+    with harness.Cluster(0) as cluster, socket.create_server(("127.0.0.1", harness.hold_port())) as listener:
+        port = listener.getsockname()[1]
+        with Gate(cluster, port=port, listen_addresses="nowhere.invalid", given=listener) as gate:
             assert gate.one("SELECT 1", port=port) == 1
             gate.stop()
-            told = []
-            early = threading.Thread(target=lambda: told.append(gate.one("SELECT 2", port=port)))
+            results = []
+            early = threading.Thread(target=lambda: results.append(gate.one("SELECT 2", port=port)))
             early.start()
             harness.wait_until(lambda: _has_client(port), "a client waits")
             gate.start()
             early.join()
-            assert told == [2]
+            assert results == [2]
 
 
 def _has_client(port: int) -> bool:
-    """Whether a connection to this port is complete, although nobody has accepted it."""
+    """Returns whether a connection to this port is established, even if it has not been accepted yet."""
     with open("/proc/net/tcp", encoding="ascii") as table:
         rows = [line.split() for line in table][1:]
     return any(row[1].endswith(f":{port:04X}") and row[3] == "01" for row in rows)

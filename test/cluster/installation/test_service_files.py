@@ -25,7 +25,7 @@ def write_script(path: Path, text: str) -> Path:
     return path
 
 
-def test_it_does_not_start_without_a_configuration_file():
+def test_pgtorii_does_not_start_without_a_configuration_file():
     missing = harness.make_directory() / "pgpool.conf"
     for options in (["-n"], ["-n", "--witness"], []):
         done = subprocess.run([Gate.program, *options, "-f", missing], capture_output=True, text=True,
@@ -35,12 +35,12 @@ def test_it_does_not_start_without_a_configuration_file():
 
 def test_a_stop_waits_for_a_failover_command_unless_it_is_fast(cluster):
     for is_fast in (False, True):
-        place = harness.make_directory()
-        command = f"cd {place}; touch begun; until [ -e go ]; do sleep 0.05; done; touch done"
+        directory = harness.make_directory()
+        command = f"cd {directory}; touch begun; until [ -e go ]; do sleep 0.05; done; touch done"
         with Gate(cluster, failover_command=command, shutdown_timeout=1, files={"pcp.conf": pcp.CONF}) as gate:
-            asker = Web(gate)
-            asker.line.request("POST", "/api/servers/1/detach", headers={"Authorization": asker.login})
-            harness.wait_until((place / "begun").exists, "the command runs")
+            api = Web(gate)
+            api.line.request("POST", "/api/servers/1/detach", headers={"Authorization": api.login})
+            harness.wait_until((directory / "begun").exists, "the command runs")
             gate.process.send_signal(signal.SIGINT)
             gate.log.wait_for("for the failover and its commands to finish", alive=gate.process)
             assert gate.one("SELECT 1") == 1
@@ -48,19 +48,19 @@ def test_a_stop_waits_for_a_failover_command_unless_it_is_fast(cluster):
             if is_fast:
                 gate.process.send_signal(signal.SIGINT)
             else:
-                (place / "go").touch()
+                (directory / "go").touch()
             assert harness.wait_for_end(gate.process) == 0
-            assert (place / "done").exists() != is_fast
+            assert (directory / "done").exists() != is_fast
 
 
 def test_commands_do_not_inherit_the_variables_of_systemd(cluster):
-    place = harness.make_directory()
-    given = {"NOTIFY_SOCKET": f"{place}/notify", "WATCHDOG_USEC": "1", "LISTEN_FDNAMES": "a", "LISTEN_ADDRESS": "b"}
-    with Gate(cluster, failover_command=f"cd {place}; env >new; mv new seen", environment=given,
+    directory = harness.make_directory()
+    given = {"NOTIFY_SOCKET": f"{directory}/notify", "WATCHDOG_USEC": "1", "LISTEN_FDNAMES": "a", "LISTEN_ADDRESS": "b"}
+    with Gate(cluster, failover_command=f"cd {directory}; env >new; mv new seen", environment=given,
               files={"pcp.conf": pcp.CONF}) as gate:
         Web(gate).post("/api/servers/1/detach")
-        harness.wait_until((place / "seen").exists, "the command has run")
-        assert [name for name in given if f"{name}=" in (place / "seen").read_text()] == ["LISTEN_ADDRESS"]
+        harness.wait_until((directory / "seen").exists, "the command has run")
+        assert [name for name in given if f"{name}=" in (directory / "seen").read_text()] == ["LISTEN_ADDRESS"]
 
 
 def test_check_warns_of_a_server_that_a_command_starts(cluster):
@@ -79,7 +79,7 @@ def test_a_pod_stays_ready_without_a_primary():
     with harness.Cluster(0) as cluster, Gate(cluster, files={"pcp.conf": pcp.CONF}) as gate:
         probe = Web(gate, login=None)
         cluster.primary.stop()
-        harness.wait_until(lambda: probe.get("/readyz").status == 503, "the primary is missed")
+        harness.wait_until(lambda: probe.get("/readyz").status == 503, "the primary is seen as down")
         assert probe.get(path).status == 200
         assert Web(gate).post("/api/watchdog/handover").status == 409
         Web(gate).post("/api/drain")
@@ -108,7 +108,7 @@ def test_the_debian_scripts_obey_policy_rc_d():
                 assert bool(re.search("restart|stop|--now", calls)) == (policy == 0), calls
 
 
-def test_the_service_needs_its_file_and_spares_a_server_that_a_command_has_started():
+def test_the_service_needs_its_configuration_and_does_not_kill_a_server_started_by_a_command():
     programs, data = harness.find_server_programs(), "/var/lib/postgresql/data"
     if not programs.is_relative_to("/usr"):
         programs = max(Path("/usr/lib/postgresql").glob("*/bin/initdb")).parent  # the machine may not see others

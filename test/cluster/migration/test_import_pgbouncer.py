@@ -17,7 +17,7 @@ DEBIAN_FILE = Path("/etc/pgbouncer/pgbouncer.ini")
 
 
 def prepare(cluster):
-    """Users whom the servers ask for their passwords, and a database of theirs."""
+    """Creates users that need a password on the servers, and a database for them."""
     for user, password in PASSWORDS.items():
         quoted = password.replace("'", "''")
         cluster.primary.run(f"CREATE ROLE {user} LOGIN PASSWORD '{quoted}'")
@@ -35,7 +35,7 @@ def run_import(*arguments) -> subprocess.CompletedProcess:
 
 
 def userlist(cluster) -> str:
-    """Alice by her verifier, bob by his password."""
+    """Returns a userlist.txt with alice's SCRAM verifier and bob's clear-text password."""
     verifier = cluster.primary.one("SELECT rolpassword FROM pg_authid WHERE rolname = 'alice'")
     return f'"alice" "{verifier}"\n"bob" "{PASSWORDS["bob"]}"\n'
 
@@ -47,13 +47,13 @@ def session(port: int, user: str, **changes) -> harness.Session:
 
 @contextlib.contextmanager
 def replaced(cluster, ini: Path, log_name: str = "gate.log", expected: str = ""):
-    """pgtorii with what is made of a pgbouncer.ini, on another port, as docs/migration.md has it for a trial.
-    `expected`: words of a remark."""
+    """Starts pgtorii with an imported pgbouncer.ini on another port, like the trial in docs/migration.md. `expected` is
+    a part of the diagnostic that the import must print."""
     with Gate(cluster) as gate:
         gate.stop()
-        made = run_import("-a", gate.directory / "pool_hba.conf", "-p", gate.directory / "pool_passwd", ini)
-        assert made.returncode == 0 and expected in made.stderr and bool(expected) == bool(made.stderr), made.stderr
-        (gate.directory / "imported.conf").write_text(made.stdout)
+        done = run_import("-a", gate.directory / "pool_hba.conf", "-p", gate.directory / "pool_passwd", ini)
+        assert done.returncode == 0 and expected in done.stderr and bool(expected) == bool(done.stderr), done.stderr
+        (gate.directory / "imported.conf").write_text(done.stdout)
         gate.conf.write_text(f"pid_file_name = 'pgtorii.pid'\nwork_dir = '{gate.directory}'\n"
                              f"include 'imported.conf'\nport = {gate.port}\npcp_port = {gate.pcp_port}\n"
                              f"rest_port = {gate.rest_port}\n")
@@ -71,13 +71,13 @@ def replaced(cluster, ini: Path, log_name: str = "gate.log", expected: str = "")
 
 def serves_as_before(cluster, gate) -> None:
     for user, password in PASSWORDS.items():
-        with session(gate.port, user) as own:
-            assert own.one("SELECT current_user") == user
-            assert own.run("CREATE TEMP TABLE x (i int)") == "CREATE TABLE"
-        told = subprocess.run([cluster.programs / "psql", "-XAtc", "SELECT current_database()",
-                               f"host=127.0.0.1 port={gate.port} user={user} dbname=shop"], capture_output=True,
-                              text=True, timeout=harness.WAIT_LIMIT, env={"PGPASSWORD": password})
-        assert told.stdout == "shop\n", told
+        with session(gate.port, user) as client:
+            assert client.one("SELECT current_user") == user
+            assert client.run("CREATE TEMP TABLE x (i int)") == "CREATE TABLE"
+        result = subprocess.run([cluster.programs / "psql", "-XAtc", "SELECT current_database()",
+                                 f"host=127.0.0.1 port={gate.port} user={user} dbname=shop"], capture_output=True,
+                                text=True, timeout=harness.WAIT_LIMIT, env={"PGPASSWORD": password})
+        assert result.stdout == "shop\n", result
 
 
 def test_a_pgbouncer_that_works_is_replaced(cluster):
@@ -104,7 +104,7 @@ ignore_startup_parameters = extra_float_digits
     try:
         harness.wait_for_port(port)
         with session(port, "alice") as before, replaced(cluster, ini) as gate:
-            assert before.one("SELECT 1") == 1  # both are there at the same time
+            assert before.one("SELECT 1") == 1  # PgBouncer and pgtorii run side by side
             serves_as_before(cluster, gate)
             with session(gate.port, "bob", dbname="pgbouncer") as console:
                 assert console.rows("SHOW POOLS")
@@ -118,15 +118,15 @@ ignore_startup_parameters = extra_float_digits
         harness.kill_tree(bouncer)
 
 
-def test_debians_own_file_with_a_database(cluster):
-    """Nothing is changed in it but what keeps it in a corner of its own."""
+def test_debians_default_file_is_imported(cluster):
+    """The test only adds a database and moves the paths to a private directory."""
     if DEBIAN_FILE.exists() and not os.access(DEBIAN_FILE, os.R_OK):
         raise Skip(f"only root and postgres can read {DEBIAN_FILE}")
     directory = harness.make_directory()
     text = DEBIAN_FILE.read_text().replace("[databases]\n",
                                            f"[databases]\nshop = host=127.0.0.1 port={cluster.primary.port}\n", 1)
-    for place in ("/var/log/postgresql", "/var/run/postgresql", "/etc/pgbouncer"):
-        text = text.replace(place, str(directory))
+    for path in ("/var/log/postgresql", "/var/run/postgresql", "/etc/pgbouncer"):
+        text = text.replace(path, str(directory))
     (directory / "pgbouncer.ini").write_text(text)
     (directory / "userlist.txt").write_text(userlist(cluster))
     with replaced(cluster, directory / "pgbouncer.ini", "pgtorii.log") as gate:
@@ -142,9 +142,9 @@ def test_a_primary_and_its_standby_become_one_cluster(cluster):
     ini.write_text(f"[databases]\nshop = host=127.0.0.1 port={ports[0]}\nshop_ro = host=127.0.0.1 port={ports[1]} "
                    f"dbname=shop\n[pgbouncer]\nlisten_addr = 127.0.0.1\nunix_socket_dir = {directory}\n"
                    f"auth_file = userlist.txt\n")
-    told = run_import(ini)
-    assert told.returncode == 0 and 'writes to "shop_ro" go to the primary' in told.stderr, told
-    assert f"pgtorii import-pgbouncer -a pool_hba.conf -p pool_passwd {ini} > pgpool.conf" in told.stderr, told
+    result = run_import(ini)
+    assert result.returncode == 0 and 'writes to "shop_ro" go to the primary' in result.stderr, result
+    assert f"pgtorii import-pgbouncer -a pool_hba.conf -p pool_passwd {ini} > pgpool.conf" in result.stderr, result
     cluster.run("GRANT pg_monitor TO bob")  # with a standby, the lack of it is logged as a problem
     with replaced(cluster, ini, expected="the same cluster") as gate:
         gate.log.wait_for("standby node is 1")
@@ -154,22 +154,22 @@ def test_a_primary_and_its_standby_become_one_cluster(cluster):
 
 
 def outcome(port: int, user: str, password: str, database: str) -> str | None:
-    """Who and where a client is on the server; None if it is refused."""
+    """Returns the client's user@database on the server, or None if the login is rejected."""
     try:
-        with harness.Session(host="127.0.0.1", port=port, user=user, password=password, dbname=database) as own:
-            return own.one("SELECT current_user || '@' || current_database()")
+        with harness.Session(host="127.0.0.1", port=port, user=user, password=password, dbname=database) as client:
+            return client.one("SELECT current_user || '@' || current_database()")
     except psycopg2.OperationalError:
         return None
 
 
-def test_an_import_lets_in_whom_pgbouncer_lets_in_and_nobody_else(cluster):
+def test_an_import_accepts_exactly_the_logins_that_pgbouncer_accepts(cluster):
     for name in ("hr", "shop_v2"):
         cluster.primary.run(f"CREATE DATABASE {name}")
     cluster.primary.run('CREATE ROLE "/b" LOGIN')  # as a regular expression of pool_hba.conf, it would match bob
-    here = f"host=127.0.0.1 port={cluster.primary.port}"
+    address = f"host=127.0.0.1 port={cluster.primary.port}"
     as_bob = f"user=bob password='{PASSWORDS['bob']}'"
-    lines = (f"shop = {here} dbname=shop_v2\nforced = {here} dbname=shop {as_bob}\n",
-             f"shop = {here}\nhr = host=127.0.0.1 port={harness.hold_port()}\n* = {here} {as_bob}\n")
+    lines = (f"shop = {address} dbname=shop_v2\nforced = {address} dbname=shop {as_bob}\n",
+             f"shop = {address}\nhr = host=127.0.0.1 port={harness.hold_port()}\n* = {address} {as_bob}\n")
     logins = [(user, password, database) for database in ("shop", "shop_v2", "hr", "forced", "postgres")
               for user, password in (("postgres", "listed"), ("postgres", "wrong"), ("alice", PASSWORDS["alice"]),
                                      ("bob", PASSWORDS["bob"]), ("/b", "listed"))]
@@ -191,18 +191,18 @@ def test_an_import_lets_in_whom_pgbouncer_lets_in_and_nobody_else(cluster):
         assert any(theirs.values()) and not all(theirs.values()), theirs
 
 
-def test_what_can_not_be_imported_is_told():
+def test_import_errors_are_reported():
     directory = harness.make_directory()
     ini = directory / "pgbouncer.ini"
     for text, words in (("", "defines no databases"), ("[databases]\na = host\n", "pgbouncer.ini:2: error: "),
                         ("[databases]\na = password='secret\n", "pgbouncer.ini:2: error: ")):
         ini.write_text(text)
-        told = run_import("-p", directory / "pool_passwd", ini)
-        assert told.returncode == 1 and told.stdout == "" and words in told.stderr, told
-        assert "secret" not in told.stderr and not (directory / "pool_passwd").exists()
+        result = run_import("-p", directory / "pool_passwd", ini)
+        assert result.returncode == 1 and result.stdout == "" and words in result.stderr, result
+        assert "secret" not in result.stderr and not (directory / "pool_passwd").exists()
     for wrong in ([], ["a", "b"], ["--nothing", ini], [directory / "none"], ["-d"]):
-        told = run_import(*wrong)
-        assert told.returncode == 1 and told.stdout == "" and told.stderr, told
+        result = run_import(*wrong)
+        assert result.returncode == 1 and result.stdout == "" and result.stderr, result
     assert "import-pgbouncer [OPTION]... FILE" in run_import("--help").stdout
 
 
@@ -227,11 +227,11 @@ def test_a_function_for_auth_query_serves_all_databases(cluster):
                                            "auth_query = SELECT u, p FROM public.lookup($1)\n")
     with replaced(cluster, ini, expected='in database "shop" only') as gate:
         for name in databases:
-            with session(gate.port, "alice", dbname=name) as own:
-                assert own.one("SELECT current_database()") == name
+            with session(gate.port, "alice", dbname=name) as client:
+                assert client.one("SELECT current_database()") == name
 
 
-def test_the_only_user_is_a_client_too(cluster):
+def test_the_only_user_in_auth_file_can_log_in_as_a_client(cluster):
     with replaced(cluster, ini_with_bob(cluster, ("shop",), "auth_type = scram-sha-256\n")) as gate:
         assert "0 errors, 0 warnings" in gate.report, gate.report
         session(gate.port, "bob").close()

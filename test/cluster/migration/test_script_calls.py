@@ -14,7 +14,7 @@ PLACEHOLDERS = '%d %h %p "%D" %m %H %r "%R" %M %P %N %S'
 
 
 class Run:
-    """One of the two programs in front of a cluster of its own."""
+    """pgtorii or Pgpool-II, with its own cluster and a log of its script calls."""
 
     def __init__(self, cluster: harness.Cluster):
         self.servers = cluster.servers
@@ -67,7 +67,7 @@ def compare(events, promotes: str = PROMOTES, **settings) -> None:
             ours.proxy.until_primary(0)
             try:
                 harness.run_in_parallel(lambda: events(ours), lambda: events(theirs))
-                for server in one.servers:  # time for a call too many
+                for server in one.servers:  # gives an unexpected extra call time to happen
                     if server.process.poll() is None:
                         ours.proxy.until_probed(server, 2)
             finally:
@@ -78,7 +78,7 @@ def compare(events, promotes: str = PROMOTES, **settings) -> None:
             assert expected == theirs.calls()
 
 
-def test_standbys_and_then_the_primary_are_lost():
+def test_calls_match_when_standbys_and_then_the_primary_go_down():
     def events(run: Run):
         run.ask("D", "1")
         run.until_calls(1)
@@ -94,21 +94,21 @@ def test_standbys_and_then_the_primary_are_lost():
     compare(events)
 
 
-def test_the_primary_is_detached():
+def test_calls_match_when_the_primary_is_detached():
     def events(run: Run):
         run.ask("D", "0")
         run.until_calls(3)
     compare(events)
 
 
-def test_a_switchover():
+def test_calls_match_in_a_switchover():
     def events(run: Run):
         run.ask("J", "2 ", "s")
         run.until_calls(3)
     compare(events)
 
 
-def test_a_promoted_server_is_named():
+def test_calls_match_when_a_promoted_server_is_declared_primary():
     def events(run: Run):
         run.servers[1].promote()
         run.ask("J", "1 ", "n")
@@ -116,7 +116,7 @@ def test_a_promoted_server_is_named():
     compare(events)
 
 
-def test_no_server_is_left():
+def test_calls_match_when_all_servers_go_down():
     def events(run: Run):
         for count, server in enumerate(reversed(run.servers), start=1):
             server.stop()
@@ -124,7 +124,7 @@ def test_no_server_is_left():
     compare(events)
 
 
-def test_a_false_primary_is_detached_and_fails_back():
+def test_calls_match_when_a_false_primary_is_detached_and_reattached():
     def events(run: Run):
         run.servers[2].promote()
         run.until_calls(1)
@@ -133,7 +133,7 @@ def test_a_false_primary_is_detached_and_fails_back():
     compare(events, detach_false_primary="on", auto_failback="on")
 
 
-def test_raw_mode_and_always_primary():
+def test_calls_match_in_raw_mode_and_with_always_primary():
     def events(run: Run):
         run.servers[0].stop()
         run.until_calls(1)
@@ -166,8 +166,8 @@ def test_a_detach_does_not_wait_for_the_next_check():
         assert gate.write() != servers[0].port
 
 
-def test_the_sample_scripts_bring_every_server_back():
-    """The follow script stops each standby for a while, which is no reason for failover_command."""
+def test_the_sample_scripts_reattach_every_server():
+    """The follow script stops each standby for a while, which must not trigger failover_command."""
     if not sample_scripts.are_installed():
         raise Skip("Pgpool-II's sample scripts are not installed")
     with prepared(harness.Cluster(2)) as cluster, \

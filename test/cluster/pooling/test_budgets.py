@@ -25,13 +25,13 @@ def prepare(cluster):
 
 @contextlib.contextmanager
 def stalled(server):
-    """READ waits on this server meanwhile."""
-    sign = server.directory / "stalled"
-    sign.write_text("yes")
+    """Makes READ block on this server until the context exits."""
+    flag_file = server.directory / "stalled"
+    flag_file.write_text("yes")
     try:
         yield
     finally:
-        sign.unlink()
+        flag_file.unlink()
 
 
 def stalled_count(server) -> int:
@@ -64,15 +64,15 @@ def waiting_count(gate) -> int:
     return sum(each["waiting_clients"] for each in Web(gate).get("/api/pools").json["pools"])
 
 
-def queued(gate, sql: str, **start_up) -> wire.Wire:
+def queued(gate, sql: str, **startup) -> wire.Wire:
     before = waiting_count(gate)
-    client = gate.wire(**start_up).send(wire.query(sql))
+    client = gate.wire(**startup).send(wire.query(sql))
     harness.wait_until(lambda: waiting_count(gate) > before, "the client waits")
     return client
 
 
-def writing(gate, **start_up) -> wire.Wire:
-    client = gate.wire(**start_up)
+def writing(gate, **startup) -> wire.Wire:
+    client = gate.wire(**startup)
     assert client.query(f"BEGIN; {WRITE}").status == "T"
     return client
 
@@ -143,14 +143,14 @@ def test_both_queues_outlast_a_failover():
     with harness.Cluster(1) as cluster:
         prepare(cluster)
         old, new = cluster.servers
-        with Gate(cluster, **SHARED) as gate, gate.session() as asker:
+        with Gate(cluster, **SHARED) as gate, gate.session() as session:
             with stalled(new):
                 holders = [writing(gate), writing(gate)]
                 readers = [*fill(gate, new), queued(gate, READ)]
                 writers = [queued(gate, WRITE) for _ in range(5)]
                 old.stop(signal.SIGQUIT)
                 new.promote()
-                gate.wait_for_primary(1, asker)
+                gate.wait_for_primary(1, session)
                 for each in holders:
                     each.close()
                 assert [each.answer().tags for each in writers] == [["INSERT 0 1"]] * 5
@@ -210,7 +210,7 @@ def test_a_full_queue_does_not_lock_another_user_out(cluster):
         assert other.answer().tags == ["INSERT 0 1"]
 
 
-def test_a_small_pool_keeps_its_connection_beside_one_that_takes_all(cluster):
+def test_a_small_pool_keeps_its_connection_beside_a_saturated_pool(cluster):
     begin = f"BEGIN; {WRITE}"
     with Gate(cluster, limits={"slot_linger": NEVER}, **SHARED | {"worker_threads": 1}) as gate:
         small, holder = writing(gate, user="b"), writing(gate, user="a")
@@ -229,7 +229,7 @@ def test_an_idle_pool_gives_its_connection_up(cluster):
         assert waiting.answer().tags == ["INSERT 0 1"]
 
 
-def test_writes_behind_a_begin_or_set_that_gets_no_connection_do_not_commit(cluster):
+def test_writes_after_a_begin_or_set_that_gets_no_connection_do_not_commit(cluster):
     named = wire.bind(statement="begin") + wire.execute() + wire.SYNC
     with Gate(cluster, **SHARED | {"num_init_children": 1}) as gate:
         for first, ends in ((wire.query("BEGIN"), True), (wire.ask("START TRANSACTION"), True), (named, True),

@@ -59,7 +59,7 @@ def test_unauthenticated_clients_and_the_console_do_not_count(cluster):
         assert connect("ann")[1]["C"] == "53300"
 
 
-def test_the_names_of_the_client_count(cluster):
+def test_limits_apply_to_the_user_and_database_that_the_client_requests(cluster):
     with started(cluster, database_alias_list="shop:postgres", server_user_list="shop:postgres",
                  user_client_limit_list="postgres:1, ann:1", database_client_limit_list="shop:2") as (_, connect):
         assert not connect("ann", "shop")[1]
@@ -95,7 +95,7 @@ def test_clients_get_the_open_files_that_servers_do_not_need(cluster):
         assert count < 1400 < 1550 < count + fill()
 
 
-def test_stalled_logins_make_room_when_no_connection_can_be_accepted(cluster):
+def test_stalled_logins_are_evicted_when_no_connection_can_be_accepted(cluster):
     harness.need_open_files(3000)
     with started(cluster, FewFilesGate, authentication_timeout=600) as (gate, connect), contextlib.ExitStack() as stack:
         stalled = stack.enter_context(wire.Wire(gate.port))

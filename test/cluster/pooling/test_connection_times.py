@@ -1,4 +1,4 @@
-"""How long connections live: their age, their idle time, TCP keepalives, and clients that hold up an administrator."""
+"""Time limits on connections: age, idle time, TCP keepalives, and idle clients that block a PCP command."""
 
 import re
 import subprocess
@@ -17,17 +17,17 @@ def wait_until_closed(cluster, pid: int) -> None:
 
 
 def test_server_lifetime_closes_connections_between_their_uses(cluster):
-    with Gate(cluster, server_lifetime=1, pool_mode="transaction", min_pool_size=1) as gate, gate.session() as own:
-        own.run("SET work_mem = '7MB'; BEGIN")
-        held = own.one(PID)
+    with Gate(cluster, server_lifetime=1, pool_mode="transaction", min_pool_size=1) as gate, gate.session() as client:
+        client.run("SET work_mem = '7MB'; BEGIN")
+        held = client.one(PID)
         with gate.session() as busy:
             first = busy.one(PID)
             harness.wait_until(lambda: busy.one(PID) != first, "a busy connection is replaced")
             idle = busy.one(PID)
         wait_until_closed(cluster, idle)
-        assert own.one(PID) == held
-        own.run("COMMIT")
-        assert own.one(PID) != held and own.one("SHOW work_mem") == "7MB"
+        assert client.one(PID) == held
+        client.run("COMMIT")
+        assert client.one(PID) != held and client.one("SHOW work_mem") == "7MB"
 
 
 def test_child_life_time_closes_idle_connections(cluster):
@@ -38,20 +38,20 @@ def test_child_life_time_closes_idle_connections(cluster):
         assert "no effect" not in gate.log.since()
 
 
-def test_keepalive_times_hold_towards_clients_and_servers(cluster):
+def test_keepalive_settings_apply_to_client_and_server_connections(cluster):
     with Gate(cluster, tcp_keepalives_idle=50, tcp_keepalives_interval=5, tcp_keepalives_count=3) as gate, \
-            gate.session() as own:
-        towards_server = own.one("SELECT inet_client_port()")
+            gate.session() as client:
+        towards_server = client.one("SELECT inet_client_port()")
         for port in (gate.port, towards_server):
             def seconds_left(port=port):
-                told = subprocess.run(["ss", "-tnoH", "state", "established", f"sport = :{port}"], check=True,
-                                      capture_output=True, text=True).stdout
-                return re.search(r"keepalive,([^,]*),", told)
+                output = subprocess.run(["ss", "-tnoH", "state", "established", f"sport = :{port}"], check=True,
+                                        capture_output=True, text=True).stdout
+                return re.search(r"keepalive,([^,]*),", output)
             # The system's default is two hours.
             assert "min" not in harness.wait_until(seconds_left, "the keepalive timer runs")[1]
 
 
-def test_client_idle_limit_in_recovery_ends_who_holds_up_a_command():
+def test_client_idle_limit_in_recovery_disconnects_clients_that_block_a_command():
     for letter, node, limit in (("j", 1, -1), ("j", 1, 1), ("d", 0, -1)):
         with scenario(1, client_idle_limit_in_recovery=limit, recovery_timeout=20, pool_mode="transaction") as (
                 servers, gate), gate.wire() as holding, gate.wire() as idle:

@@ -103,7 +103,7 @@ def test_each_session_has_the_defaults_of_its_login(cluster):
                     assert states(client) == expected, sql
 
 
-def test_a_do_block_counts_without_catalog_lookups(cluster):
+def test_alter_role_in_a_do_block_is_noticed_without_catalog_lookups(cluster):
     user = new_user(cluster)
     with Gate(cluster, load_balance_mode="off") as gate, gate.wire(user=user):
         run(gate, f"DO $$ BEGIN EXECUTE format('ALTER ROLE %I SET work_mem = 999', '{user}'); END $$")
@@ -160,7 +160,7 @@ def test_sessions_share_the_connections_that_cannot_be_replaced(cluster):
             assert states(client) == before
 
 
-def test_a_new_role_does_not_get_the_connections_of_its_namesake(cluster):
+def test_a_new_role_does_not_get_the_connections_of_a_former_role_with_its_name(cluster):
     for gate in gates(cluster):
         with gate:
             for change in ("ALTER ROLE {0} RENAME TO {0}_old", "DROP ROLE {0}"):
@@ -291,7 +291,7 @@ def test_revoked_catalogs_prevent_no_login(cluster):
                 cluster.run(f"GRANT SELECT ON {catalog} TO PUBLIC")
 
 
-def test_old_connections_make_room_at_the_connection_limit(cluster):
+def test_outdated_connections_are_evicted_at_the_connection_limit(cluster):
     def work_mem_of_two(gate, user):
         with gate.wire(user=user) as one, gate.wire(user=user) as other:
             values = [each.query("BEGIN; SELECT current_setting('work_mem')").one for each in (one, other)]

@@ -1,4 +1,4 @@
-"""Dumps, restores and migrations need few checks and lookups, and those that are left out hide nothing."""
+"""Dumps, restores and migrations need few state checks and catalog lookups, and skipping the others is safe."""
 
 import re
 
@@ -17,7 +17,7 @@ SNAPSHOT = ("BEGIN", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY
 
 
 def on_ddl(action: str) -> str:
-    """An event trigger that acts when a table is created whose name starts with `for_`. The rest is `tenant`."""
+    """Returns an event trigger that runs `action` when a table for_NAME is created, with NAME in `tenant`."""
     return f"""CREATE FUNCTION acts() RETURNS event_trigger LANGUAGE plpgsql AS $$
         DECLARE tenant text := substring(current_query() FROM 'for_(\\w+)');
         BEGIN IF tenant IS NOT NULL THEN PERFORM {action}; END IF; END $$;
@@ -36,13 +36,13 @@ def count_server_statements(stage: Stage, requests: list[str]) -> int:
     return len(re.findall("LOG:  (statement|execute)", log.since(mark)))
 
 
-def test_a_series_costs_few_statements(cluster):
-    def story(stage: Stage, requests: list[str]) -> None:
+def test_a_dump_or_restore_causes_few_internal_queries(cluster):
+    def run_case(stage: Stage, requests: list[str]) -> None:
         stage.define(";".join(TABLES))
         count = count_server_statements(stage, requests)
         assert len(requests) <= count < 2 * len(requests), count
 
-    play(cluster, story, CACHED_TRANSACTIONS, {"restore": (TABLES * 2,), "dump": ([*SNAPSHOT, *COPIES, "COMMIT"],)},
+    play(cluster, run_case, CACHED_TRANSACTIONS, {"restore": (TABLES * 2,), "dump": ([*SNAPSHOT, *COPIES, "COMMIT"],)},
          limits={"ddl_pause": NEVER})
 
 
@@ -59,21 +59,21 @@ def test_a_role_that_ddl_has_set_stays_with_its_session(cluster):
         "member")})
 
 
-def test_others_see_each_step_of_a_series_and_get_its_connection(cluster):
-    def story(stage: Stage) -> None:
+def test_other_sessions_see_each_step_of_a_migration_and_get_its_connection(cluster):
+    def run_case(stage: Stage) -> None:
         writer, reader = stage.client(), stage.client()
         run(writer, *TABLES[:20])
-        for turn in range(3):
-            run(writer, f"CREATE OR REPLACE VIEW t AS SELECT {turn} AS v")
-            expect(reader, READ, str(turn))
+        for step in range(3):
+            run(writer, f"CREATE OR REPLACE VIEW t AS SELECT {step} AS v")
+            expect(reader, READ, str(step))
             stage.caches(reader, READ)
 
-    play(cluster, story, CACHED_TRANSACTIONS, num_init_children=1)
+    play(cluster, run_case, CACHED_TRANSACTIONS, num_init_children=1)
 
 
 def test_a_function_that_ends_read_only_invalidates_results(cluster):
     """PostgreSQL 16 and later refuse the RESET."""
-    def story(stage: Stage, *writing: str) -> None:
+    def run_case(stage: Stage, *writing: str) -> None:
         stage.define(COUNTER + """CREATE FUNCTION adds() RETURNS void LANGUAGE plpgsql AS
             $$ BEGIN RESET transaction_read_only; UPDATE t SET v = v + 1; END $$""")
         reader, writer = stage.client(), stage.client()
@@ -83,7 +83,7 @@ def test_a_function_that_ends_read_only_invalidates_results(cluster):
                 writer.query(request)
             expect(reader, READ, stage.truth(READ))
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "BEGIN": ("BEGIN READ ONLY", "SELECT adds()"), "SET": (*SNAPSHOT, "SELECT adds()"),
         "COPY": (*SNAPSHOT, "COPY (SELECT adds()) TO STDOUT"),
         "set_config": (*SNAPSHOT, "SELECT set_config('transaction_read_only', NULL, true)",
@@ -91,7 +91,7 @@ def test_a_function_that_ends_read_only_invalidates_results(cluster):
 
 
 def test_unknown_code_in_read_only_keeps_results_from_postgresql_16(cluster):
-    def story(stage: Stage) -> None:
+    def run_case(stage: Stage) -> None:
         stage.define(COUNTER + """CREATE FUNCTION executes(text) RETURNS void LANGUAGE plpgsql AS
             $$ BEGIN EXECUTE $1; END $$""")
         reader, caller = stage.client(), stage.client()
@@ -101,7 +101,7 @@ def test_unknown_code_in_read_only_keeps_results_from_postgresql_16(cluster):
                 run(caller, request)
         assert stage.is_hit(reader, READ) == (cluster.major >= 16)
 
-    play(cluster, story, CACHED, **stages.NO_CATALOG_CHECKS)
+    play(cluster, run_case, CACHED, **stages.NO_CATALOG_CHECKS)
 
 
 def test_a_write_invalidates_results_when_read_only_has_ended(cluster):

@@ -1,4 +1,4 @@
-"""No session gets the rows, the role or the locks of another, by whatever way that one has changed its state."""
+"""No session gets the rows, the role or the locks of another session, however that session changed its state."""
 
 import harness
 import stage as stages
@@ -15,24 +15,24 @@ STABLE = tenant_function("STABLE")
 VOLATILE = tenant_function("VOLATILE")
 CALL = "SELECT tenant('TENANT')"
 ENTRY = "CREATE TABLE entry (s text);"
-ENTER = "INSERT INTO entry VALUES ('TENANT')"
+INSERT = "INSERT INTO entry VALUES ('TENANT')"
 TRIGGER = VOLATILE + ENTRY + """
 CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM tenant(NEW.s); RETURN NEW; END';"""
 PLAIN_TRIGGER = TRIGGER + "CREATE TRIGGER enter AFTER INSERT ON entry FOR EACH ROW EXECUTE FUNCTION enter()"
 DOMAIN = STABLE + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NULL);"
 
 
-def for_both(definition: str) -> str:
+def per_tenant(definition: str) -> str:
     return of_tenant(definition, "s1") + of_tenant(definition, "s2")
 
 
 # The search path -----------------------------------------------------------------------------------------------------
 
-def test_a_function_sets_the_path(cluster):
+def test_a_search_path_set_by_a_function_does_not_leak(cluster):
     play(cluster, tenants_keep_apart, MODES, {"stable": (STABLE, CALL)})
 
 
-def test_other_calls_set_the_path(cluster):
+def test_a_search_path_set_by_any_form_of_call_does_not_leak(cluster):
     play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
         "stable, in SQL": ("CREATE FUNCTION tenant(s text) RETURNS text LANGUAGE sql STABLE AS "
                            "$$ SELECT set_config('search_path', s, false) $$", CALL),
@@ -44,15 +44,15 @@ def test_other_calls_set_the_path(cluster):
     })
 
 
-def test_lists_of_functions_do_not_tell_what_one_sets(cluster):
-    listed = {f"{mode}, {name}": own | {name: value} for mode, own in (SESSIONS | CACHED).items()
+def test_function_lists_do_not_hide_a_changed_search_path(cluster):
+    listed = {f"{mode}, {name}": settings | {name: value} for mode, settings in (SESSIONS | CACHED).items()
               for name, value in (("write_function_list", "nextval,setval"), ("read_only_function_list", "tenant"))}
     play(cluster, tenants_keep_apart, listed, {"volatile": (VOLATILE, CALL)})
 
 
-def test_a_read_sets_the_path_without_showing_a_call(cluster):
+def test_a_search_path_set_by_an_implicit_call_in_a_read_does_not_leak(cluster):
     play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
-        "a view": (STABLE + for_both("CREATE VIEW enter_TENANT AS SELECT tenant('TENANT');"),
+        "a view": (STABLE + per_tenant("CREATE VIEW enter_TENANT AS SELECT tenant('TENANT');"),
                    "SELECT * FROM enter_TENANT"),
         "an operator": (STABLE + "CREATE OPERATOR ### (FUNCTION = tenant, RIGHTARG = text)", "SELECT ### 'TENANT'"),
         "a cast": (STABLE + "CREATE TYPE place AS (s text); CREATE FUNCTION place_of(text) RETURNS place LANGUAGE sql "
@@ -69,7 +69,7 @@ def test_a_read_sets_the_path_without_showing_a_call(cluster):
             """SELECT json_populate_record(entry, '{"s": "TENANT"}') FROM entry"""),
         "a view's cast to a domain below a domain": (
             DOMAIN + "CREATE DOMAIN above AS entering;"
-            + for_both("CREATE VIEW enter_TENANT AS SELECT 'TENANT'::above;"), "SELECT * FROM enter_TENANT"),
+            + per_tenant("CREATE VIEW enter_TENANT AS SELECT 'TENANT'::above;"), "SELECT * FROM enter_TENANT"),
         "a function's cast to a composite type": (
             DOMAIN + "CREATE TYPE place AS (s entering); CREATE FUNCTION enter(text) RETURNS text LANGUAGE sql STABLE "
             "AS 'SELECT ROW($1)::place::text'", "SELECT enter('TENANT')"),
@@ -80,37 +80,37 @@ def test_a_read_sets_the_path_without_showing_a_call(cluster):
         "a computed column": (STABLE + ENTRY + "INSERT INTO entry VALUES ('s1'), ('s2'); CREATE FUNCTION enter(entry) "
                               "RETURNS text LANGUAGE sql STABLE AS 'SELECT tenant($1.s)'",
                               "SELECT entry.enter FROM entry WHERE s = 'TENANT'"),
-        "a row security policy": (STABLE + for_both(
+        "a row security policy": (STABLE + per_tenant(
             "CREATE TABLE enter_TENANT AS SELECT 1; ALTER TABLE enter_TENANT ENABLE ROW LEVEL SECURITY;"
             "CREATE POLICY enter ON enter_TENANT USING (tenant('TENANT') IS NOT NULL);"), "SELECT * FROM enter_TENANT"),
     })
 
 
-def test_a_trigger_sets_the_path(cluster):
-    play(cluster, tenants_keep_apart, MODES, {"a trigger": (PLAIN_TRIGGER, ENTER)})
+def test_a_search_path_set_by_a_trigger_does_not_leak(cluster):
+    play(cluster, tenants_keep_apart, MODES, {"a trigger": (PLAIN_TRIGGER, INSERT)})
 
 
-def test_other_writes_set_the_path(cluster):
+def test_a_search_path_set_by_an_implicit_call_in_a_write_does_not_leak(cluster):
     play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
         "a trigger, by the extended protocol": (PLAIN_TRIGGER, ("INSERT INTO entry VALUES ($1)", "TENANT")),
         "a deferred trigger": (TRIGGER + "CREATE CONSTRAINT TRIGGER enter AFTER INSERT ON entry INITIALLY DEFERRED "
-                               "FOR EACH ROW EXECUTE FUNCTION enter()", "BEGIN", ENTER, READ, "COMMIT"),
-        "a column's default": (STABLE + for_both("CREATE TABLE enter_TENANT (s text DEFAULT tenant('TENANT'));"),
+                               "FOR EACH ROW EXECUTE FUNCTION enter()", "BEGIN", INSERT, READ, "COMMIT"),
+        "a column's default": (STABLE + per_tenant("CREATE TABLE enter_TENANT (s text DEFAULT tenant('TENANT'));"),
                                "INSERT INTO enter_TENANT DEFAULT VALUES"),
-        "a column's domain": (DOMAIN + "CREATE TABLE entry (s entering)", ENTER),
+        "a column's domain": (DOMAIN + "CREATE TABLE entry (s entering)", INSERT),
         "an array of a domain": (DOMAIN + "CREATE TABLE entry (s entering[])", "INSERT INTO entry VALUES ('{TENANT}')"),
         "a partition key": (tenant_function("IMMUTABLE") + "CREATE TABLE entry (s text) PARTITION BY LIST (tenant(s));"
                             "CREATE TABLE s1_entry PARTITION OF entry FOR VALUES IN ('s1');"
-                            "CREATE TABLE others PARTITION OF entry DEFAULT", ENTER),
-        "a rule": (STABLE + ENTRY + "CREATE RULE enter AS ON INSERT TO entry DO ALSO SELECT tenant(NEW.s)", ENTER),
+                            "CREATE TABLE others PARTITION OF entry DEFAULT", INSERT),
+        "a rule": (STABLE + ENTRY + "CREATE RULE enter AS ON INSERT TO entry DO ALSO SELECT tenant(NEW.s)", INSERT),
     })
 
 
-def test_a_trigger_sets_the_path_where_nothing_is_balanced(cluster):
-    play(cluster, tenants_keep_apart, CACHED, {"a trigger": (PLAIN_TRIGGER, ENTER)}, load_balance_mode="off")
+def test_a_search_path_set_by_a_trigger_does_not_leak_without_load_balancing(cluster):
+    play(cluster, tenants_keep_apart, CACHED, {"a trigger": (PLAIN_TRIGGER, INSERT)}, load_balance_mode="off")
 
 
-def test_other_statements_set_the_path(cluster):
+def test_a_search_path_set_by_a_procedure_or_an_unparsed_statement_does_not_leak(cluster):
     play(cluster, tenants_keep_apart, DIRECT | CACHED, {
         "a text that is not parsed": ("", f"SELECT set_config('search_path', 'TENANT', false), {TOO_HIGH}"),
     }, variants={
@@ -119,7 +119,7 @@ def test_other_statements_set_the_path(cluster):
     })
 
 
-def test_a_call_by_the_fast_path_sets_the_path(cluster):
+def test_a_search_path_set_by_a_fast_path_call_does_not_leak(cluster):
     def by_fast_path(stage: Stage):
         stage.define(TENANTS + STABLE)
         oid = int(stage.truth("SELECT 'tenant'::regproc::oid"))
@@ -127,47 +127,48 @@ def test_a_call_by_the_fast_path_sets_the_path(cluster):
             client = stage.client(user="app")
             run(client, wire.function_call(oid, tenant))
             reads(client, READ, tenant)
-        reads(stage.client(user="app"), READ, "public", "a stranger")
+        reads(stage.client(user="app"), READ, "public", "another session")
 
     play(cluster, by_fast_path, MODES)
 
 
-def test_a_path_for_one_transaction(cluster):
-    def story(stage: Stage, volatility: str, entering):
+def test_a_local_search_path_set_by_a_function_ends_with_its_transaction(cluster):
+    def run_case(stage: Stage, volatility: str, set_path):
         stage.define(TENANTS + tenant_function(volatility, is_local=True))
         clients = {"s1": stage.client(user="app"), "s2": stage.client(user="app")}
         for _ in range(2):
             for tenant, client in clients.items():
-                run(client, "BEGIN", of_tenant(entering, tenant))
+                run(client, "BEGIN", of_tenant(set_path, tenant))
                 reads(client, READ, tenant, f"the client of {tenant}")
-            reads(stage.client(user="app"), READ, "public", "a stranger")
+            reads(stage.client(user="app"), READ, "public", "another session")
             for tenant, client in clients.items():
                 expect(client, f"{READ} FOR SHARE", tenant, f"the client of {tenant}")
                 run(client, "COMMIT")
                 reads(client, READ, "public", "after the transaction")
 
-    play(cluster, story, MODES, {"stable": ("STABLE", CALL), "volatile": ("VOLATILE", ("SELECT tenant($1)", "TENANT"))},
+    play(cluster, run_case, MODES,
+         {"stable": ("STABLE", CALL), "volatile": ("VOLATILE", ("SELECT tenant($1)", "TENANT"))},
          write_function_list="nextval,setval")
 
 
 # Roles and other settings --------------------------------------------------------------------------------------------
 
-def test_a_role_that_a_function_sets_has_only_its_own_rights(cluster):
-    def story(stage: Stage, volatility: str, becoming):
+def test_a_role_that_a_function_sets_has_only_its_own_privileges(cluster):
+    def run_case(stage: Stage, volatility: str, set_role):
         stage.define("CREATE TABLE t AS SELECT text 'price' AS v; REVOKE ALL ON t FROM PUBLIC;"
                      f"GRANT SELECT ON t TO seller; CREATE FUNCTION become(r text) RETURNS text LANGUAGE plpgsql "
                      f"{volatility} AS $$ BEGIN RETURN set_config('role', r, false); END $$")
         clients = []
         for role, wanted in (("seller", "price"), ("visitor", "42501")):
             client = stage.client(user="member")
-            run(client, of_tenant(becoming, role))
+            run(client, of_tenant(set_role, role))
             reads(client, READ, wanted, role)
             clients.append((client, wanted, role))
-        reads(stage.client(user="member"), READ, "42501", "a stranger")
+        reads(stage.client(user="member"), READ, "42501", "another session")
         for client, wanted, role in clients:
             expect(client, stages.ON_PRIMARY + READ, wanted, role)
 
-    play(cluster, story, MODES, {
+    play(cluster, run_case, MODES, {
         "stable": ("STABLE", "SELECT become('TENANT')"),
         "volatile": ("VOLATILE", ("SELECT become($1)", "TENANT")),
     }, write_function_list="nextval,setval")
@@ -181,7 +182,7 @@ CREATE FUNCTION login_as(n int) RETURNS text LANGUAGE sql {} AS $$ SELECT set_co
 """
 
 
-def test_a_stable_function_sets_something_else(cluster):
+def test_settings_changed_by_a_stable_function_do_not_leak(cluster):
     play(cluster, state_is_its_own, DIRECT | CACHED, variants={
         "what a policy reads": (DOCUMENTS.format("STABLE"), "SELECT login_as(7)", "SELECT body FROM doc", "of seven",
                                 ""),
@@ -193,7 +194,7 @@ def test_a_stable_function_sets_something_else(cluster):
 
 def test_a_setting_of_a_function_outlasts_preparing_a_statement_again(cluster):
     """The statement is parsed on a standby. The primary gets it later, under the time zone of the Parse."""
-    def story(stage: Stage, before: tuple, is_local: str, after: str):
+    def run_case(stage: Stage, before: tuple, is_local: str, after: str):
         stage.define("CREATE FUNCTION move(bool) RETURNS text LANGUAGE sql AS "
                      "$$ SELECT set_config('timezone', 'Asia/Tokyo', $1) $$")
         client = stage.client()
@@ -204,19 +205,19 @@ def test_a_setting_of_a_function_outlasts_preparing_a_statement_again(cluster):
         run(client, "COMMIT")
         expect(client, "SHOW timezone", after)
 
-    play(cluster, story, DIRECT | SESSIONS | TRANSACTIONS, {
+    play(cluster, run_case, DIRECT | SESSIONS | TRANSACTIONS, {
         "for the session": ((), "false", "Asia/Tokyo"),
         "in a transaction": (("BEGIN",), "false", "Asia/Tokyo"),
         "for the transaction": (("BEGIN",), "true", "UTC"),
     })
 
 
-def test_a_stable_function_takes_a_lock_without_showing_a_call(cluster):
+def test_an_advisory_lock_taken_indirectly_by_a_stable_function_does_not_leak(cluster):
     lock = "pg_try_advisory_lock(1)"
     reader = "CREATE FUNCTION f() RETURNS bool STABLE LANGUAGE plpgsql AS 'BEGIN RETURN (SELECT {}); END';"
     locks = "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND pid = pg_backend_pid()"
     policy = "CREATE TABLE w AS SELECT true AS v; ALTER TABLE w ENABLE ROW LEVEL SECURITY; CREATE POLICY p ON w USING"
-    ways = {
+    cases = {
         "a view": f"CREATE VIEW w AS SELECT {lock} AS v;" + reader.format("v FROM w"),
         "a policy": f"{policy} ({lock});" + reader.format("v FROM w"),
         "a policy's function": f"CREATE FUNCTION g() RETURNS bool STABLE LANGUAGE sql AS 'SELECT {lock}';"
@@ -224,19 +225,19 @@ def test_a_stable_function_takes_a_lock_without_showing_a_call(cluster):
         "a domain": f"CREATE DOMAIN d AS bool CHECK ({lock}); CREATE DOMAIN e AS d;" + reader.format("true::e"),
     }
 
-    def story(stage: Stage, definitions: str):
+    def run_case(stage: Stage, definitions: str):
         stage.define(definitions)
-        client, stranger = stage.client(user="app"), stage.client(user="app")
+        client, other = stage.client(user="app"), stage.client(user="app")
         expect(client, "SELECT f()", "t")
-        expect(stranger, locks, "0", "a stranger")
+        expect(other, locks, "0", "another session")
         expect(client, locks, "1")
         run(client, "DISCARD ALL")
-    play(cluster, story, DIRECT | TRANSACTIONS, {name: (each,) for name, each in ways.items()}, worker_threads=1,
+    play(cluster, run_case, DIRECT | TRANSACTIONS, {name: (each,) for name, each in cases.items()}, worker_threads=1,
          load_balance_mode="off")
 
 
 def test_a_lock_is_released_where_it_was_taken(cluster):
-    def story(stage: Stage, volatility: str, body: str, call: str):
+    def run_case(stage: Stage, volatility: str, body: str, call: str):
         stage.define(f"CREATE TABLE t AS SELECT 1 AS v; CREATE FUNCTION release(t) RETURNS bool {volatility} "
                      f"LANGUAGE plpgsql AS $$BEGIN {body}; END$$")
         client = stage.client()
@@ -246,13 +247,13 @@ def test_a_lock_is_released_where_it_was_taken(cluster):
 
     plain = "RETURN pg_advisory_unlock(1)"
     hidden = "DECLARE done bool; BEGIN EXECUTE 'SELECT pg_advisory' || '_unlock(1)' INTO done; RETURN done; END"
-    play(cluster, story, DIRECT | SESSIONS, {"a stable function": ("STABLE", plain, "SELECT release(t) FROM t")})
-    play(cluster, story, DIRECT | SESSIONS, {"a listed column": ("VOLATILE", hidden, "SELECT t.release FROM t")},
+    play(cluster, run_case, DIRECT | SESSIONS, {"a stable function": ("STABLE", plain, "SELECT release(t) FROM t")})
+    play(cluster, run_case, DIRECT | SESSIONS, {"a listed column": ("VOLATILE", hidden, "SELECT t.release FROM t")},
          write_function_list="release")
 
 
 def test_a_lock_for_a_transaction_is_tried_on_the_primary(cluster):
-    def story(stage: Stage, definitions: str, call: str):
+    def run_case(stage: Stage, definitions: str, call: str):
         stage.define(definitions)
         holder = stage.client()
         run(holder, "SELECT pg_advisory_lock(1)")
@@ -261,7 +262,7 @@ def test_a_lock_for_a_transaction_is_tried_on_the_primary(cluster):
 
     lock = "pg_try_advisory_xact_lock(1)"
     function = "CREATE FUNCTION {}() RETURNS bool STABLE LANGUAGE sql AS 'SELECT {}';"
-    play(cluster, story, DIRECT | SESSIONS, {
+    play(cluster, run_case, DIRECT | SESSIONS, {
         "a view": (f"CREATE VIEW w AS SELECT {lock}", "SELECT * FROM w"),
         "a stable function": (function.format("f", lock), "SELECT f()"),
         "below another": (function.format("f", lock) + function.format("g", "f()"), "SELECT g()"),
@@ -273,7 +274,7 @@ def test_a_lock_for_a_transaction_is_tried_on_the_primary(cluster):
 
 
 def test_a_computed_column_gives_each_client_its_own_value(cluster):
-    def story(stage: Stage, read):
+    def run_case(stage: Stage, read):
         stage.define(TENANTS + "CREATE FUNCTION who(t) RETURNS text LANGUAGE sql STABLE AS "
                      "$$ SELECT current_setting('application_name') $$; CREATE VIEW w AS SELECT t.who FROM t")
         for name in ("first", "second"):
@@ -281,7 +282,7 @@ def test_a_computed_column_gives_each_client_its_own_value(cluster):
             stage.caches(client, READ)
             reads(client, read, name)
 
-    play(cluster, story, DIRECT | CACHED, {
+    play(cluster, run_case, DIRECT | CACHED, {
         "plain": ("SELECT t.who FROM t",),
     }, variants={
         "by the extended protocol": (("SELECT (t).who FROM t",),),
@@ -289,7 +290,7 @@ def test_a_computed_column_gives_each_client_its_own_value(cluster):
     })
 
 
-# Texts that are not parsed -------------------------------------------------------------------------------------------
+# Statements that pgtorii does not parse ------------------------------------------------------------------------------
 
 ROLE = "SELECT set_config('role', 'seller', false)"
 UNPARSED = {
@@ -305,15 +306,15 @@ UNPARSED = {
 }
 
 
-def test_a_text_that_is_not_parsed_leaves_nothing_to_strangers(cluster):
+def test_an_unparsed_statement_leaks_no_state(cluster):
     play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, variants=UNPARSED)
 
 
-def test_nor_does_it_in_other_configurations(cluster):
+def test_an_unparsed_statement_leaks_no_role_with_the_cache_or_pinning(cluster):
     play(cluster, state_is_its_own, DIRECT | CACHED | PINNING, {"a role": UNPARSED["a role"]})
 
 
-def test_a_reset_that_is_not_seen_holds(cluster):
+def test_a_hidden_reset_stays_in_effect(cluster):
     play(cluster, reset_holds, DIRECT | TRANSACTIONS, variants={
         "RESET ALL": (f"SELECT {TOO_HIGH}; RESET ALL",),
         "by their names": (f"SELECT {TOO_HIGH}; RESET app.u; RESET search_path",),
@@ -322,52 +323,52 @@ def test_a_reset_that_is_not_seen_holds(cluster):
     })
 
 
-# Code that no text shows ---------------------------------------------------------------------------------------------
+# Code that is not visible in the statement ---------------------------------------------------------------------------
 
 RUN = """CREATE FUNCTION run(statement text) RETURNS text LANGUAGE plpgsql STABLE AS
 $$ DECLARE result text; BEGIN EXECUTE statement INTO result; RETURN result; END $$;"""
-RUN_ENTER = "SELECT public.run('SELECT set_config(''search_path'', ''TENANT'', false)')"
+DYNAMIC_SET_PATH = "SELECT public.run('SELECT set_config(''search_path'', ''TENANT'', false)')"
 
 
-def test_what_dynamic_sql_sets_on_a_standby_reaches_the_primary(cluster):
-    def story(stage: Stage):
+def test_a_setting_that_dynamic_sql_changes_on_a_standby_reaches_the_primary(cluster):
+    def run_case(stage: Stage):
         stage.define(TENANTS + RUN)
         client = stage.client()
         for tenant in ("s1", "s2"):
-            run(client, of_tenant(RUN_ENTER, tenant))
+            run(client, of_tenant(DYNAMIC_SET_PATH, tenant))
             expect(client, READ + " FOR UPDATE", tenant)
             reads(client, READ, tenant)
-        expect(stage.client(), READ, "public", "a stranger")
-    play(cluster, story, MODES)
+        expect(stage.client(), READ, "public", "another session")
+    play(cluster, run_case, MODES)
 
 
 def test_dynamic_sql_sets_the_path_within_a_pipeline(cluster):
-    def story(stage: Stage):
+    def run_case(stage: Stage):
         stage.define(TENANTS + RUN)
-        texts = (f"SELECT length(({of_tenant(RUN_ENTER, 's1')}))", READ + " FOR UPDATE")
+        texts = (f"SELECT length(({of_tenant(DYNAMIC_SET_PATH, 's1')}))", READ + " FOR UPDATE")
         pipeline = b"".join(wire.parse(text) + wire.bind() + wire.execute() for text in texts) + wire.SYNC
         expect(stage.client(), pipeline, "2,s1")
-    play(cluster, story, MODES)
+    play(cluster, run_case, MODES)
 
 
-def test_the_planner_sets_the_path_for_a_portal_that_never_runs(cluster):
-    def story(stage: Stage):
+def test_a_search_path_set_while_planning_an_unexecuted_portal_does_not_leak(cluster):
+    def run_case(stage: Stage):
         stage.define(TENANTS + STABLE)
-        client, stranger = stage.client(), stage.client()
-        expect(stranger, READ + " FOR UPDATE", "public")
+        client, other = stage.client(), stage.client()
+        expect(other, READ + " FOR UPDATE", "public")
         run(client, wire.parse("SELECT FROM t WHERE v = public.tenant('s1')") + wire.bind() + wire.SYNC)
-        expect(stranger, READ + " FOR UPDATE", "public", "a stranger")
+        expect(other, READ + " FOR UPDATE", "public", "another session")
         expect(client, READ, "s1")
-    play(cluster, story, DIRECT | TRANSACTIONS, worker_threads=1)
+    play(cluster, run_case, DIRECT | TRANSACTIONS, worker_threads=1)
 
 
-def test_what_a_replaced_function_has_set_ends_when_the_change_is_noticed(cluster):
+def test_settings_left_by_a_replaced_function_are_reset_when_the_change_is_noticed(cluster):
     call = "SELECT public.tenant(v) FROM public.t FOR SHARE"
 
-    def story(stage: Stage, volatility: str, setting: str, question: str, usual: str):
+    def run_case(stage: Stage, volatility: str, setting: str, sql: str, default: str):
         function = f"FUNCTION tenant(s text) RETURNS text LANGUAGE plpgsql {volatility} AS $$BEGIN RETURN %s; END$$"
         stage.define(f"{TENANTS} CREATE {function % 's'}")
-        callers, strangers = ([stage.client(user="member") for _ in range(3)] for _ in range(2))
+        callers, others = ([stage.client(user="member") for _ in range(3)] for _ in range(2))
         for caller in callers:
             reads(caller, call, "public")
             wait_for_catalog(caller)
@@ -377,34 +378,34 @@ def test_what_a_replaced_function_has_set_ends_when_the_change_is_noticed(cluste
         for caller in callers:
             run(caller, "COMMIT")
 
-        def are_unharmed() -> bool:
-            for stranger in strangers:  # their transactions take all connections that are free
-                run(stranger, "BEGIN", ON_PRIMARY + "SELECT")
-            answers = {outcome(stranger, ON_PRIMARY + question) for stranger in strangers}
-            for stranger in strangers:
-                run(stranger, "ROLLBACK")
-            return answers == {usual}
-        harness.wait_until(are_unharmed, "strangers have their own settings", seconds=SOON)
-    play(cluster, story, DIRECT | TRANSACTIONS, {
+        def have_defaults() -> bool:
+            for other in others:  # their transactions take all connections that are free
+                run(other, "BEGIN", ON_PRIMARY + "SELECT")
+            answers = {outcome(other, ON_PRIMARY + sql) for other in others}
+            for other in others:
+                run(other, "ROLLBACK")
+            return answers == {default}
+        harness.wait_until(have_defaults, "other sessions have their own settings", seconds=SOON)
+    play(cluster, run_case, DIRECT | TRANSACTIONS, {
         "the path": ("STABLE", "'search_path', 's1'", READ, "public"),
         "the role": ("VOLATILE", "'role', 'seller'", "SELECT current_user FROM t", "member"),
     }, worker_threads=1, catalog_check_interval="2s")
 
 
-def test_a_custom_setting_whose_name_is_hidden_reaches_no_stranger(cluster):
+def test_a_custom_setting_with_a_hidden_name_does_not_leak(cluster):
     claim = "SELECT coalesce(current_setting('app.' || $1, true), '') FROM t FOR UPDATE"
 
-    def story(stage: Stage, body: str, name: str, is_kept: bool):
+    def run_case(stage: Stage, body: str, name: str, is_kept: bool):
         stage.define(f"{TENANTS} CREATE FUNCTION enter(k text) RETURNS void LANGUAGE plpgsql AS $$BEGIN {body}; END$$")
-        client, strangers = stage.client(), [stage.client() for _ in range(3)]
+        client, others = stage.client(), [stage.client() for _ in range(3)]
         for _ in range(3):
             run(client, ("SELECT enter($1)", name))
-            for stranger in strangers:
-                expect(stranger, (claim, name), "", "a stranger")
-                run(stranger, "SELECT enter('other')")
+            for other in others:
+                expect(other, (claim, name), "", "another session")
+                run(other, "SELECT enter('other')")
             if is_kept:
                 expect(client, (claim, name), "a")
-    play(cluster, story, DIRECT | TRANSACTIONS, {
+    play(cluster, run_case, DIRECT | TRANSACTIONS, {
         "a prefix": ("EXECUTE 'SET SESSION app.claim_' || replace(k, 'claim_', '') || ' TO a'", "claim_t", True),
         "in quotes": ("""IF k = 't' THEN SET "app"."t" TO a; END IF""", "t", True),
         "not in ASCII": ("IF k <> 'other' THEN PERFORM set_config('app.société', 'a', false); END IF", "société", True),
@@ -417,8 +418,8 @@ def test_a_custom_setting_whose_name_is_hidden_reaches_no_stranger(cluster):
 CLAIM = "CREATE FUNCTION claim() RETURNS text LANGUAGE sql {} AS $$SELECT current_setting('app.tenant')$$;"
 
 
-def test_plans_made_for_one_session_serve_no_other(cluster):
-    def story(stage: Stage, definitions: str, value: str, setting: str, answers: dict[str, str]):
+def test_plans_made_for_one_session_are_not_used_for_another(cluster):
+    def run_case(stage: Stage, definitions: str, value: str, setting: str, answers: dict[str, str]):
         stage.define(f"{definitions} CREATE FUNCTION mine() RETURNS text LANGUAGE plpgsql STABLE AS "
                      f"$$BEGIN RETURN (SELECT {value}); END$$")
         clients = {tenant: stage.client(user="member") for tenant in answers}
@@ -436,13 +437,13 @@ def test_plans_made_for_one_session_serve_no_other(cluster):
         for wanted in 3 * list(clients):
             expect(clients[wanted], ON_PRIMARY + "SELECT hour()", wanted)
 
-    own = {"seller": "seller", "visitor": "visitor"}
+    by_role = {"seller": "seller", "visitor": "visitor"}
     immutable = "CREATE FUNCTION tenant() RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT {}';"
-    one_link = {"worker_threads": 1, "num_init_children": 1, "load_balance_mode": "off"}
-    play(cluster, story, DIRECT | TRANSACTIONS, {
-        "SET LOCAL": (CLAIM.format("IMMUTABLE"), "claim()", "SET LOCAL app.tenant = 'TENANT'", own),
+    one_connection = {"worker_threads": 1, "num_init_children": 1, "load_balance_mode": "off"}
+    play(cluster, run_case, DIRECT | TRANSACTIONS, {
+        "SET LOCAL": (CLAIM.format("IMMUTABLE"), "claim()", "SET LOCAL app.tenant = 'TENANT'", by_role),
         "by another function": (CLAIM.format("STABLE") + immutable.format("claim()"), "tenant()",
-                                "SELECT set_config('app.tenant', 'TENANT', true)", own),
-        "the role": (immutable.format("current_user::text"), "tenant()", "SET LOCAL ROLE TENANT", own),
-    }, **one_link)
-    play(cluster, in_zones, DIRECT | TRANSACTIONS, **one_link)
+                                "SELECT set_config('app.tenant', 'TENANT', true)", by_role),
+        "the role": (immutable.format("current_user::text"), "tenant()", "SET LOCAL ROLE TENANT", by_role),
+    }, **one_connection)
+    play(cluster, in_zones, DIRECT | TRANSACTIONS, **one_connection)

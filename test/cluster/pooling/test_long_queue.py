@@ -31,8 +31,8 @@ def cost_of_a_waiter(gate, count: int) -> float:
 
 
 def test_ten_times_the_waiters_cost_ten_times_the_cpu_time(cluster):
-    most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
-    if most < 20_000:
+    hard_limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    if hard_limit < 20_000:
         raise harness.Skip("the limit on open files is below 20,000")
     with Gate(cluster, pool_mode="transaction", num_init_children=1, query_wait_timeout=6) as gate, \
             gate.wire() as holder:

@@ -24,7 +24,7 @@ def select(size: int, column: str = "v") -> str:
 
 
 def test_a_long_statement_pins_nothing(cluster):
-    def story(stage, request):
+    def run_case(stage, request):
         stage.define(TABLES)
         client, other = stage.client(), stage.client()
         run(client, request)
@@ -33,7 +33,7 @@ def test_a_long_statement_pins_nothing(cluster):
         expect(other, "SHOW POOL_PINS", "")
         expect(other, "SELECT count(*) FROM notes", "1")
 
-    play(cluster, story, TRANSACTIONS, {
+    play(cluster, run_case, TRANSACTIONS, {
         "Parse of 70 kB": (wire.ask(insert(LONG)),),
         "Parse of 1 MB": (wire.ask(insert(LONGER)),),
         "a transaction of 70 kB": (f"BEGIN; {insert(LONG)}; COMMIT",),
@@ -44,7 +44,7 @@ def test_a_long_statement_pins_nothing(cluster):
 
 
 def test_a_long_prepared_statement_follows_its_client_to_another_connection(cluster):
-    def story(stage, size):
+    def run_case(stage, size):
         stage.define(TABLES)
         client, other = stage.client(), stage.client()
         execution = wire.bind(statement="long") + wire.execute() + wire.SYNC
@@ -55,11 +55,11 @@ def test_a_long_prepared_statement_follows_its_client_to_another_connection(clus
         run(client, execution)
         expect(client, "SELECT length(v) FROM notes", f"{size},{size}")
 
-    play(cluster, story, TRANSACTIONS, {"70 kB": (LONG,), "1 MB": (LONGER,)}, worker_threads=1, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, TRANSACTIONS, {"70 kB": (LONG,), "1 MB": (LONGER,)}, worker_threads=1, **NO_CATALOG_CHECKS)
 
 
 def test_a_long_statement_goes_to_the_primary_and_adds_no_statement(cluster):
-    def story(stage, request):
+    def run_case(stage, request):
         stage.define(TABLES)
         meter = Meter(stage)
         client, reader = stage.client(), stage.client()
@@ -68,7 +68,7 @@ def test_a_long_statement_goes_to_the_primary_and_adds_no_statement(cluster):
         expect(client, select(LONG, "inet_server_port()"), str(cluster.primary.port))
         expect(client, select(0, "inet_server_port()"), str(cluster.standbys[0].port))
 
-    play(cluster, story, UNCACHED, {"a SELECT of 70 kB": (select(LONG),)}, variants={
+    play(cluster, run_case, UNCACHED, {"a SELECT of 70 kB": (select(LONG),)}, variants={
         "an INSERT of 70 kB": (insert(LONG),),
         "an INSERT of 1 MB": (insert(LONGER),),
         "Parse of 1 MB": ((insert(LONGER),),),
@@ -76,7 +76,7 @@ def test_a_long_statement_goes_to_the_primary_and_adds_no_statement(cluster):
 
 
 def test_statements_up_to_a_large_analyze_bytes_max_are_analyzed(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define(TABLES)
         client = stage.client()
         expect(client, select(LONGER, "inet_server_port()"), str(cluster.standbys[0].port))
@@ -85,14 +85,14 @@ def test_statements_up_to_a_large_analyze_bytes_max_are_analyzed(cluster):
         run(client, insert(LONGER), "INSERT INTO notes VALUES ('x')" + ",('xxxxx')" * (LONGER // 10))
         assert stage.is_hit(client, READ), "the cached result has ended"
 
-    play(cluster, story, CACHED, analyze_bytes_max="16MB", **NO_CATALOG_CHECKS)
+    play(cluster, run_case, CACHED, analyze_bytes_max="16MB", **NO_CATALOG_CHECKS)
 
 
 def test_a_streamed_statement_repeats_no_lookup(cluster):
     if cluster.major < 15:
         raise harness.NotApplicable("the statistics collector reports counters late")
 
-    def story(stage):
+    def run_case(stage):
         stage.define(TABLES)
         meter = Meter(stage)
         client, reader = stage.client(), stage.client(user="app")
@@ -102,11 +102,11 @@ def test_a_streamed_statement_repeats_no_lookup(cluster):
             meter.run(reader, READ)
         assert not cost.statements, cost
 
-    play(cluster, story, UNCACHED)
+    play(cluster, run_case, UNCACHED)
 
 
 def test_cached_results_survive_long_statements(cluster):
-    def story(stage, database, request):
+    def run_case(stage, database, request):
         stage.define(TABLES)
         run(stage.direct(database="other"), stages.EMPTYING + TABLES)
         reader, client = stage.client(), stage.client(database=database)
@@ -116,7 +116,7 @@ def test_cached_results_survive_long_statements(cluster):
         run(client, request)
         assert stage.is_hit(reader, READ), "the cached result has ended"
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "a SELECT of 70 kB": ("postgres", select(LONG)),
         "Parse of 70 kB": ("postgres", (select(LONG),)),
         "a SELECT of 1 MB": ("postgres", select(LONGER)),
@@ -138,7 +138,7 @@ def test_effects_at_the_end_of_a_long_statement_are_noticed(cluster):
 
 
 def test_distinct_batches_take_bounded_memory(cluster):
-    def story(stage, statements, messages):
+    def run_case(stage, statements, messages):
         def send(numbers):
             for number in numbers:
                 run(client, f"INSERT INTO t AS t{number} VALUES ({number});" * statements)
@@ -153,5 +153,5 @@ def test_distinct_batches_take_bounded_memory(cluster):
 
     if Gate.sanitizer:
         raise harness.NotApplicable("a sanitizer keeps freed memory")
-    play(cluster, story, TRANSACTIONS, {"100 statements": (100, 400), "1,000 statements": (1000, 100)},
+    play(cluster, run_case, TRANSACTIONS, {"100 statements": (100, 400), "1,000 statements": (1000, 100)},
          fact_cache_size="1MB", worker_threads=1, **NO_CATALOG_CHECKS)

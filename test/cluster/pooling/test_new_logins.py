@@ -9,7 +9,7 @@ from test_doctor import Doctor
 
 MODES = ("session", "transaction")
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "
-TOLD = "has a login event trigger"
+MESSAGE = "has a login event trigger"
 
 
 def make_cluster() -> harness.Cluster:
@@ -23,12 +23,12 @@ def prepare(cluster):
 
 
 @contextlib.contextmanager
-def changed(cluster, doing: str, undoing: str):
-    cluster.run(doing)
+def changed(cluster, change: str, undo: str):
+    cluster.run(change)
     try:
         yield
     finally:
-        cluster.run(undoing)
+        cluster.run(undo)
 
 
 @contextlib.contextmanager
@@ -46,22 +46,22 @@ def login_trigger(cluster, run=None):
                                "the standby has replayed that")
 
 
-def process_of(gate: Gate, **start_up) -> str:
+def process_of(gate: Gate, **startup) -> str:
     """The server process of a client that leaves at once."""
-    with gate.wire(user="app", **start_up) as client:
+    with gate.wire(user="app", **startup) as client:
         return client.query(ON_PRIMARY + "SELECT pg_backend_pid() + 0").one
 
 
-def is_pooled(gate: Gate, **start_up) -> bool:
-    return len({process_of(gate, **start_up) for _ in range(6)}) < 6
+def is_pooled(gate: Gate, **startup) -> bool:
+    return len({process_of(gate, **startup) for _ in range(6)}) < 6
 
 
-def test_a_pool_follows_a_trigger_that_comes_and_goes(cluster):
+def test_a_pool_notices_when_a_login_trigger_is_created_and_dropped(cluster):
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, memory_cache_enabled="on", min_pool_size=1, auth_cache_expire=1) as gate:
             process_of(gate, application_name="early")
             with login_trigger(cluster):
-                harness.wait_until(lambda: process_of(gate, application_name="early") and TOLD in gate.log.since(),
+                harness.wait_until(lambda: process_of(gate, application_name="early") and MESSAGE in gate.log.since(),
                                    "the pool knows the trigger")
                 for name in ("one", "two", "three"):
                     with gate.wire(user="app", application_name=name) as client:
@@ -70,7 +70,7 @@ def test_a_pool_follows_a_trigger_that_comes_and_goes(cluster):
                         assert {client.query("SELECT v FROM t").one for _ in range(10)} == {"1"}
                         assert client.query("SHOW POOL_CACHE").rows[0][0] == "0"
                 assert not is_pooled(gate, application_name="early")
-                assert gate.log.since().count(TOLD) == 1
+                assert gate.log.since().count(MESSAGE) == 1
             harness.wait_until(lambda: is_pooled(gate, application_name="early"), "connections are pooled again")
 
 
@@ -82,7 +82,7 @@ def test_a_trigger_created_through_pgtorii_fires_for_the_next_login(cluster):
                 assert client.query(ON_PRIMARY + "SELECT current_setting('app.name', true)").one == "late", mode
 
 
-def test_a_user_that_may_not_read_pg_database_is_told_as_well(cluster):
+def test_a_login_trigger_is_noticed_for_a_user_that_cannot_read_pg_database(cluster):
     with changed(cluster, "REVOKE SELECT ON pg_database FROM PUBLIC", "GRANT SELECT ON pg_database TO PUBLIC"):
         with Gate(cluster) as gate:
             assert is_pooled(gate)
@@ -95,7 +95,7 @@ def test_check_names_the_databases_with_a_trigger(cluster):
         Doctor(*cluster.servers).has_one("warning", "login event trigger: postgres")
 
 
-def test_a_client_that_needs_a_new_connection_is_told_its_parameters(cluster):
+def test_a_client_that_needs_a_new_connection_receives_its_parameters(cluster):
     for mode in MODES:
         with Gate(cluster, pool_mode=mode, load_balance_mode="off") as gate, gate.wire(user="app") as old:
             old.query("BEGIN; SELECT 1")

@@ -47,8 +47,8 @@ def receive_until(client: wire.Wire, last: str) -> list[wire.Message]:
 
 
 def pins(gate) -> list[str]:
-    with gate.wire() as asker:
-        return [row[4] for row in asker.query("SHOW POOL_PINS").rows]
+    with gate.wire() as client:
+        return [row[4] for row in client.query("SHOW POOL_PINS").rows]
 
 
 def wait_until_shared(gate) -> None:
@@ -140,25 +140,25 @@ def encoded(step: str | bytes, is_extended: bool) -> bytes:
     return wire.ask(step) if is_extended and ";" not in step else query(step)
 
 
-def test_scripts_give_what_a_direct_connection_gives(cluster):
+def test_scripts_match_a_direct_connection(cluster):
     with Gate(cluster, **POOL) as gate:
         for script in SCRIPTS:
             for is_extended in (False, True):
                 compare(cluster, gate, [encoded(each, is_extended) for each in script], lambda: wait_until_shared(gate))
 
 
-def test_random_sessions_give_what_a_direct_connection_gives(cluster):
+def test_random_sessions_match_a_direct_connection(cluster):
     texts = [each for script in SCRIPTS for each in script if isinstance(each, str)]
     first = int(os.environ.get("PGTORII_SEED", "0"))
     with Gate(cluster, **POOL, memory_cache_enabled="on") as gate:
         for seed in range(first, first + int(os.environ.get("PGTORII_SCRIPTS", "6"))):
-            dice = random.Random(seed)
-            requests = [encoded(dice.choice(texts), dice.random() < 0.5) for _ in range(25)]
-            compare(cluster, gate, requests, lambda dice=dice: dice.random() < 0.5 and wait_until_shared(gate))
+            rng = random.Random(seed)
+            requests = [encoded(rng.choice(texts), rng.random() < 0.5) for _ in range(25)]
+            compare(cluster, gate, requests, lambda rng=rng: rng.random() < 0.5 and wait_until_shared(gate))
 
 
-def test_listeners_that_work_get_each_notification_once(cluster):
-    """More clients than connections, so that the channels move at almost every request."""
+def test_busy_listeners_get_each_notification_once(cluster):
+    """There are more clients than connections, so the channels move between connections at almost every request."""
     work = (["BEGIN", "DELETE FROM jobs", "COMMIT"], ["TABLE jobs"], ["LISTEN b"], ["UNLISTEN b"], ["SELECT run('')"],
             ["SELECT pg_advisory_lock_shared(1)", "SELECT 1", "SELECT pg_advisory_unlock_all()"])
     with Gate(cluster, **POOL) as gate, contextlib.ExitStack() as stack:
@@ -167,9 +167,9 @@ def test_listeners_that_work_get_each_notification_once(cluster):
             listen(gate, client)
 
         def run(number: int) -> list[str]:
-            dice = random.Random(number)
+            rng = random.Random(number)
             answers = [clients[number].ask(encoded(sql, number % 2 == 0))
-                       for _ in range(40) for sql in dice.choice(work)]
+                       for _ in range(40) for sql in rng.choice(work)]
             assert not [each.error for each in answers if each.error]
             return payloads(message for each in answers for message in each.messages)
 
@@ -211,7 +211,7 @@ def test_plain_reads_do_not_move_the_channels(cluster):
         assert cluster.primary.statements(mark, "LISTEN")
 
 
-def test_passwords_and_a_refused_listening_connection(cluster):
+def test_listeners_stay_pinned_while_the_listening_connection_cannot_log_in(cluster):
     cluster.run("CREATE ROLE known LOGIN PASSWORD 'right' CONNECTION LIMIT 1;"
                 "CREATE ROLE unknown LOGIN PASSWORD 'right'")
     cluster.primary.write_hba("host all known,unknown 127.0.0.1/32 scram-sha-256")
@@ -230,7 +230,7 @@ def test_passwords_and_a_refused_listening_connection(cluster):
             assert payloads(receive_until(client, "end")) == sent
 
 
-def test_sessions_that_cannot_share_stay_pinned_and_the_log_says_so(cluster):
+def test_listeners_that_cannot_share_a_connection_stay_pinned_and_are_logged(cluster):
     with Gate(cluster, **POOL) as gate, gate.wire() as latin, gate.wire() as many, gate.wire() as first, \
             gate.wire() as second:
         listen(gate, latin)
@@ -253,7 +253,7 @@ def test_a_lost_pooled_connection_costs_no_notification(cluster):
         assert payloads(client.query("NOTIFY a, '2'").messages) == ["1", "2"]
 
 
-def test_a_marker_that_fails_is_an_error_of_the_request(cluster):
+def test_a_failed_marker_notification_fails_the_request(cluster):
     with Gate(cluster, **POOL) as gate, gate.wire(options="-c lock_timeout=50") as client, \
             wire.Wire(cluster.primary.port).log_in(user="postgres", database="postgres") as blocker:
         listen(gate, client)
@@ -287,22 +287,22 @@ def test_a_lost_listening_connection_ends_its_listeners(cluster):
 
 
 def test_a_client_that_does_not_read_is_disconnected(cluster):
-    with Gate(cluster, **POOL) as gate, gate.wire() as deaf, gate.wire() as reader:
-        for client in (deaf, reader):
+    with Gate(cluster, **POOL) as gate, gate.wire() as stalled, gate.wire() as reader:
+        for client in (stalled, reader):
             listen(gate, client)
         for megabytes in range(7, 100, 7):
             cluster.primary.run("SELECT count(pg_notify('a', rpad(i::text, 7000))) FROM generate_series(1, 1000) i;"
                                 "NOTIFY a, 'end'")
             assert [int(each) for each in payloads(receive_until(reader, "end"))] == list(range(1, 1001))
             if "too many notifications are unread" in gate.log.since():
-                assert megabytes > 32 and deaf.read_to_end()
+                assert megabytes > 32 and stalled.read_to_end()
                 return
         raise AssertionError("the client is still connected")
 
 
 # Changes of the primary ----------------------------------------------------------------------------------------------
 
-def test_a_thousand_listeners_on_five_connections_across_switchovers():
+def test_a_thousand_listeners_on_five_connections_survive_switchovers():
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
     with scenario(**POOL | {"num_init_children": 5}) as (servers, gate), contextlib.ExitStack() as stack:
@@ -336,8 +336,8 @@ def test_a_thousand_listeners_on_five_connections_across_switchovers():
             assert payloads(receive_until(client, "end")) == sent
 
 
-def test_a_canceled_switchover_a_completed_one_and_a_failover():
-    """The listening connection is behind when each switchover begins, and a writer waits for its end."""
+def test_a_listener_survives_canceled_and_completed_switchovers_but_not_a_failover():
+    """The listening connection lags when each switchover begins, and a writer waits for the switchover to end."""
     with scenario(**POOL) as (servers, gate), gate.wire() as client, gate.wire() as sender:
         listen(gate, client)
         for candidate, is_canceled in ((2, True), (1, False)):

@@ -22,8 +22,8 @@ def execution(name: str, *values: bytes | str) -> bytes:
     return wire.bind(*values, statement=name) + wire.execute() + wire.SYNC
 
 
-def test_a_replay_keeps_the_types(cluster):
-    def story(stage: Stage, name: str, preparation: bytes, old: str = "int", new: str = "real") -> None:
+def test_preparing_again_keeps_the_parameter_types(cluster):
+    def run_case(stage: Stage, name: str, preparation: bytes, old: str = "int", new: str = "real") -> None:
         stage.define(f"CREATE TABLE p (v {old})")
         client, other = stage.client(), stage.client()
         run(client, preparation)
@@ -31,7 +31,7 @@ def test_a_replay_keeps_the_types(cluster):
         run(client, execution(name, BINARY[old]))
         assert stage.truth("TABLE p") == "1999"
 
-    play(cluster, story, DIRECT | ONE_CONNECTION, {
+    play(cluster, run_case, DIRECT | ONE_CONNECTION, {
         "described": ("s", described(INSERT, "s")),
         "a wider type": ("s", described(INSERT, "s"), "int", "bigint"),
         "eight bytes": ("s", described(INSERT, "s"), "bigint", "float8"),
@@ -54,7 +54,7 @@ def test_a_replay_keeps_the_types(cluster):
 
 
 def test_a_client_does_not_notice_how_the_types_of_prepare_are_learned(cluster):
-    def story(stage: Stage) -> None:
+    def run_case(stage: Stage) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v; CREATE TABLE dropped (v int)")
         client, other = stage.client(), stage.client()
         run(client, "BEGIN", "PREPARE s AS SELECT count(*) FROM p WHERE v = $1", "TRUNCATE dropped",
@@ -68,11 +68,11 @@ def test_a_client_does_not_notice_how_the_types_of_prepare_are_learned(cluster):
         expect(client, "EXECUTE s (1999)", "1")
         expect(client, "EXECUTE gone (1)", "42P01")
 
-    play(cluster, story, DIRECT | SESSIONS | TRANSACTIONS | ONE_CONNECTION)
+    play(cluster, run_case, DIRECT | SESSIONS | TRANSACTIONS | ONE_CONNECTION)
 
 
 def test_equal_texts_with_different_types_stay_apart(cluster):
-    def story(stage: Stage, name: str) -> None:
+    def run_case(stage: Stage, name: str) -> None:
         stage.define("CREATE TABLE p (v int)")
         old, new = stage.client(), stage.client()
         for client in (old, new):
@@ -84,11 +84,11 @@ def test_equal_texts_with_different_types_stay_apart(cluster):
             run(new, execution(name, BINARY["real"]))
         assert stage.truth("SELECT v, count(*) FROM p GROUP BY v") == "1999,6"
 
-    play(cluster, story, DIRECT | ONE_CONNECTION, {"named": ("s",), "unnamed": ("",)}, catalog_check_interval="1h")
+    play(cluster, run_case, DIRECT | ONE_CONNECTION, {"named": ("s",), "unnamed": ("",)}, catalog_check_interval="1h")
 
 
 def test_the_types_follow_a_statement_to_another_server(cluster):
-    def story(stage: Stage) -> None:
+    def run_case(stage: Stage) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client = stage.client()
         run(client, described("SELECT count(*) FROM p WHERE v = $1", "s"), "BEGIN", "ALTER TABLE p ALTER v TYPE real")
@@ -96,13 +96,13 @@ def test_the_types_follow_a_statement_to_another_server(cluster):
         run(client, "COMMIT")
         expect(client, execution("s", BINARY["int"]), "1")
 
-    play(cluster, story, DIRECT | SESSIONS | TRANSACTIONS)
+    play(cluster, run_case, DIRECT | SESSIONS | TRANSACTIONS)
 
 
 def test_a_binary_value_after_a_replay_for_text_has_the_original_type(cluster):
     insert = "INSERT INTO p VALUES ($1, $2)"
 
-    def story(stage: Stage, padding: str, preparation: bytes | str = wire.parse(insert, "s") + wire.SYNC) -> None:
+    def run_case(stage: Stage, padding: str, preparation: bytes | str = wire.parse(insert, "s") + wire.SYNC) -> None:
         stage.define("CREATE TABLE p (v int, t text)")
         client, other = stage.client(), stage.client()
         run(client, preparation)
@@ -110,12 +110,12 @@ def test_a_binary_value_after_a_replay_for_text_has_the_original_type(cluster):
         run(client, execution("s", "1999", ""), execution("s", BINARY["int"], padding))
         assert stage.truth("SELECT v, count(*) FROM p GROUP BY v") == "1999,2"
 
-    play(cluster, story, DIRECT | ONE_CONNECTION,
+    play(cluster, run_case, DIRECT | ONE_CONNECTION,
          {"buffered": ("",), "streamed": ("x" * 2_000_000,), "PREPARE": ("", f"PREPARE s AS {insert}")})
 
 
 def test_text_values_do_not_keep_the_types_of_a_lagging_standby(cluster):
-    def story(stage: Stage) -> None:
+    def run_case(stage: Stage) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client, standby = stage.client(), cluster.standbys[0]
         standby.pause_replay()
@@ -128,11 +128,11 @@ def test_text_values_do_not_keep_the_types_of_a_lagging_standby(cluster):
         finally:
             standby.run("SELECT pg_wal_replay_resume()")
 
-    play(cluster, story, SESSIONS | TRANSACTIONS, causal_reads="off")
+    play(cluster, run_case, SESSIONS | TRANSACTIONS, causal_reads="off")
 
 
-def test_the_cache_tells_equal_bytes_of_different_types_apart(cluster):
-    def story(stage: Stage, describing: bytes) -> None:
+def test_the_cache_distinguishes_equal_bytes_of_different_types(cluster):
+    def run_case(stage: Stage, describing: bytes) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         old, new = stage.client(), stage.client()
         read = execution("s", BINARY["int"])
@@ -146,12 +146,12 @@ def test_the_cache_tells_equal_bytes_of_different_types_apart(cluster):
         reads(old, read, "1")
         reads(new, read, "0")
 
-    play(cluster, story, DIRECT | CACHED_TRANSACTIONS,
+    play(cluster, run_case, DIRECT | CACHED_TRANSACTIONS,
          {"described": (wire.describe_statement("s"),), "not described": (b"",)})
 
 
 def test_a_parse_that_the_cache_has_answered_keeps_the_types(cluster):
-    def story(stage: Stage, describing: bytes, replies: str) -> None:
+    def run_case(stage: Stage, describing: bytes, replies: str) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client, other = stage.client(), stage.client()
         read = wire.bind(BINARY["int"]) + describing + wire.execute() + wire.SYNC
@@ -161,12 +161,12 @@ def test_a_parse_that_the_cache_has_answered_keeps_the_types(cluster):
         run(other, "ALTER TABLE p ALTER v TYPE real")
         expect(client, read, "1")
 
-    play(cluster, story, DIRECT | CACHED_TRANSACTIONS,
+    play(cluster, run_case, DIRECT | CACHED_TRANSACTIONS,
          {"portal described": (wire.describe_portal(), "12TDCZ"), "not described": (b"", "12DCZ")})
 
 
 def test_thousands_of_parameters_keep_their_types(cluster):
-    def story(stage: Stage, count: int) -> None:
+    def run_case(stage: Stage, count: int) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client, other = stage.client(), stage.client()
         parameters = ",".join(f"${number}" for number in range(1, count + 1))
@@ -175,11 +175,11 @@ def test_thousands_of_parameters_keep_their_types(cluster):
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
         expect(client, execution("s", *[BINARY["int"]] * count), "1")
 
-    play(cluster, story, DIRECT | TRANSACTIONS, {"buffered": (3000,), "streamed": (9000,)}, worker_threads=1)
+    play(cluster, run_case, DIRECT | TRANSACTIONS, {"buffered": (3000,), "streamed": (9000,)}, worker_threads=1)
 
 
 def test_a_changed_result_type_is_reported_on_the_second_server(cluster):
-    def story(stage: Stage, *describing: bytes) -> None:
+    def run_case(stage: Stage, *describing: bytes) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client = stage.client()
         run(client, *describing, execution("s"), "ALTER TABLE p ALTER v TYPE real")
@@ -188,4 +188,4 @@ def test_a_changed_result_type_is_reported_on_the_second_server(cluster):
 
     portal = wire.bind(statement="s") + wire.describe_portal() + wire.execute() + wire.SYNC
     for describing in ([described("SELECT v FROM p", "s")], [wire.parse("SELECT v FROM p", "s") + wire.SYNC, portal]):
-        play(cluster, lambda stage, requests=describing: story(stage, *requests), DIRECT | SESSIONS | TRANSACTIONS)
+        play(cluster, lambda stage, requests=describing: run_case(stage, *requests), DIRECT | SESSIONS | TRANSACTIONS)

@@ -70,7 +70,7 @@ def play_scripts(method: str, failed: list[int], counts: collections.Counter) ->
                 counts["reads on the standby"] += int(gate.nodes()[1]["select_cnt"])
 
 
-def test_scripts_give_the_same_through_pgtorii():
+def test_scripts_through_pgtorii_match_a_direct_connection():
     failed, counts = [], {method: collections.Counter() for method in METHODS}
     harness.run_in_parallel(*(functools.partial(play_scripts, method, failed, counts[method]) for method in METHODS))
     total = sum(counts.values(), collections.Counter())

@@ -22,7 +22,7 @@ NEXT = "SELECT nextval('s')"
 
 
 def test_only_the_settings_that_differ_are_replayed(cluster):
-    def story(stage: Stage, round_trips: int) -> None:
+    def run_case(stage: Stage, round_trips: int) -> None:
         meter = Meter(stage)
         clients = {name: stage.client() for name in "ab"}
         for name, client in clients.items():
@@ -31,8 +31,8 @@ def test_only_the_settings_that_differ_are_replayed(cluster):
         assert cost.statements == ["SET search_path = a", "SET search_path = b"], cost
         assert cost.round_trips == round_trips, cost
 
-    play(cluster, story, {"primary": ONE_CONNECTION | PRIMARY_ONLY}, {"replay and read": (4,)})
-    play(cluster, story, {"standby": ONE_CONNECTION}, {"nothing on the primary": (0,)})
+    play(cluster, run_case, {"primary": ONE_CONNECTION | PRIMARY_ONLY}, {"replay and read": (4,)})
+    play(cluster, run_case, {"standby": ONE_CONNECTION}, {"nothing on the primary": (0,)})
 
 
 def test_any_replay_takes_one_round_trip(cluster):
@@ -52,11 +52,11 @@ def test_random_settings_stay_with_their_sessions(cluster):
                *(f"RESET {name}" for name in values), "RESET ALL", "DISCARD ALL",
                "SET SESSION CHARACTERISTICS AS TRANSACTION DEFERRABLE"]
     read = "SELECT " + ", ".join(f"current_setting('{name}')" for name in values)
-    chance = random.Random(1)
+    rng = random.Random(1)
     with Stage(cluster, ONE_CONNECTION) as stage:
         pairs = [(stage.client(), stage.direct()) for _ in range(3)]
         steps = [(pair, "SET app.uid = 0") for pair in pairs] + [
-            (chance.choice(pairs), chance.choice((read, ON_PRIMARY + read, chance.choice(changes))))
+            (rng.choice(pairs), rng.choice((read, ON_PRIMARY + read, rng.choice(changes))))
             for _ in range(900)]
         for (client, direct), sql in steps:
             expect(client, sql, outcome(direct, sql))
@@ -98,8 +98,8 @@ def test_no_statement_runs_after_a_failed_replay(cluster):
         expect(client, "SHOW work_mem", "7MB")
 
 
-def test_set_is_read_as_the_server_reads_it(cluster):
-    def story(stage: Stage) -> None:
+def test_set_is_parsed_as_the_server_parses_it(cluster):
+    def run_case(stage: Stage) -> None:
         client = stage.client()
         for value in ("'ISO, DMY' /*region='us-east-1'*/", r"E'\x44MY'", "'D'\n'MY'", "$us$DMY$us$"):
             run(client, "RESET DateStyle", f"SET DateStyle = {value}")
@@ -111,11 +111,11 @@ def test_set_is_read_as_the_server_reads_it(cluster):
         run(client, "BEGIN", "SET LOCAL work_mem = '7MB'", "SET work_mem FROM CURRENT /* x */", "COMMIT")
         expect(client, "SELECT current_setting('work_mem')", "7MB")
 
-    play(cluster, story, UNCACHED)
+    play(cluster, run_case, UNCACHED)
 
 
 def computed_settings(name: str, value: str) -> list[stages.Request]:
-    """Ways to set app.NAME for a transaction."""
+    """Returns requests that each set app.NAME for the current transaction."""
     pairs = json.dumps({name: value})
     array = struct.pack("!6i", 1, 0, 25, 1, 1, len(name)) + name.encode()
     call = "SELECT set_config('app.' || k, v, true) FROM "
@@ -134,7 +134,7 @@ def computed_settings(name: str, value: str) -> list[stages.Request]:
 
 
 def test_computed_local_settings_cost_no_connection(cluster):
-    def story(stage: Stage) -> None:
+    def run_case(stage: Stage) -> None:
         def request(setting: stages.Request, wanted: str) -> str:
             with stage.client() as client:
                 run(client, "BEGIN", setting)
@@ -160,7 +160,7 @@ def test_computed_local_settings_cost_no_connection(cluster):
             request(other, "None,x")
         expect(stage.client(), ON_PRIMARY + read, "None,None")
 
-    play(cluster, story, {mode: ONE_CONNECTION | {"pool_mode": mode} for mode in ("session", "transaction")})
+    play(cluster, run_case, {mode: ONE_CONNECTION | {"pool_mode": mode} for mode in ("session", "transaction")})
 
 
 def test_names_that_only_a_server_can_compute_cost_no_connection(cluster):
@@ -180,7 +180,7 @@ def test_names_that_only_a_server_can_compute_cost_no_connection(cluster):
 
 
 def test_the_type_lookup_of_asyncpg_does_not_pin(cluster):
-    def story(stage: Stage) -> None:
+    def run_case(stage: Stage) -> None:
         client, other = stage.client(options="-c jit=on"), stage.client(options="-c jit=on")
         read = "SELECT current_setting('jit'), current_setting('port')"
         expect(client, ("SELECT current_setting('jit') AS cur, set_config('jit', 'off', false) AS new",), "on,off")
@@ -190,10 +190,10 @@ def test_the_type_lookup_of_asyncpg_does_not_pin(cluster):
         expect(client, read, f"on,{cluster.standbys[0].port}")
         assert not client.query("SHOW POOL_PINS").rows
 
-    play(cluster, story, UNCACHED)
+    play(cluster, run_case, UNCACHED)
 
 
-def test_currval_works_on_a_pool_with_room(cluster):
+def test_currval_works_in_a_pool_with_free_slots(cluster):
     with Stage(cluster, ONE_CONNECTION | {"num_init_children": 4}) as stage:
         stage.define("CREATE TABLE t (id serial)")
         client, other = stage.client(), stage.client()
@@ -238,7 +238,7 @@ def test_currval_does_not_starve_a_waiting_client(cluster):
 
 
 def test_dynamic_sql_can_deallocate_and_replace_a_statement(cluster):
-    def story(stage: Stage, request: str, wanted: str) -> None:
+    def run_case(stage: Stage, request: str, wanted: str) -> None:
         stage.define("CREATE FUNCTION dynamic(sql text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE sql; END'")
         client = stage.client()
         run(client, "PREPARE p AS SELECT 1", "SELECT 1; PREPARE q AS SELECT 2 /* x */ ; SELECT 3", "EXECUTE p", request)
@@ -246,7 +246,7 @@ def test_dynamic_sql_can_deallocate_and_replace_a_statement(cluster):
             expect(client, prefix + "EXECUTE p", wanted)
             expect(client, prefix + "EXECUTE q", "2")
 
-    play(cluster, story, UNCACHED, {
+    play(cluster, run_case, UNCACHED, {
         "deallocated": ("DO $$ BEGIN EXECUTE 'DEALLOCATE p'; END $$", "26000"),
         "replaced": ("SELECT dynamic('DEALLOCATE p; PREPARE p AS SELECT 12')", "12"),
     })
@@ -267,10 +267,10 @@ def test_a_local_name_that_a_function_computes_is_undefined_for_other_sessions(c
 
 
 def test_a_local_setting_of_a_do_block_ends_with_its_transaction(cluster):
-    def story(stage: Stage, statement: str) -> None:
+    def run_case(stage: Stage, statement: str) -> None:
         client = stage.client()
         read = "SELECT current_setting('app.block', true)"
-        for _ in range(5):  # BEGIN is deferred from the fourth on
+        for _ in range(5):  # BEGIN is deferred from the fourth transaction on
             run(client, "BEGIN", f"DO $$ BEGIN {statement}; END $$")
             expect(client, read, "v")
             expect(client, read, "v")
@@ -281,7 +281,7 @@ def test_a_local_setting_of_a_do_block_ends_with_its_transaction(cluster):
         expect(stage.client(), ON_PRIMARY + read, "None")
 
     balanced = ONE_CONNECTION | {"disable_load_balance_on_write": "off"}
-    play(cluster, story, {mode: balanced | {"pool_mode": mode} for mode in ("session", "transaction")}, {
+    play(cluster, run_case, {mode: balanced | {"pool_mode": mode} for mode in ("session", "transaction")}, {
         "constant": ("PERFORM set_config('app.block', 'v', true)",),
         "computed": ("PERFORM set_config('app.' || 'block', 'v', true)",),
         "SET LOCAL": ("SET LOCAL app.block = v",),

@@ -30,17 +30,17 @@ def pins(client: wire.Wire) -> str:
 
 
 def test_tenants_share_connections_and_read_from_the_standby(cluster):
-    def story(stage: Stage, entering) -> None:
+    def run_case(stage: Stage, set_tenant) -> None:
         stage.define(ORDERS)
         clients = [stage.client(user="member") for _ in range(12)]
         processes = set()
-        for turn in range(60):
-            client = clients[turn % len(clients)]
-            run(client, "BEGIN", *entering(str(turn)))
+        for number in range(60):
+            client = clients[number % len(clients)]
+            run(client, "BEGIN", *set_tenant(str(number)))
             rows = ask(client, f"SELECT tenant, current_user, {PORT} FROM orders").rows
-            assert rows == [(str(turn), "seller", str(cluster.standbys[0].port))]
+            assert rows == [(str(number), "seller", str(cluster.standbys[0].port))]
             [(tenant, process)] = ask(client, ON_PRIMARY + "SELECT tenant, pg_backend_pid() FROM orders").rows
-            assert tenant == str(turn)
+            assert tenant == str(number)
             processes.add(process)
             run(client, "COMMIT")
             assert ask(client, "SELECT tenant FROM orders").rows == []
@@ -48,7 +48,7 @@ def test_tenants_share_connections_and_read_from_the_standby(cluster):
         assert not pins(clients[0])
 
     role = "SET LOCAL ROLE seller"
-    play(cluster, story, {"small pool": SMALL_POOL | NO_CATALOG_CHECKS}, {
+    play(cluster, run_case, {"small pool": SMALL_POOL | NO_CATALOG_CHECKS}, {
         "all bound": (lambda uid: [role, (BOUND, "app.uid", uid, "t")],),
         "a constant name": (lambda uid: [role, ("SELECT set_config('app.uid', $1, $2)", uid, "true")],),
         "true in quotes": (lambda uid: [role, f"SELECT set_config('app.uid', '{uid}', 'true')"],),
@@ -127,7 +127,7 @@ def test_short_sessions_with_the_same_names_reuse_connections(cluster):
 
 
 def test_a_setting_follows_its_session_and_no_other(cluster):
-    def story(stage: Stage, value: str, *requests) -> None:
+    def run_case(stage: Stage, value: str, *requests) -> None:
         client, other = stage.client(), stage.client()
         run(client, *requests)
         for prefix in ("", ON_PRIMARY):
@@ -136,7 +136,7 @@ def test_a_setting_follows_its_session_and_no_other(cluster):
 
     awkward = "{\"a\": \"it's \\\" é\"}"
     first = wire.parse(BOUND) + wire.bind("app.uid", "1", "f", portal="p")
-    play(cluster, story, DIRECT | SESSIONS | CACHED_TRANSACTIONS, {
+    play(cluster, run_case, DIRECT | SESSIONS | CACHED_TRANSACTIONS, {
         "quotes": (awkward, (BOUND, "App.UID", awkward, "off")),
         "NULL resets": ("", "SET app.uid = 1", (BOUND, "app.uid", None, None)),
         "a row limit": ("1", first + wire.execute("p", 1) + wire.SYNC),
@@ -151,8 +151,8 @@ def test_a_setting_follows_its_session_and_no_other(cluster):
     })
 
 
-def test_the_path_keeps_its_text(cluster):
-    def story(stage: Stage) -> None:
+def test_a_replayed_search_path_keeps_its_spelling(cluster):
+    def run_case(stage: Stage) -> None:
         stage.define(TENANTS)
         client = stage.client()
         for path, schema in (("s1,s2", "s1"), ('"s2",  S1', "s2")):
@@ -162,18 +162,18 @@ def test_the_path_keeps_its_text(cluster):
             run(client, "COMMIT")
             expect(client, "SELECT v FROM t", "public")
 
-    play(cluster, story, UNCACHED, load_balance_after_set_config="on")
+    play(cluster, run_case, UNCACHED, load_balance_after_set_config="on")
 
 
-def test_what_cannot_be_replayed_ends_with_its_transaction(cluster):
-    def story(stage: Stage, request: tuple, value: str) -> None:
+def test_a_local_setting_that_cannot_be_replayed_pins_only_its_transaction(cluster):
+    def run_case(stage: Stage, request: tuple, value: str) -> None:
         client = stage.client()
         run(client, "BEGIN", request)
         assert ask(client, UID).one == value
         run(client, "COMMIT")
         harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced")
 
-    play(cluster, story, UNCACHED, {
+    play(cluster, run_case, UNCACHED, {
         "computed": (("SELECT set_config('app.uid', upper($1), $2)", "a", "t"), "A"),
         "long": ((BOUND, "app.uid", "x" * 9000, "t"), "x" * 9000),
     })
@@ -188,22 +188,22 @@ def test_an_unset_name_is_null_unless_an_empty_string_is_allowed(cluster):
             for _ in range(3):
                 run(client, (BOUND, "app.uid", "1", "t"))
                 assert ask(other, ON_PRIMARY + UID).one == value
-            ask(other, "no statement")  # is logged after all of that
+            ask(other, "no statement")  # its log entry follows those of the statements above
             stage.gate.log.wait_for("Unable to parse the query")
             assert stage.gate.log.since().count("enable allow_empty_custom_settings") == (allowed == "off")
 
 
-def test_reads_return_to_the_standby_when_the_reason_has_ended(cluster):
-    def story(stage: Stage, making: str, reason: str, ending: str) -> None:
+def test_reads_return_to_the_standby_when_the_session_is_unpinned(cluster):
+    def run_case(stage: Stage, pinning: str, reason: str, unpinning: str) -> None:
         client = stage.client()
-        run(client, making)
+        run(client, pinning)
         assert not any(is_balanced(stage, client) for _ in range(3))
         assert reason in pins(stage.client())
-        run(client, ending)
+        run(client, unpinning)
         harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced")
 
     table = "CREATE TEMP TABLE x ()"
-    play(cluster, story, UNCACHED, {
+    play(cluster, run_case, UNCACHED, {
         "a function": ("CREATE FUNCTION pg_temp.f() RETURNS int LANGUAGE sql AS 'SELECT 1'", "temporary",
                        "DROP FUNCTION pg_temp.f()"),
         "DROP": (table, "temporary tables", "DROP TABLE x"),
@@ -213,7 +213,7 @@ def test_reads_return_to_the_standby_when_the_reason_has_ended(cluster):
     })
 
 
-def test_only_statements_that_can_leave_state_cost_others(cluster):
+def test_only_statements_that_can_leave_state_cause_internal_queries(cluster):
     with Stage(cluster, TRANSACTIONS["transaction pooling"] | {"num_init_children": 1}) as stage:
         stage.define("CREATE TABLE jobs (id serial, n int); SELECT pg_advisory_lock(1)")
         client, other = stage.client(), stage.client()
@@ -231,7 +231,7 @@ def test_only_statements_that_can_leave_state_cost_others(cluster):
         assert ask(other, "SELECT lastval()").error["C"] == "55000"
 
 
-def test_values_that_functions_obtain_are_discarded_only_for_those_who_ask(cluster):
+def test_sequence_values_of_functions_are_discarded_only_before_lastval(cluster):
     with Stage(cluster, SMALL_POOL | {"num_init_children": 1, "worker_threads": 1}) as stage:
         stage.define("CREATE TABLE jobs (id serial); CREATE FUNCTION add_jobs(n int) RETURNS int LANGUAGE sql AS "
                      "'INSERT INTO jobs SELECT FROM generate_series(1, n) RETURNING id'")

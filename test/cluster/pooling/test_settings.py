@@ -1,4 +1,4 @@
-"""Settings and the like are on each connection as their client has made them, and nobody else finds them there."""
+"""A session's settings follow it to each server connection, and no other session sees them."""
 
 import contextlib
 import itertools
@@ -11,9 +11,9 @@ from gate import Gate
 from stage import expect, run
 
 STANDBYS = 1
-ONE_LINK = {"pool_mode": "transaction", "num_init_children": 1, "max_pool": 1}
-MODES = ({"pool_mode": "session"}, ONE_LINK)
-PLACE = "SELECT inet_server_port() FROM place"  # a read that may be balanced
+ONE_SLOT = {"pool_mode": "transaction", "num_init_children": 1, "max_pool": 1}
+MODES = ({"pool_mode": "session"}, ONE_SLOT)
+PORT = "SELECT inet_server_port() FROM place"  # a read that may be balanced
 
 
 def prepare(cluster):
@@ -41,16 +41,16 @@ def prepare(cluster):
 
 @contextlib.contextmanager
 def clients(gate: Gate, count: int = 2, **changes):
-    with contextlib.ExitStack() as open_ones:
-        yield [open_ones.enter_context(gate.session(**changes)) for _ in range(count)]
+    with contextlib.ExitStack() as stack:
+        yield [stack.enter_context(gate.session(**changes)) for _ in range(count)]
 
 
-# Made again where the client has made them ---------------------------------------------------------------------------
+# Replay under the original role and search_path ----------------------------------------------------------------------
 
 WORDS = ("SELECT current_setting('default_text_search_config') FROM place", "tenant.words")
 REPLICA = ("SELECT current_setting('session_replication_role') FROM place", "replica")
 SET_WORDS, SET_REPLICA = "SET default_text_search_config = 'words'", "SET session_replication_role = replica"
-MADE_ELSEWHERE = {
+CONTEXT_DEPENDENT = {
     "search_path": (["SET search_path = tenant", SET_WORDS, "SET search_path = public"], WORDS),
     "reset search_path": (["SET search_path = tenant", SET_WORDS, "RESET search_path"], WORDS),
     "local search_path": (["BEGIN", "SET LOCAL search_path = tenant", SET_WORDS, "COMMIT"], WORDS),
@@ -63,25 +63,25 @@ MADE_ELSEWHERE = {
 }
 
 
-def test_settings_are_made_again_where_the_client_made_them(cluster):
+def test_settings_are_replayed_under_their_original_role_and_search_path(cluster):
     for mode in MODES:
         with Gate(cluster, **mode) as gate:
-            for name, (changes, (question, answer)) in MADE_ELSEWHERE.items():
+            for name, (changes, (read, answer)) in CONTEXT_DEPENDENT.items():
                 with clients(gate, user="app") as (client, other):
                     for sql in changes:
                         client.run(sql)
                     for _ in range(2):
                         other.run("SET work_mem = '3MB'")
-                        got = [client.one(question), client.one(f"{question} FOR UPDATE")]
+                        got = [client.one(read), client.one(f"{read} FOR UPDATE")]
                         assert got == [answer, answer], f"{name}, {mode}: {got}"
                     assert client.one("SELECT session_user") == "app"
                     client.run("RESET ALL")
                     other.run("SELECT 1")
-                    assert client.one(question) != answer, name
+                    assert client.one(read) != answer, name
 
 
-def test_a_role_may_do_no_more_than_its_client_let_it(cluster):
-    with Gate(cluster, **ONE_LINK) as gate, clients(gate, user="app") as (client, other):
+def test_a_replay_leaves_no_privileges_of_an_earlier_role(cluster):
+    with Gate(cluster, **ONE_SLOT) as gate, clients(gate, user="app") as (client, other):
         for sql in ("SET ROLE boss", "SET log_min_duration_statement = 100000", "SET ROLE weak"):
             client.run(sql)
         other.run("SELECT 1")
@@ -89,7 +89,7 @@ def test_a_role_may_do_no_more_than_its_client_let_it(cluster):
         client.fails("42501", "SET log_min_duration_statement = 1")
 
 
-def test_characteristics_end_with_their_reset(cluster):
+def test_reset_undoes_set_session_characteristics(cluster):
     for mode in MODES:
         with Gate(cluster, **mode) as gate, clients(gate) as (client, other):
             client.run("SET SESSION CHARACTERISTICS AS TRANSACTION READ ONLY")
@@ -98,8 +98,8 @@ def test_characteristics_end_with_their_reset(cluster):
             assert client.one("SHOW transaction_read_only") == "off"
 
 
-def test_what_code_sets_is_seen_in_each_read(cluster):
-    """No text and no record tells it: a standby would be asked without it."""
+def test_settings_changed_by_a_function_apply_to_each_read(cluster):
+    """pgtorii cannot record these settings from the statement, so a read on a standby would lack them."""
     tenant = "SELECT current_setting('shop.tenant', true), current_setting('search_path'), name FROM place"
     for mode in ({"pool_mode": "session"}, {"pool_mode": "transaction"}):
         with Gate(cluster, **mode) as gate:
@@ -114,24 +114,25 @@ def test_what_code_sets_is_seen_in_each_read(cluster):
                             assert seen == [("5", "tenant, public", "here")], f"{mode}, {before}, {log_in}: {seen}"
                             assert client.rows(f"{tenant} FOR UPDATE") == [("5", "tenant, public", "here")]
                 with gate.session() as client:
-                    # What leaves nothing keeps no read from the standby.
+                    # After a function that leaves no state, reads still go to the standby.
                     for sql in (*before, "SELECT harmless()"):
                         client.run(sql)
-                    assert client.one(PLACE) == cluster.standbys[0].port, f"{mode}, {before}"
+                    assert client.one(PORT) == cluster.standbys[0].port, f"{mode}, {before}"
 
 
-def test_what_code_sets_outlives_a_message_that_fails(cluster):
-    """It might have told the server a name that the session doesn't have: then the link is exchanged for another."""
+def test_settings_changed_by_a_function_survive_a_failed_query(cluster):
+    """The failed query may have defined a custom setting that the session lacks, which is a reason to replace the
+    server connection."""
     with Gate(cluster) as gate, gate.session() as client:
         client.run("SELECT log_in('5')")
         client.fails("22012", "SELECT 1/0; SET own.a = 1")
         assert client.one("SELECT current_setting('search_path') FROM place FOR UPDATE") == "tenant, public"
 
 
-def test_a_long_transaction_leaves_its_link(cluster):
+def test_a_long_transaction_does_not_pin_its_session(cluster):
     """Programs set a savepoint, or the tenant, for each row."""
     each_row = ("SAVEPOINT a", "SET LOCAL shop.tenant = '1'", "SELECT set_config('work_mem', '7MB', true)")
-    with Gate(cluster, **ONE_LINK) as gate, clients(gate) as (client, other):
+    with Gate(cluster, **ONE_SLOT) as gate, clients(gate) as (client, other):
         for end in ("COMMIT", "ROLLBACK"):
             for sql in each_row:
                 client.run("BEGIN")
@@ -141,49 +142,49 @@ def test_a_long_transaction_leaves_its_link(cluster):
                 client.run(end)
                 other.run("SET statement_timeout = 0")
                 assert client.one("SHOW work_mem") == "4MB"
-                assert client.one(PLACE) == cluster.standbys[0].port
+                assert client.one(PORT) == cluster.standbys[0].port
 
 
-# What can't be made again --------------------------------------------------------------------------------------------
+# Settings that cannot be replayed ------------------------------------------------------------------------------------
 
-def test_a_setting_that_is_possible_no_more_is_told_once(cluster):
-    told = ("SELECT 1", "BEGIN", "RESET work_mem")
-    for next_one in (*told, "RESET ALL", "DISCARD ALL", "RESET default_text_search_config"):
+def test_a_setting_that_has_become_invalid_is_reported_once(cluster):
+    failing = ("SELECT 1", "BEGIN", "RESET work_mem")
+    for next_sql in (*failing, "RESET ALL", "DISCARD ALL", "RESET default_text_search_config"):
         cluster.run("CREATE TEXT SEARCH CONFIGURATION public.gone (COPY = simple)")
-        with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
+        with Gate(cluster, **ONE_SLOT, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
             client.run("SET work_mem = '7MB'")
             client.run("SET default_text_search_config = 'gone'")
             other.run("SELECT 1")
             cluster.run("DROP TEXT SEARCH CONFIGURATION public.gone")
-            if next_one in told:
-                error = client.fails("22023", next_one)
+            if next_sql in failing:
+                error = client.fails("22023", next_sql)
                 assert "default_text_search_config" in str(error) and "reset to its default" in error.diag.message_hint
             else:
-                client.run(next_one)
+                client.run(next_sql)
             for _ in range(2):
                 assert client.one("SHOW default_text_search_config") == "pg_catalog.english"
                 other.run("SELECT 1")
-            assert client.one("SHOW work_mem") == ("4MB" if next_one.endswith("ALL") else "7MB")
+            assert client.one("SHOW work_mem") == ("4MB" if next_sql.endswith("ALL") else "7MB")
 
 
-def test_a_session_whose_role_is_gone_is_nobody_else(cluster):
-    for way_out in ("RESET ROLE", "DISCARD ALL", "RESET SESSION AUTHORIZATION"):
+def test_a_session_whose_role_was_dropped_fails_until_it_resets_the_role(cluster):
+    for reset in ("RESET ROLE", "DISCARD ALL", "RESET SESSION AUTHORIZATION"):
         cluster.run("CREATE ROLE gone; GRANT gone TO app")
-        with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
+        with Gate(cluster, **ONE_SLOT, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
             client.run("SET ROLE gone")
             other.run("SELECT 1")
             cluster.run("DROP ROLE gone")
             for sql in ("SELECT current_user", "RESET ALL", "SELECT 1; RESET ROLE"):
                 assert "RESET ROLE" in client.fails("22023", sql).diag.message_hint
-            client.run(way_out)
+            client.run(reset)
             assert client.one("SELECT current_user") == "app"
             other.run("SELECT 1")
             assert client.one("SELECT current_user") == "app"
 
 
-def test_what_others_have_left_keeps_no_setting_away(cluster):
+def test_temp_buffers_is_replayed_after_another_session_used_temporary_tables(cluster):
     """PostgreSQL lets temp_buffers be set only before a connection's first temporary table."""
-    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, clients(gate) as (client, other):
+    with Gate(cluster, **ONE_SLOT, weights=(1, 0)) as gate, clients(gate) as (client, other):
         client.run("SET temp_buffers = 200")
         other.run("CREATE TEMP TABLE t AS SELECT 1")
         other.run("DISCARD ALL")
@@ -193,30 +194,30 @@ def test_what_others_have_left_keeps_no_setting_away(cluster):
 # Custom settings -----------------------------------------------------------------------------------------------------
 
 TENANT = "SELECT current_setting('shop.tenant', true) FROM place"
-TOLD = ("SET LOCAL shop.tenant = '1'", "SET shop.tenant = '1'; RESET shop.tenant",
-        "SELECT set_config('shop.tenant', '1', true)", "SELECT set_config('shop.tenant', name, true) FROM place",
-        "SELECT set_config('shop.' || 'tenant', '1', true)",
-        "SET \"Shop\".Tenant = '1'; ROLLBACK",
-        "SELECT tell()", "DO $$ BEGIN PERFORM tell(); END $$", "INSERT INTO telling VALUES (1)")
+DEFINING = ("SET LOCAL shop.tenant = '1'", "SET shop.tenant = '1'; RESET shop.tenant",
+            "SELECT set_config('shop.tenant', '1', true)", "SELECT set_config('shop.tenant', name, true) FROM place",
+            "SELECT set_config('shop.' || 'tenant', '1', true)",
+            "SET \"Shop\".Tenant = '1'; ROLLBACK",
+            "SELECT tell()", "DO $$ BEGIN PERFORM tell(); END $$", "INSERT INTO telling VALUES (1)")
 
 
-def test_nobody_else_sees_the_name_of_a_custom_setting(cluster):
+def test_other_sessions_do_not_see_the_name_of_a_custom_setting(cluster):
     for mode in MODES:
-        for told in TOLD:
+        for sql in DEFINING:
             with Gate(cluster, **mode) as gate:
                 with gate.session() as first:
                     first.run("BEGIN")
-                    first.run(told)
+                    first.run(sql)
                     first.run("ROLLBACK")
-                    assert first.one(f"{TENANT} FOR UPDATE") == "", f"{mode}, {told}"
+                    assert first.one(f"{TENANT} FOR UPDATE") == "", f"{mode}, {sql}"
                 with gate.session() as other:
-                    assert other.one(f"{TENANT} FOR UPDATE") is None, f"{mode}, {told}"
-                    assert other.one(TENANT) is None, f"{mode}, {told}"
+                    assert other.one(f"{TENANT} FOR UPDATE") is None, f"{mode}, {sql}"
+                    assert other.one(TENANT) is None, f"{mode}, {sql}"
 
 
-def test_a_name_is_told_behind_a_rollback_to_a_savepoint(cluster):
-    """The transaction had failed, and refused all, until then."""
-    with Gate(cluster, **ONE_LINK) as gate, clients(gate) as (client, other):
+def test_a_custom_setting_after_a_rollback_to_a_savepoint_is_tracked(cluster):
+    """The transaction is aborted when the query begins, but the SET after ROLLBACK TO still runs."""
+    with Gate(cluster, **ONE_SLOT) as gate, clients(gate) as (client, other):
         for sql in ("BEGIN", "SAVEPOINT a"):
             client.run(sql)
         client.fails("22012", "SELECT 1/0")
@@ -227,21 +228,22 @@ def test_a_name_is_told_behind_a_rollback_to_a_savepoint(cluster):
 
 
 def test_no_plan_keeps_the_tenant_of_another_session(cluster):
-    """A function that is IMMUTABLE and reads a setting becomes a constant in the plan. On a connection of one's own
-    that goes well, as long as the setting stays."""
-    with Gate(cluster, **ONE_LINK, worker_threads=1) as gate:
-        ones = {tenant: gate.wire(user="app") for tenant in "12"}
-        for tenant, client in ones.items():
+    """An IMMUTABLE function that reads a setting becomes a constant in the plan. That is harmless on a dedicated
+    connection, as long as the setting does not change."""
+    with Gate(cluster, **ONE_SLOT, worker_threads=1) as gate:
+        by_tenant = {tenant: gate.wire(user="app") for tenant in "12"}
+        for tenant, client in by_tenant.items():
             assert client.query(f"SET shop.tenant = '{tenant}'").error is None
             assert client.ask(wire.parse("SELECT name FROM goods", "s") + wire.SYNC).kinds == "1Z"
         for _ in range(2):
-            got = [client.ask(wire.bind(statement="s") + wire.execute() + wire.SYNC).rows for client in ones.values()]
+            got = [client.ask(wire.bind(statement="s") + wire.execute() + wire.SYNC).rows
+                   for client in by_tenant.values()]
             assert got == [[("one's",)], [("two's",)]]
-        for client in ones.values():
+        for client in by_tenant.values():
             client.close()
 
 
-def test_a_transaction_that_has_begun_sees_nobody_elses_name(cluster):
+def test_an_open_transaction_sees_no_custom_setting_of_another_session(cluster):
     at_once = ("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY, DEFERRABLE",)
     later = ("BEGIN ISOLATION LEVEL REPEATABLE READ, READ WRITE", "BEGIN READ ONLY, DEFERRABLE")
     for mode, begin in itertools.product(MODES, (at_once, later)):
@@ -262,21 +264,21 @@ def test_a_transaction_that_has_begun_sees_nobody_elses_name(cluster):
                 assert other.one("SHOW work_mem") == "4MB"
 
 
-def test_portals_hide_no_connection_that_knows_a_name(cluster):
-    """Neither that of the statement itself, nor one that its message ends."""
+def test_portals_do_not_keep_a_connection_that_has_a_foreign_custom_setting(cluster):
+    """Covers the statement's own portal, and an earlier portal that the statement closes."""
     tenant = wire.parse(TENANT) + wire.bind() + wire.execute() + wire.SYNC
     before = wire.parse("SHOW work_mem") + wire.bind() + wire.execute() + wire.SYNC
     for mode in MODES:
-        for asked in ((tenant,), (before, wire.query(TENANT)), (before, tenant)):
+        for requests in ((tenant,), (before, wire.query(TENANT)), (before, tenant)):
             with Gate(cluster, **mode, weights=(1, 0)) as gate:
                 with gate.session() as first:
                     first.run("SET shop.tenant = '1'")
                 with gate.wire() as other:
                     other.query("BEGIN")
-                    assert [other.ask(part).rows for part in asked][-1] == [(None,)], f"{mode}, {asked}"
+                    assert [other.ask(part).rows for part in requests][-1] == [(None,)], f"{mode}, {requests}"
 
 
-def test_a_reader_of_a_transaction_sees_nobody_elses_name(cluster):
+def test_a_transaction_on_a_standby_sees_no_custom_setting_of_another_session(cluster):
     for mode in MODES:
         with Gate(cluster, **mode) as gate:
             with gate.session() as first:
@@ -284,18 +286,18 @@ def test_a_reader_of_a_transaction_sees_nobody_elses_name(cluster):
                 assert first.one(TENANT) == "1"
             with gate.session() as other:
                 other.run("BEGIN")
-                assert other.one("SHOW work_mem") == "4MB"  # on a standby, by a connection that knows the name
+                assert other.one("SHOW work_mem") == "4MB"  # on a standby connection that has shop.tenant defined
                 assert other.one(TENANT) is None
-                assert other.one(PLACE) == cluster.standbys[0].port
+                assert other.one(PORT) == cluster.standbys[0].port
                 other.run("COMMIT")
 
 
-def test_nobody_sees_a_name_that_an_audit_has_brought_to_a_standby(cluster):
-    with Gate(cluster, **ONE_LINK) as gate:
+def test_a_custom_setting_replayed_on_a_standby_for_a_state_check_does_not_leak(cluster):
+    with Gate(cluster, **ONE_SLOT) as gate:
         with gate.session() as first:
-            first.run("SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")  # a question for new names parts the links
-            first.run("BEGIN")  # to hold the standby's connection at the audit
-            assert first.one(PLACE) == cluster.standbys[0].port
+            first.run("SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")  # a query for new names releases connections
+            first.run("BEGIN")  # holds the standby's connection during the state check
+            assert first.one(PORT) == cluster.standbys[0].port
             mark = cluster.standbys[0].log.mark()
             first.run("COMMIT; SET shop.tenant = '1'; SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")
             cluster.standbys[0].log.wait_for("SET shop.tenant", mark)
@@ -303,8 +305,8 @@ def test_nobody_sees_a_name_that_an_audit_has_brought_to_a_standby(cluster):
             assert other.one(TENANT) is None
 
 
-def test_sessions_with_the_same_custom_settings_share_links(cluster):
-    """As a web application does, with a connection for each request."""
+def test_sessions_with_the_same_custom_settings_share_connections(cluster):
+    """The client connects for each request, as a web application does."""
     for mode in MODES:
         with Gate(cluster, **mode, weights=(1, 0)) as gate:
             pids = set()
@@ -316,10 +318,10 @@ def test_sessions_with_the_same_custom_settings_share_links(cluster):
                     assert client.one(TENANT) == str(number)
                     pids.add(client.one("SELECT pg_backend_pid() + 0"))
                     client.run("COMMIT")
-            assert len(pids) < 4  # a look-up may have left one
+            assert len(pids) < 4  # a catalog lookup may have opened an extra connection
 
 
-def test_a_session_sees_its_own_name_on_each_link(cluster):
+def test_a_custom_setting_is_defined_for_its_session_on_each_connection(cluster):
     with Gate(cluster, pool_mode="transaction") as gate, clients(gate, 4) as (client, *others):
         client.run("BEGIN")
         client.run("SET LOCAL shop.tenant = '1'")
@@ -336,40 +338,40 @@ def test_a_session_sees_its_own_name_on_each_link(cluster):
 
 # Transactions on a standby -------------------------------------------------------------------------------------------
 
-def test_a_standby_joins_with_the_same_characteristics(cluster):
+def test_a_transaction_has_the_same_characteristics_on_a_standby(cluster):
     for mode in MODES:
         with Gate(cluster, **mode) as gate, gate.session() as client:
             standby = cluster.standbys[0].port
-            asked = ("SELECT current_setting('transaction_isolation'), current_setting('transaction_deferrable')"
-                     " FROM place")
+            read = ("SELECT current_setting('transaction_isolation'), current_setting('transaction_deferrable')"
+                    " FROM place")
             for begin, *shown in (
                     ("BEGIN ISOLATION LEVEL READ UNCOMMITTED", "read uncommitted", "off"),
                     ("BEGIN ISOLATION LEVEL READ UNCOMMITTED, READ WRITE, DEFERRABLE", "read uncommitted", "on"),
                     ("START TRANSACTION READ ONLY, NOT DEFERRABLE", "read committed", "off")):
                 client.run(begin)
-                assert client.one(PLACE) == standby
-                assert client.rows(asked) == [tuple(shown)], begin
+                assert client.one(PORT) == standby
+                assert client.rows(read) == [tuple(shown)], begin
                 assert [client.one(f"SHOW transaction_{name}") for name in ("isolation", "deferrable")] == shown, begin
                 client.run("COMMIT AND CHAIN")
-                assert client.rows(asked) == [tuple(shown)], begin
+                assert client.rows(read) == [tuple(shown)], begin
                 client.run("ROLLBACK")
 
 
-def test_what_a_transaction_sets_for_itself_ends_with_it(cluster):
+def test_setting_transaction_read_only_does_not_pin_the_session(cluster):
     for mode in MODES:
         with Gate(cluster, **mode) as gate, gate.session() as client:
             client.run("BEGIN")
             client.run("SET transaction_read_only = off")
             client.run("COMMIT")
-            assert client.one(PLACE) == cluster.standbys[0].port
+            assert client.one(PORT) == cluster.standbys[0].port
 
 
-# Databases that are wanted alone -------------------------------------------------------------------------------------
+# Commands that need exclusive access to a database -------------------------------------------------------------------
 
-def test_idle_links_leave_a_database_that_is_wanted_alone(cluster):
-    with cluster.primary.session() as own:
-        own.run("SET allow_in_place_tablespaces = on")
-        own.run("CREATE TABLESPACE elsewhere LOCATION ''")
+def test_idle_connections_are_closed_for_exclusive_access_to_their_database(cluster):
+    with cluster.primary.session() as admin:
+        admin.run("SET allow_in_place_tablespaces = on")
+        admin.run("CREATE TABLESPACE elsewhere LOCATION ''")
     for mode in ({"pool_mode": "session"}, {"pool_mode": "transaction"}):
         with Gate(cluster, **mode, min_pool_size=1, worker_threads=2) as gate, gate.session() as client:
             client.run("CREATE DATABASE origin")
@@ -386,23 +388,23 @@ def test_idle_links_leave_a_database_that_is_wanted_alone(cluster):
 
 # Notifications -------------------------------------------------------------------------------------------------------
 
-def test_a_session_knows_its_own_notifications(cluster):
+def test_a_sessions_own_notifications_carry_its_process_id(cluster):
     for mode in MODES[:1] + ({"pool_mode": "transaction"},):
         with Gate(cluster, **mode) as gate, clients(gate) as (client, other):
-            own = client.connection
+            connection = client.connection
             client.run("LISTEN news")
             client.run("NOTIFY news, 'mine'")
             client.run("BEGIN")
             client.run("SELECT pg_notify('news', 'mine, too')")
             client.run("COMMIT")
-            assert [(each.pid, each.payload) for each in own.notifies] == [
-                (own.info.backend_pid, "mine"), (own.info.backend_pid, "mine, too")]
-            own.notifies.clear()
+            assert [(each.pid, each.payload) for each in connection.notifies] == [
+                (connection.info.backend_pid, "mine"), (connection.info.backend_pid, "mine, too")]
+            connection.notifies.clear()
             other.run("NOTIFY news, 'theirs'")
-            assert select.select([own], [], [], harness.WAIT_LIMIT)[0]
-            own.poll()
-            (told,) = own.notifies
-            assert told.payload == "theirs" and told.pid != own.info.backend_pid
+            assert select.select([connection], [], [], harness.WAIT_LIMIT)[0]
+            connection.poll()
+            (notification,) = connection.notifies
+            assert notification.payload == "theirs" and notification.pid != connection.info.backend_pid
 
 
 def test_a_replayed_date_style_keeps_no_part_of_an_earlier_one(cluster):
@@ -434,12 +436,12 @@ def test_any_sequence_of_date_styles_is_the_same_on_every_server(cluster):
               "DEFAULT")
     changes = ["RESET DateStyle", "SELECT set_config('DateStyle', '', false)",
                *(f"SET {scope} DateStyle = {value}" for scope in ("", "LOCAL") for value in values)]
-    chance = random.Random(1)
+    rng = random.Random(1)
     scripts = [["SET DateStyle = 'ISO, DMY'", change] for change in (*changes, r"SET DateStyle = E'\x53QL'")]
     scripts.append(["SET DateStyle = German", read, "BEGIN", "RESET DateStyle", "SET DateStyle = SQL"])
     for _ in range(60):
-        before, within, after = (chance.choices([*changes, read], k=3) for _ in range(3))
-        scripts.append([*before, read, "BEGIN", *within, read, chance.choice(("COMMIT", "ROLLBACK")), *after])
+        before, within, after = (rng.choices([*changes, read], k=3) for _ in range(3))
+        scripts.append([*before, read, "BEGIN", *within, read, rng.choice(("COMMIT", "ROLLBACK")), *after])
     for mode in ("session", "transaction"):
         with Gate(cluster, pool_mode=mode, disable_load_balance_on_write="off") as gate:
             for script in scripts:

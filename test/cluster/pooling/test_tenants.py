@@ -1,8 +1,8 @@
 """Random scripts of several tenants: each answer through pgtorii is that of a direct connection.
 
 PGTORII_SEED is the first seed, PGTORII_SCRIPTS the number of scripts. A seed also chooses the configuration; with the
-server's version it makes the script. The test ends after PGTORII_FAILURES failing scripts, each of which is made short
-and printed. tenant_scripts.py and tenant_applications.py tell what scripts do.
+server's version it makes the script. The test ends after PGTORII_FAILURES failing scripts, each of which is shortened
+and printed. tenant_scripts.py and tenant_applications.py generate the scripts.
 """
 
 import contextlib
@@ -29,13 +29,13 @@ TEST_LIMIT = 180 + COUNT + 120 * FAILURES_MAX  # seconds
 
 @dataclass(frozen=True)
 class Configuration:
-    standby: str  # "none", or what keeps it from giving old rows
+    standby: str  # "none", or the mechanism that prevents stale reads on the standby
     pool_mode: str
     has_cache: bool
     has_function_list: bool
 
     def settings(self) -> dict:
-        # Each client may have to keep a connection, and none is to spare.
+        # Every client may be pinned, and the pool has no spare connection.
         return {"pool_mode": self.pool_mode, "num_init_children": len(CLIENTS), "max_pool": 4,
                 "query_wait_timeout": 20, "memory_cache_enabled": "on" if self.has_cache else "off",
                 **({"write_function_list": WRITE_FUNCTION_LIST, "load_balance_after_set_config": "on"}
@@ -47,7 +47,7 @@ class Configuration:
         return f"standby: {self.standby}; " + ", ".join(f"{name} = {value}" for name, value in self.settings().items())
 
 
-# Seeds take them in turn. More can go wrong with the cache, so those with it stand here twice.
+# Seeds rotate through this list. More can go wrong with the cache, so its configurations are listed twice.
 CONFIGURATIONS = [Configuration(*each) for each in itertools.product(
     ("none", "remote_apply", "causal_reads"), ("session", "transaction"), (False, True, True), (False, True))]
 
@@ -86,7 +86,7 @@ def seeds(share: int = 1) -> range:
 
 
 class Trial:
-    """One pgtorii. It is started anew after a difference, which may have left anything on its connections."""
+    """The pgtorii under test. It is restarted after a difference, which may have left state on its connections."""
 
     def __init__(self, gate: Gate, oracle: Player):
         self._gate = gate
@@ -99,7 +99,7 @@ class Trial:
         self._observer.close()
 
     def _pause(self) -> None:
-        """Until the primary has answered pgtorii's own questions. No right answer depends on how long that is."""
+        """Waits briefly for pgtorii's internal queries on the primary. No correct result depends on this wait."""
         for _ in range(100):
             time.sleep(0.002)
             if not self._observer.one("SELECT count(*) FROM pg_stat_get_activity(NULL) WHERE pid <> pg_backend_pid() "
@@ -116,20 +116,20 @@ class Trial:
         return found
 
     def try_alone(self, script: list[Step]) -> Difference | None:
-        """A difference counts only if it comes again on the new pgtorii: a script that has passed may have left what
-        it did not look at."""
+        """Returns a difference only if it recurs after a restart, because an earlier script may have passed and still
+        left state behind."""
         return self.try_script(script) and self.try_script(script)
 
     def report(self, seed: int, found: Difference) -> str:
         again = next(filter(None, (self.try_script(found.script) for _ in range(TRIES))), None)
         first = seed if again else FIRST_SEED
-        remark = "" if again else "  It did not fail again by itself: it depends on timing, or on scripts before it.\n"
-        return (f"{shrink(again, self.try_alone) if again else found}\n{remark}"
+        note = "" if again else "  It did not fail again by itself: it depends on timing, or on scripts before it.\n"
+        return (f"{shrink(again, self.try_alone) if again else found}\n{note}"
                 f"  replay: PGTORII_SEED={first} PGTORII_SCRIPTS={seed - first + 1} "
                 f"test/cluster/run.py --program {Gate.program} test_tenants through_pgtorii")
 
 
-def test_scripts_give_the_same_on_two_servers(cluster):
+def test_scripts_have_the_same_results_on_two_servers(cluster):
     """The scripts have one right answer, whether connections are new or were used before."""
     version = version_of(cluster)
     with (cluster_with("none") as twin, contextlib.closing(Player(twin.primary.port)) as tested,
@@ -139,11 +139,11 @@ def test_scripts_give_the_same_on_two_servers(cluster):
             assert not found, f"seed {seed}:\n{found}"
 
 
-def test_scripts_give_the_same_through_pgtorii(cluster):
+def test_scripts_through_pgtorii_match_a_direct_connection(cluster):
     version = version_of(cluster)
     failed, hits = [], 0
-    with contextlib.ExitStack() as open_ones:
-        oracle = open_ones.enter_context(contextlib.closing(Player(cluster.primary.port, reuses_connections=True)))
+    with contextlib.ExitStack() as stack:
+        oracle = stack.enter_context(contextlib.closing(Player(cluster.primary.port, reuses_connections=True)))
         clusters: dict[str, harness.Cluster] = {}
         for configuration in dict.fromkeys(CONFIGURATIONS):
             own_seeds = [seed for seed in seeds(share=4 if Gate.sanitizer else 1)
@@ -151,7 +151,7 @@ def test_scripts_give_the_same_through_pgtorii(cluster):
             if not own_seeds:
                 continue
             if configuration.standby not in clusters:
-                clusters[configuration.standby] = open_ones.enter_context(cluster_with(configuration.standby))
+                clusters[configuration.standby] = stack.enter_context(cluster_with(configuration.standby))
             servers = clusters[configuration.standby]
             with (Gate(servers, weights=(0, 1) if servers.standbys else (1,), **configuration.settings()) as gate,
                   contextlib.closing(Trial(gate, oracle)) as trial):
@@ -163,8 +163,8 @@ def test_scripts_give_the_same_through_pgtorii(cluster):
                     if len(failed) >= FAILURES_MAX:
                         break
                 if configuration.has_cache:
-                    with gate.session() as asker:
-                        hits += int(asker.rows("SHOW POOL_CACHE")[0][0])
+                    with gate.session() as session:
+                        hits += int(session.rows("SHOW POOL_CACHE")[0][0])
             if len(failed) >= FAILURES_MAX:
                 break
     assert not failed, f"{len(failed)} scripts were answered wrongly, as printed above: seeds {failed}"

@@ -40,10 +40,10 @@ def admitting(*networks: str) -> dict:
 def make_tls() -> tuple[dict, ssl.SSLContext]:
     """Returns pgtorii's settings and a client's context."""
     authority = Authority()
-    own = authority.issue("localhost", "DNS:localhost")
+    issued = authority.issue("localhost", "DNS:localhost")
     context = ssl.create_default_context(cafile=authority.root)
     context.set_alpn_protocols(["postgresql"])
-    return {"ssl": "on", "ssl_cert": own.certificate, "ssl_key": own.key}, context
+    return {"ssl": "on", "ssl_cert": issued.certificate, "ssl_key": issued.key}, context
 
 
 def results(gate: Gate, metric: str) -> dict[str, int]:
@@ -66,10 +66,10 @@ def test_haproxy_passes_on_addresses_and_cancel_requests(cluster):
     for version in (1, 2):
         with Gate(cluster, port=ports[0], **settings) as first, Gate(cluster, port=ports[1], **settings) as second, \
                 haproxy.HAProxy([first, second], version) as balancer:
-            with balancer.session(sslmode="require") as own:
-                assert own.one(NAME).startswith("test - 127.0.0.1:")
+            with balancer.session(sslmode="require") as session:
+                assert session.one(NAME).startswith("test - 127.0.0.1:")
                 for _ in range(4):  # leastconn prefers the other instance
-                    cancel_by_libpq(cluster, own)
+                    cancel_by_libpq(cluster, session)
             assert any("forwarded" in results(each, "cancel_requests") for each in (first, second))
             with socket.create_connection(("127.0.0.1", balancer.port), harness.WAIT_LIMIT, ("127.0.0.9", 0)) as other:
                 other.sendall(LOGIN)
@@ -86,7 +86,7 @@ def test_haproxy_removes_a_draining_instance_but_not_one_without_a_primary():
         cluster.primary.stop()
         balancer.wait_for(0, "DOWN")
         web.post("/api/drain", {"drain": False})
-        harness.wait_until(lambda: web.get("/readyz").status == 503, "the primary is missed")
+        harness.wait_until(lambda: web.get("/readyz").status == 503, "the primary is seen as down")
         balancer.wait_for(0, "UP")
 
 
@@ -123,7 +123,7 @@ def test_the_address_applies_however_the_header_arrives(cluster):
         gate.log.wait_for(r"connecting host=localhost\S* port=4711")
 
 
-def test_only_listed_networks_send_a_header_and_they_must(cluster):
+def test_the_proxy_header_is_required_from_listed_networks_and_rejected_from_others(cluster):
     tls, context = make_tls()
     header = text_header("192.0.2.1")
     with Gate(cluster, **tls, proxy_protocol_networks="127.0.0.100") as gate, gate.wire() as early:
@@ -146,7 +146,7 @@ def test_only_listed_networks_send_a_header_and_they_must(cluster):
         gate.log.wait_for('invalid host "a:b" in peer_hosts')
 
 
-def test_health_checks_are_not_logged_and_gain_no_rights(cluster):
+def test_health_checks_are_not_logged_and_gain_no_access(cluster):
     with Gate(cluster, **admitting("192.0.2.0/24"), proxy_protocol_networks="127.0.0.1", log_connections="on",
               log_disconnections="on", log_line_prefix="%h ") as gate:
         with_address = binary_header("192.0.2.1").replace(b"\x21", b"\x20", 1)

@@ -1,4 +1,4 @@
-"""What PostgreSQL 16 to 18 have added, in grammar, settings, functions and rights: on servers of version 18."""
+"""The syntax, settings, functions and privileges that PostgreSQL 16 to 18 have added, tested on version 18."""
 
 import harness
 import postgres_versions
@@ -25,7 +25,7 @@ CREATE FUNCTION login_as(j jsonb) RETURNS text LANGUAGE sql AS $$ SELECT set_con
 """
 ROLE = "set_config('role', 'seller', false)"
 SELLER = ("SELECT current_user", "seller", "member")
-LEAVING = {
+STATEFUL = {
     "what a policy reads": (DOCUMENTS, "SELECT login_as(json_object('t':7 returning jsonb))", "SELECT body FROM doc",
                             "of seven", ""),
     "a role": ("", f"SELECT {ROLE} WHERE '1' IS JSON", *SELLER),
@@ -36,11 +36,11 @@ LEAVING = {
 }
 
 
-def test_a_statement_in_newer_words_leaves_nothing_to_strangers(cluster):
-    play(cluster, state_is_its_own, DIRECT | UNCACHED | PINNING, LEAVING)
+def test_a_statement_in_new_syntax_leaks_no_state(cluster):
+    play(cluster, state_is_its_own, DIRECT | UNCACHED | PINNING, STATEFUL)
 
 
-def test_nor_do_others_of_its_kind(cluster):
+def test_set_config_in_new_syntax_does_not_leak(cluster):
     play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, variants={
         "by the extended protocol": ("", (f"SELECT {ROLE} WHERE $1::text IS JSON", "1"), *SELLER),
         "within SQL/JSON": ("", f"SELECT json_array({ROLE})", *SELLER),
@@ -48,11 +48,11 @@ def test_nor_do_others_of_its_kind(cluster):
     })
 
 
-def test_a_reset_beside_newer_words_holds(cluster):
+def test_reset_all_after_new_syntax_stays_in_effect(cluster):
     play(cluster, reset_holds, DIRECT | UNCACHED | PINNING, {"RESET ALL": ("SELECT 1_0; RESET ALL",)})
 
 
-def test_so_do_others_of_its_kind(cluster):
+def test_a_reset_by_name_or_after_version_18_syntax_stays_in_effect(cluster):
     play(cluster, reset_holds, DIRECT | TRANSACTIONS, variants={
         "by their names": ("SELECT '1' IS JSON; RESET app.u; RESET search_path",),
         "in words of version 18": ("UPDATE t SET v = v RETURNING WITH (OLD AS o) o.v; RESET ALL",),
@@ -82,7 +82,7 @@ def test_a_domain_in_the_returning_of_json_runs_its_check(cluster):
     })
 
 
-def test_what_such_a_check_writes_is_seen(cluster):
+def test_a_writing_domain_check_in_a_json_function_invalidates_results(cluster):
     domain = ("CREATE FUNCTION bump() RETURNS bool LANGUAGE sql AS 'UPDATE t SET v = v + 1 RETURNING true';"
               "CREATE DOMAIN counted AS text CHECK (bump())")
     play(cluster, write_is_seen, CACHED, {
@@ -94,20 +94,20 @@ def test_what_such_a_check_writes_is_seen(cluster):
     })
 
 
-def test_what_such_a_check_reads_is_fresh(cluster):
+def test_a_reading_domain_check_in_a_json_function_returns_no_stale_result(cluster):
     play(cluster, stages.read_is_fresh, CACHED, {"json_value": (
         "CREATE FUNCTION is_odd() RETURNS bool LANGUAGE sql STABLE AS 'SELECT v % 2 = 1 FROM t';"
         "CREATE DOMAIN when_odd AS int CHECK (is_odd())",
         "SELECT json_value('1', '$' RETURNING when_odd ERROR ON ERROR)")})
 
 
-def test_reads_are_balanced_after_an_explain_in_newer_words(cluster):
-    def story(stage: Stage, sql: str):
+def test_reads_are_balanced_after_an_explain_in_new_syntax(cluster):
+    def run_case(stage: Stage, sql: str):
         client = stage.client()
         run(client, sql)
         expect(client, "SELECT inet_server_port() = " + str(cluster.primary.port), "f")
 
-    play(cluster, story, UNCACHED, {
+    play(cluster, run_case, UNCACHED, {
         "IS JSON": ("EXPLAIN SELECT '1' IS JSON",),
         "a text that is not parsed": (f"EXPLAIN SELECT {TOO_HIGH}",),
     })
@@ -115,8 +115,8 @@ def test_reads_are_balanced_after_an_explain_in_newer_words(cluster):
 
 # Newer functions -----------------------------------------------------------------------------------------------------
 
-def test_newer_built_in_functions_end_no_results_of_other_tables(cluster):
-    def story(stage: Stage):
+def test_newer_built_in_functions_invalidate_no_results_of_other_tables(cluster):
+    def run_case(stage: Stage):
         stage.define(COUNTER + "CREATE TABLE ids (id uuid); CREATE TABLE made (n int, id uuid DEFAULT uuidv7())")
         reader, other = stage.client(), stage.client()
         costly = []
@@ -136,11 +136,11 @@ def test_newer_built_in_functions_end_no_results_of_other_tables(cluster):
                 costly.append(f"{hits} hits after {sql}")
         assert not costly, costly
 
-    play(cluster, story, CACHED, **stages.NO_CATALOG_CHECKS)
+    play(cluster, run_case, CACHED, **stages.NO_CATALOG_CHECKS)
 
 
 def test_system_user_is_not_cached(cluster):
-    def story(stage: Stage):
+    def run_case(stage: Stage):
         def verdict(sql: str) -> list[str]:
             return [line for line, in client.query(f"EXPLAIN (ROUTE) {sql}").rows if line.startswith("Cache: ")]
 
@@ -150,12 +150,12 @@ def test_system_user_is_not_cached(cluster):
         stage.caches(client, READ)
         assert not any(stage.is_hit(client, "SELECT system_user, v FROM t") for _ in range(2 * READS))
 
-    play(cluster, story, CACHED)
+    play(cluster, run_case, CACHED)
 
 
-# Newer rights --------------------------------------------------------------------------------------------------------
+# Newer privileges ----------------------------------------------------------------------------------------------------
 
-def test_inheritance_is_taken_in_another_database(cluster):
+def test_revoking_inherit_in_another_database_invalidates_results(cluster):
     revoke = "REVOKE INHERIT OPTION FOR readers FROM app"
     play(cluster, right_is_taken, DIRECT | CACHED, {
         "by REVOKE": ("", revoke),
@@ -181,8 +181,8 @@ def test_transaction_timeout_is_a_setting_of_its_session(cluster):
     })
 
 
-def test_show_tells_it_and_set_local_ends(cluster):
-    def story(stage: Stage):
+def test_show_transaction_timeout_follows_set_local_and_reset(cluster):
+    def run_case(stage: Stage):
         client = stage.client()
         run(client, "SET transaction_timeout = '1h'", "BEGIN", "SET LOCAL transaction_timeout = '2h'")
         expect(client, "SHOW transaction_timeout", "2h")
@@ -192,31 +192,31 @@ def test_show_tells_it_and_set_local_ends(cluster):
         for where in ("", ON_PRIMARY):
             expect(client, where + "SHOW transaction_timeout", "0")
 
-    play(cluster, story, DIRECT | UNCACHED)
+    play(cluster, run_case, DIRECT | UNCACHED)
 
 
-def test_it_does_not_end_the_next_client(cluster):
-    def story(stage: Stage):
+def test_transaction_timeout_does_not_terminate_the_next_client(cluster):
+    def run_case(stage: Stage):
         first = stage.client()
         run(first, "SET transaction_timeout = '500ms'")
         first.close()
         run(stage.client(), ON_PRIMARY + "SELECT pg_sleep(0.6)")
 
-    play(cluster, story, TRANSACTIONS, num_init_children=1, max_pool=1)
+    play(cluster, run_case, TRANSACTIONS, num_init_children=1, max_pool=1)
 
 
-def test_on_a_standby_it_ends_the_session_as_on_the_primary(cluster):
-    def story(stage: Stage, request):
+def test_transaction_timeout_on_a_standby_terminates_the_session(cluster):
+    def run_case(stage: Stage, request):
         client = stage.client(options="-c transaction_timeout=300ms")
         error = ask(client, request).error
         assert (error["S"], error["C"]) == ("FATAL", "25P04"), f"{error['S']} {error['C']} {error['M']}"
         assert client.is_closed()
 
     long = "SELECT count(*) FROM generate_series(1, 100000) a, generate_series(1, 100000) b"
-    play(cluster, story, DIRECT | UNCACHED, {"a read": (long,)}, variants={"by the extended protocol": ((long,),)})
+    play(cluster, run_case, DIRECT | UNCACHED, {"a read": (long,)}, variants={"by the extended protocol": ((long,),)})
 
 
-# What is set at login ------------------------------------------------------------------------------------------------
+# Settings made at login ----------------------------------------------------------------------------------------------
 
 LOGIN = TENANTS + """
 CREATE FUNCTION welcome() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
@@ -226,26 +226,26 @@ CREATE EVENT TRIGGER welcome ON login EXECUTE FUNCTION welcome();
 """
 
 
-def test_what_a_login_trigger_sets_holds_for_every_client(cluster):
-    def story(stage: Stage):
+def test_the_settings_of_a_login_trigger_apply_to_every_client(cluster):
+    def run_case(stage: Stage):
         stage.define(LOGIN)
-        for turn in range(4):
+        for number in range(4):
             client = stage.client(user="member")
             for request in (READ, f"{READ} FOR UPDATE", (READ,)):
-                expect(client, request, "s1", f"client {turn}")
+                expect(client, request, "s1", f"client {number}")
             for where in ("", ON_PRIMARY):
                 expect(client, where + "SELECT current_user, current_setting('app.u', true)", "seller,33",
-                       f"client {turn}")
-            if turn != 1:  # so later ones get both used connections and new ones
+                       f"client {number}")
+            if number != 1:  # so that later clients get both reused and new connections
                 client.close()
         reads(stage.client(user="app"), READ, "public", "another user")
 
-    uncached_links = {"no connection cache": {"connection_cache": "off"}}
-    play(cluster, story, DIRECT | UNCACHED | CACHED | uncached_links, statement_level_load_balance="on")
+    unpooled = {"no connection cache": {"connection_cache": "off"}}
+    play(cluster, run_case, DIRECT | UNCACHED | CACHED | unpooled, statement_level_load_balance="on")
 
 
 def test_a_client_undoes_what_a_login_trigger_sets_only_for_itself(cluster):
-    def story(stage: Stage, sql: str, wanted: str):
+    def run_case(stage: Stage, sql: str, wanted: str):
         stage.define(LOGIN)
         client, other = stage.client(user="member"), stage.client(user="member")
         run(client, sql)
@@ -257,7 +257,7 @@ def test_a_client_undoes_what_a_login_trigger_sets_only_for_itself(cluster):
         for request in (READ, f"{READ} FOR UPDATE"):
             expect(newcomer, request, "s1", "a newcomer")
 
-    play(cluster, story, DIRECT | UNCACHED, {
+    play(cluster, run_case, DIRECT | UNCACHED, {
         "DISCARD ALL": ("DISCARD ALL", "public"),
     }, variants={
         "SET": ("SET search_path = s2", "s2"),
@@ -265,20 +265,20 @@ def test_a_client_undoes_what_a_login_trigger_sets_only_for_itself(cluster):
     })
 
 
-def test_new_clients_are_told_the_path_that_they_have(cluster):
-    def story(stage: Stage, whose: str):
+def test_new_clients_receive_their_actual_search_path_at_login(cluster):
+    def run_case(stage: Stage, target: str):
         stage.define(TENANTS)
-        stage.callback(stage.define, f"ALTER {whose} RESET search_path")
+        stage.callback(stage.define, f"ALTER {target} RESET search_path")
         old = stage.client(user="app")
         run(old, "BEGIN", READ, f"{READ} FOR SHARE")  # it keeps the connections that were opened before the change
-        run(stage.client(), f"ALTER {whose} SET search_path = s1")
-        for turn in range(2):
+        run(stage.client(), f"ALTER {target} SET search_path = s1")
+        for number in range(2):
             client = stage.client(user="app")
-            told = client.parameters["search_path"]
+            reported = client.parameters["search_path"]
             shown = [outcome(client, where + "SHOW search_path") for where in ("", ON_PRIMARY)]
-            assert [told, *shown] == ["s1"] * 3, f"client {turn} is told {told!r}, and SHOW gives {shown}"
+            assert [reported, *shown] == ["s1"] * 3, f"client {number} is told {reported!r}, and SHOW gives {shown}"
 
-    play(cluster, story, DIRECT | UNCACHED, {
+    play(cluster, run_case, DIRECT | UNCACHED, {
         "ALTER ROLE": ("ROLE app",),
     }, variants={
         "ALTER DATABASE": ("DATABASE postgres",),

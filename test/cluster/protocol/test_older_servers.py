@@ -1,4 +1,4 @@
-"""What PostgreSQL 13 takes and a newer parser does not, or takes for something else: on servers of version 13."""
+"""Syntax that PostgreSQL 13 accepts, but that a newer parser rejects or reads differently. Runs on version 13."""
 
 import harness
 import postgres_versions
@@ -31,7 +31,7 @@ def test_a_keyword_may_follow_a_number_in_other_statements(cluster):
     })
 
 
-def test_postfix_operators(cluster):
+def test_postfix_operators_cause_no_stale_rows_or_leaked_state(cluster):
     play(cluster, read_is_fresh, CACHED, {"a read": ("", "SELECT (v + 1) ! FROM t")})
     play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, {
         "a role": ("", "SELECT set_config('role', 'seller', false), 3 !", "SELECT current_user", "seller", "member"),
@@ -53,8 +53,8 @@ CALLS = {
 }
 
 
-def test_functions_with_such_names_read(cluster):
-    def story(stage: Stage):
+def test_reading_functions_named_like_new_keywords_return_no_stale_rows(cluster):
+    def run_case(stage: Stage):
         stage.define(COUNTER + "".join(f"CREATE FUNCTION {name}({types}) RETURNS int LANGUAGE sql STABLE AS "
                                        "'SELECT v FROM t';" for name, (types, _) in CALLS.items()))
         reader, writer = stage.client(), stage.client()
@@ -64,18 +64,18 @@ def test_functions_with_such_names_read(cluster):
             run(writer, "UPDATE t SET v = v + 1")
             expect(reader, sql, stage.truth(sql))
 
-    play(cluster, story, CACHED)
+    play(cluster, run_case, CACHED)
 
 
-def test_functions_with_such_names_write(cluster):
-    def story(stage: Stage):
+def test_writing_functions_named_like_new_keywords_invalidate_results(cluster):
+    def run_case(stage: Stage):
         stage.define(COUNTER + "".join(f"CREATE FUNCTION {name}({types}) RETURNS int LANGUAGE sql AS "
                                        "'UPDATE t SET v = v + 1 RETURNING v';" for name, (types, _) in CALLS.items()))
         reader, writer = stage.client(), stage.client()
         for name, (_, values) in CALLS.items():
             stages.follow_writes(stage, reader, writer, stages.READ, [f"SELECT {name}({values})"])
 
-    play(cluster, story, CACHED)
+    play(cluster, run_case, CACHED)
 
 
 def test_a_table_or_a_column_may_be_named_system_user(cluster):
@@ -92,20 +92,20 @@ def test_a_table_or_a_column_may_be_named_system_user(cluster):
     play(cluster, table, stages.SESSIONS | CACHED, {"a table": ("TABLE",), "an unlogged table": ("UNLOGGED TABLE",)})
 
 
-def test_an_unlogged_table_of_that_name_is_not_cached(cluster):
-    def story(stage: Stage):
+def test_an_unlogged_table_named_system_user_is_not_cached(cluster):
+    def run_case(stage: Stage):
         stage.define(COUNTER + "CREATE UNLOGGED TABLE system_user AS SELECT 1 AS v")
         client = stage.client()
         stage.caches(client, stages.READ)
         assert not any(stage.is_hit(client, "SELECT * FROM system_user") for _ in range(2 * READS))
 
-    play(cluster, story, CACHED)
+    play(cluster, run_case, CACHED)
 
 
-# Reports of settings, which come before CommandComplete --------------------------------------------------------------
+# ParameterStatus, which version 13 sends before CommandComplete ------------------------------------------------------
 
 def test_a_reset_reports_the_clients_own_application_name(cluster):
-    def story(stage: Stage):
+    def run_case(stage: Stage):
         opener = stage.client(application_name="opener")
         run(opener, "SELECT 1", stages.ON_PRIMARY + "SELECT 1")
         opener.close()
@@ -120,4 +120,4 @@ def test_a_reset_reports_the_clients_own_application_name(cluster):
                 expect(client, "SHOW application_name", "own")
         assert not wrong, wrong
 
-    play(cluster, story, DIRECT | UNCACHED, num_init_children=1, max_pool=1)
+    play(cluster, run_case, DIRECT | UNCACHED, num_init_children=1, max_pool=1)

@@ -20,7 +20,7 @@ from web import Web
 STANDBYS = 1
 PATIENT = {"limits": {"peer_cancel": NEVER}}
 USER = {"user": "postgres", "database": "postgres"}
-JUNK = wire.cancel_request(5_000_001, b"junk")
+UNKNOWN_KEY = wire.cancel_request(5_000_001, b"junk")
 
 
 def prepare(cluster):
@@ -121,7 +121,7 @@ def test_a_request_that_has_timed_out_cancels_nothing_later(cluster):
         assert results(other, "cancel_requests") == {"failed": 1}
 
 
-def test_neither_hung_peers_nor_another_clients_junk_hold_up_a_request(cluster):
+def test_neither_hung_peers_nor_another_clients_invalid_keys_delay_a_request(cluster):
     with socket.create_server(("127.0.0.1", 0)) as hung, \
             pair(cluster, hung.getsockname()[1], harness.hold_port(),
                  proxy_protocol_networks="127.0.0.1") as (owner, other):
@@ -129,7 +129,7 @@ def test_neither_hung_peers_nor_another_clients_junk_hold_up_a_request(cluster):
         junk = []
         while "throttled" not in results(other, "cancel_requests"):
             assert len(junk) < 800
-            junk += [wire.Wire(other.port).send(text_header("192.0.2.66"), JUNK) for _ in range(100)]
+            junk += [wire.Wire(other.port).send(text_header("192.0.2.66"), UNKNOWN_KEY) for _ in range(100)]
         for _ in range(6):
             cancel(cluster, client, wire.Wire(other.port).send(text_header("192.0.2.1")))
         connections = []
@@ -153,10 +153,10 @@ def test_many_requests_at_once_all_arrive(cluster):
 
 
 def test_a_stopping_instance_gets_requests_until_its_last_client_leaves(cluster):
-    for how in (signal.SIGINT, signal.SIGTERM):
+    for stop_signal in (signal.SIGINT, signal.SIGTERM):
         with pair(cluster, shutdown_timeout=600) as (owner, other), owner.wire() as client:
             client.query("BEGIN; SAVEPOINT s")
-            owner.process.send_signal(how)
+            owner.process.send_signal(stop_signal)
             harness.wait_until(lambda: b"C57P03" in wire.Wire(owner.port).send(LOGIN, wire.TERMINATE).read_to_end(),
                                "logins are refused")
             for gate in (other, owner):
@@ -182,7 +182,7 @@ def test_a_new_address_is_found_and_outlasts_a_failed_lookup(cluster):
             cancel(cluster, client, wire.Wire(port))
             replaced.close()
             hosts.write_text("127.0.0.1 localhost\n")
-            wire.Wire(port).send(JUNK).read_to_end()
+            wire.Wire(port).send(UNKNOWN_KEY).read_to_end()
             assert "peer_unresolved" in Web(other).get("/api/problems").text
             cancel(cluster, client, wire.Wire(port))
         checked = subprocess.run([other.program, "check", "-f", other.conf, *other.arguments], text=True,
@@ -218,7 +218,7 @@ def watchdog_nodes(cluster, **settings) -> Trio:
     return Trio(cluster, own=tuple({**ports, "port": each} for each in ports.values()), **settings)
 
 
-def test_watchdog_nodes_need_no_setting(cluster):
+def test_watchdog_nodes_forward_cancel_requests_without_peer_hosts(cluster):
     tls, context = make_tls()
     with watchdog_nodes(cluster, **tls, **PATIENT) as trio:
         leader = trio.wait_for_leader()
@@ -227,7 +227,7 @@ def test_watchdog_nodes_need_no_setting(cluster):
             for gate in (leader, other):
                 cancel(cluster, client, wire.Wire(gate.port))
                 cancel(cluster, client, wire.Wire(gate.port).encrypt(context))
-            wire.Wire(other.port).send(JUNK).read_to_end()
+            wire.Wire(other.port).send(UNKNOWN_KEY).read_to_end()
             assert results(other, "cancel_requests") == {"forwarded": 2, "unknown": 1}
             owner.process.send_signal(signal.SIGTERM)
             harness.wait_until(lambda: not (owner.directory / f".s.PGSQL.{owner.port}").exists(), "it does not listen")

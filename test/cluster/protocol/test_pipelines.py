@@ -17,8 +17,8 @@ STANDBYS = 1
 MARK = "/* counted */"
 MODES = ("session", "transaction")
 ONE_SERVER = {f"backend_{each}1": None for each in ("hostname", "port", "weight", "application_name")}
-AS_INIT = {"causal_reads": "global", "load_balance_read_write_transactions": "off", "backend_pid_source": "session",
-           "causal_reads_by_table": "on"}
+INIT_CONF = {"causal_reads": "global", "load_balance_read_write_transactions": "off", "backend_pid_source": "session",
+             "causal_reads_by_table": "on"}
 COUNT = "SELECT count(*) FROM items"
 
 
@@ -33,7 +33,7 @@ def prepare(cluster):
         CREATE UNLOGGED TABLE unlogged AS SELECT 1 AS n""")
 
 
-class Line(Relay):
+class HoldingRelay(Relay):
     """Can hold back the replies on connections that carry MARK, and counts the marks sent meanwhile."""
 
     def __init__(self, server):
@@ -77,12 +77,13 @@ class Line(Relay):
 
 
 @contextlib.contextmanager
-def behind_line(cluster, node: int = 0, **settings):
+def with_relay(cluster, node: int = 0, **settings):
     cluster.run("DELETE FROM items")
     settings = {"weights": (1 - node, node), "worker_threads": 1, **settings}
-    with (Line(cluster.servers[node]) as line, Gate(cluster, **{f"backend_port{node}": line.port}, **settings) as gate,
+    with (HoldingRelay(cluster.servers[node]) as relay,
+          Gate(cluster, **{f"backend_port{node}": relay.port}, **settings) as gate,
           gate.wire() as client):
-        yield line, gate, client
+        yield relay, gate, client
 
 
 def marked(*texts: str) -> list[bytes]:
@@ -115,12 +116,12 @@ def forms_of(client, *texts: str) -> list[list[bytes]]:
             [query(each.replace("$1", f"'{MARK}'")) for each in texts]]
 
 
-def assert_one_round_trip(line, client, requests: list[bytes]) -> None:
-    with line.holding():
+def assert_one_round_trip(relay, client, requests: list[bytes]) -> None:
+    with relay.holding():
         client.send(requests[0])
-        line.wait_for(1)
+        relay.wait_for(1)
         client.send(*requests[1:])
-        line.wait_for(len(requests))
+        relay.wait_for(len(requests))
     assert all(each.startswith("ok") for each in outcomes(client, len(requests)))
 
 
@@ -130,53 +131,53 @@ WRITES = ("INSERT INTO items VALUES (length($1))", "UPDATE items SET n = 1 WHERE
 
 def test_reads_and_writes_take_one_round_trip(cluster):
     for mode in MODES:
-        for settings in (ONE_SERVER, {}, AS_INIT, {"memory_cache_enabled": "on"}):
-            with behind_line(cluster, pool_mode=mode, **settings) as (line, _, client):
+        for settings in (ONE_SERVER, {}, INIT_CONF, {"memory_cache_enabled": "on"}):
+            with with_relay(cluster, pool_mode=mode, **settings) as (relay, _, client):
                 for requests in forms_of(client, *WRITES, *READS):
                     warm_up(cluster, client, requests)
-                    assert_one_round_trip(line, client, requests * 100)  # more than one input buffer
+                    assert_one_round_trip(relay, client, requests * 100)  # more than one input buffer
                     blocks = [*marked("BEGIN"), *requests, *marked("COMMIT")] * 10
-                    with line.holding():
+                    with relay.holding():
                         client.send(*blocks)
-                        line.wait_for(len(blocks))
+                        relay.wait_for(len(blocks))
                     assert outcomes(client, len(blocks)) == (["ok T"] * 5 + ["ok I"]) * 10
                     assert client.query(COUNT).one == "110"
 
 
 def test_calls_with_known_effects_take_one_round_trip(cluster):
-    with behind_line(cluster, pool_mode="transaction") as (line, _, client):
+    with with_relay(cluster, pool_mode="transaction") as (relay, _, client):
         for requests in forms_of(client, "SELECT add_item($1)", "SELECT key_count(length($1))"):
             warm_up(cluster, client, requests)
-            assert_one_round_trip(line, client, requests * 10)
+            assert_one_round_trip(relay, client, requests * 10)
             assert client.query(COUNT).one == "10"
 
 
 def test_reads_on_a_standby_take_one_round_trip(cluster):
     for mode in MODES:
-        for settings in ({}, AS_INIT):
-            with behind_line(cluster, 1, pool_mode=mode, **settings) as (line, _, client):
+        for settings in ({}, INIT_CONF):
+            with with_relay(cluster, 1, pool_mode=mode, **settings) as (relay, _, client):
                 for requests in forms_of(client, *READS):
                     warm_up(cluster, client, requests)
-                    assert_one_round_trip(line, client, requests * 50)
+                    assert_one_round_trip(relay, client, requests * 50)
                     client.query("BEGIN READ ONLY")
-                    assert_one_round_trip(line, client, requests * 50)
+                    assert_one_round_trip(relay, client, requests * 50)
                     assert client.query("COMMIT").status == "I"
 
 
 def test_reads_see_pipelined_writes(cluster):
-    with behind_line(cluster, weights=(0, 1), causal_reads="global") as (line, gate, client):
+    with with_relay(cluster, weights=(0, 1), causal_reads="global") as (relay, gate, client):
         requests = marked("UPDATE fixed SET n = 1", insert(1), COUNT)
         warm_up(cluster, client, requests)
         cluster.standbys[0].pause_replay()
         try:
-            assert_one_round_trip(line, client, requests)
+            assert_one_round_trip(relay, client, requests)
             assert gate.one(COUNT) == 1
         finally:
             cluster.standbys[0].run("SELECT pg_wal_replay_resume()")
 
 
 def test_cache_is_not_stale_while_a_committed_write_is_queued(cluster):
-    with behind_line(cluster, memory_cache_enabled="on") as (line, gate, client), gate.wire() as other:
+    with with_relay(cluster, memory_cache_enabled="on") as (relay, gate, client), gate.wire() as other:
         for before, texts in (((), [insert(1)]), (("BEGIN", insert(1)), ["COMMIT"])):
             requests = marked("UPDATE fixed SET n = 1", *texts)
             warm_up(cluster, client, requests)
@@ -184,7 +185,7 @@ def test_cache_is_not_stale_while_a_committed_write_is_queued(cluster):
             for each in before:
                 client.query(each)
             assert [other.query(COUNT).one for _ in range(3)] == ["0"] * 3
-            with line.holding():
+            with relay.holding():
                 client.send(*requests)
                 harness.wait_until(lambda: cluster.primary.one(COUNT) == 1, "the write is committed", 10)
                 assert other.query(COUNT).one == "1"
@@ -201,42 +202,42 @@ def test_each_request_of_a_lost_connection_gets_its_outcome(cluster):
     ]
     for mode in MODES:
         for case, rows in cases:
-            with behind_line(cluster, pool_mode=mode) as (line, _, client):
+            with with_relay(cluster, pool_mode=mode) as (relay, _, client):
                 requests = marked(*(text for text, _ in case))
                 warm_up(cluster, client, requests)
-                with line.holding():
+                with relay.holding():
                     client.send(*requests)
-                    line.wait_for(len(requests))
+                    relay.wait_for(len(requests))
                     harness.wait_until(lambda rows=rows: cluster.primary.one(COUNT) == rows, "the writes commit")
-                    line.lose()
+                    relay.lose()
                 found = outcomes(client, len(case))
                 assert found == [outcome for _, outcome in case], found
                 assert client.query(COUNT).one == str(rows)
 
 
-def test_reads_behind_a_refused_one_are_answered_in_order(cluster):
+def test_reads_after_one_that_the_standby_refuses_are_answered_in_order(cluster):
     texts = [f"SELECT n + {i} FROM {'unlogged' if i == 3 else 'fixed'}" for i in range(8)]
     settings = {"check_unlogged_table": "off", "repair_memory_size": 0}
     for mode in MODES:
-        with behind_line(cluster, 1, pool_mode=mode, **settings) as (line, _, client):
+        with with_relay(cluster, 1, pool_mode=mode, **settings) as (relay, _, client):
             for start in ("SELECT 1", "BEGIN"):
                 warm_up(cluster, client, marked(*texts))
                 client.query(start)
-                with line.holding():
+                with relay.holding():
                     client.send(*marked(*texts))
-                    line.wait_for(len(texts))
+                    relay.wait_for(len(texts))
                 assert [client.answer().one for _ in texts] == [str(i + 1) for i in range(8)]
 
 
 @contextlib.contextmanager
-def blocked(cluster, line, client, requests: list[bytes]):
+def blocked(cluster, relay, client, requests: list[bytes]):
     """Sends the requests, one of which waits for a row lock until the block ends."""
     warm_up(cluster, client, requests)
     with cluster.primary.session() as holder:
         holder.run("BEGIN; UPDATE blocker SET n = 1")
-        with line.holding():
+        with relay.holding():
             client.send(*requests)
-            line.wait_for(len(requests))
+            relay.wait_for(len(requests))
         cluster.primary.wait_for_backends("wait_event_type = 'Lock'")
         yield
 
@@ -245,8 +246,8 @@ BLOCKED = "UPDATE blocker SET n = 1"
 
 
 def test_writes_that_were_sent_finish_after_a_disconnect(cluster):
-    with behind_line(cluster, pool_mode="transaction", num_init_children=1) as (line, gate, client):
-        with blocked(cluster, line, client, marked(BLOCKED, insert(1), insert(2), "BEGIN", insert(3), COUNT)):
+    with with_relay(cluster, pool_mode="transaction", num_init_children=1) as (relay, gate, client):
+        with blocked(cluster, relay, client, marked(BLOCKED, insert(1), insert(2), "BEGIN", insert(3), COUNT)):
             client.send(wire.TERMINATE).close()
         assert gate.one(COUNT) == 2
 
@@ -293,14 +294,14 @@ def test_queued_writes_of_a_terminated_session_do_not_start(cluster):
 
 
 @contextlib.contextmanager
-def crashed_during(cluster, line, client, requests: list[bytes], sent_count: int):
+def crashed_during(cluster, relay, client, requests: list[bytes], sent_count: int):
     """The primary crashes before the client has any answer, and starts when the block ends."""
     warm_up(cluster, client, requests)
-    with line.holding():
+    with relay.holding():
         client.send(*requests)
-        line.wait_for(sent_count)
+        relay.wait_for(sent_count)
         cluster.primary.stop(signal.SIGQUIT)
-        line.lose()
+        relay.lose()
     try:
         yield
     finally:
@@ -308,20 +309,20 @@ def crashed_during(cluster, line, client, requests: list[bytes], sent_count: int
 
 
 def test_a_block_of_reads_outlasts_a_restart(cluster):
-    with behind_line(cluster, pool_mode="transaction", **ONE_SERVER) as (line, gate, client):
-        with crashed_during(cluster, line, client, marked("BEGIN", COUNT, "COMMIT"), 3):
+    with with_relay(cluster, pool_mode="transaction", **ONE_SERVER) as (relay, gate, client):
+        with crashed_during(cluster, relay, client, marked("BEGIN", COUNT, "COMMIT"), 3):
             gate.log.wait_for("node 0 .* is down")
         assert outcomes(client, 3) == ["ok T", "ok T", "ok I"]
 
 
-def test_writes_behind_a_begin_that_cannot_be_repeated_do_not_commit(cluster):
-    with (behind_line(cluster, pool_mode="transaction", failover_hold_timeout=1, **ONE_SERVER) as (line, _, client),
-          crashed_during(cluster, line, client, marked("BEGIN", COUNT, "SAVEPOINT s", insert(1), "ROLLBACK"), 2)):
+def test_writes_after_a_begin_that_cannot_be_repeated_do_not_commit(cluster):
+    with (with_relay(cluster, pool_mode="transaction", failover_hold_timeout=1, **ONE_SERVER) as (relay, _, client),
+          crashed_during(cluster, relay, client, marked("BEGIN", COUNT, "SAVEPOINT s", insert(1), "ROLLBACK"), 2)):
         assert [client.read().fields()["C"] for _ in range(2)] == ["57P03", "08006"]
         assert client.is_closed()
 
 
-def test_an_invalid_length_behind_a_begin_ends_only_its_session(cluster):
+def test_an_invalid_length_after_a_begin_ends_only_its_session(cluster):
     with Gate(cluster, pool_mode="transaction", **ONE_SERVER) as gate:
         for length in (0, 3, 2 ** 31, 2 ** 32 - 1):
             with gate.wire() as client:
@@ -333,21 +334,21 @@ def test_an_invalid_length_behind_a_begin_ends_only_its_session(cluster):
 
 
 def test_shutdown_reports_queued_writes_as_unknown(cluster):
-    with (behind_line(cluster) as (line, gate, client),
-          blocked(cluster, line, client, marked("BEGIN", BLOCKED, "COMMIT"))):
+    with (with_relay(cluster) as (relay, gate, client),
+          blocked(cluster, relay, client, marked("BEGIN", BLOCKED, "COMMIT"))):
         assert client.answer().status == "T"
         gate.stop(signal.SIGINT)
         assert client.answer().error["C"] == "08007"
 
 
-def test_commit_waits_for_its_mark(cluster):
-    with behind_line(cluster, resolve_commits="on") as (line, _, client):
+def test_resolve_commits_holds_back_a_pipelined_commit(cluster):
+    with with_relay(cluster, resolve_commits="on") as (relay, _, client):
         requests = marked("BEGIN", insert(1), insert(2), "COMMIT", insert(3))
         warm_up(cluster, client, requests)
-        with line.holding():
+        with relay.holding():
             client.send(*requests)
-            line.wait_for(3)
-            line.lose()
+            relay.wait_for(3)
+            relay.lose()
         assert outcomes(client, 5) == ["40001 E"] * 3 + ["ok I"] * 2
         assert client.query("SELECT n FROM items").one == "3"
 
@@ -400,7 +401,7 @@ def test_endless_pipeline_yields_to_waiters_and_to_shutdown(cluster):
 
 
 def test_memory_is_bounded_if_the_client_does_not_read(cluster):
-    environment = {"ASAN_OPTIONS": "quarantine_size_mb=1"}  # it would retain 256 MB of freed memory
+    environment = {"ASAN_OPTIONS": "quarantine_size_mb=1"}  # ASan would retain 256 MB of freed memory
     with Gate(cluster, environment=environment, **ONE_SERVER) as gate, gate.wire() as client:
         request = query("SELECT repeat('x', 100000)")
         client.ask(request)
@@ -424,20 +425,20 @@ RARE = ["SET TimeZone = 'Asia/Tokyo'", "SET LOCAL TimeZone = 'America/Lima'", "R
         "ROLLBACK TO s", "SELECT missing FROM fixed", "SELEC", "SELECT 1; SELECT 2", "BEGIN READ ONLY", ""]
 
 
-def random_request(chance: random.Random, names: list[str]) -> bytes:
-    name, value, draw = chance.choice(names), chance.randrange(9), chance.random()
+def random_request(rng: random.Random, names: list[str]) -> bytes:
+    name, value, draw = rng.choice(names), rng.randrange(9), rng.random()
     if draw < 0.22:
-        return chance.choice((query, ask))(chance.choice(RARE if draw < 0.07 else ["BEGIN", "COMMIT", "ROLLBACK"]))
+        return rng.choice((query, ask))(rng.choice(RARE if draw < 0.07 else ["BEGIN", "COMMIT", "ROLLBACK"]))
     if draw < 0.28:
         return bind(str(value)) + execute() + SYNC
-    return chance.choice([bind(str(value), statement=name) + chance.choice((b"", describe_portal())) + execute() + SYNC,
-                          ask(NAMED[name], chance.choice((str(value), value.to_bytes(4, "big")))),
-                          query(NAMED[name].replace("$1", str(value)))])
+    return rng.choice([bind(str(value), statement=name) + rng.choice((b"", describe_portal())) + execute() + SYNC,
+                       ask(NAMED[name], rng.choice((str(value), value.to_bytes(4, "big")))),
+                       query(NAMED[name].replace("$1", str(value)))])
 
 
 def play_once(cluster, port: int, seed: int) -> list:
     """Returns the answers to random pipelines and the final rows. One statement is canceled, and one terminated."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     found = []
 
     def read(count: int) -> None:
@@ -451,12 +452,12 @@ def play_once(cluster, port: int, seed: int) -> list:
         client.ask(*(parse(text, name) for name, text in NAMED.items()), SYNC)
         holder.run(f"BEGIN; {BLOCKED}")
         for event in (None, "cancel", None, None, "terminate"):
-            names = chance.choice((list(NAMED), list(NAMED), ["get", "divide", "time"]))
-            requests = [random_request(chance, names) for _ in range(60)]
+            names = rng.choice((list(NAMED), list(NAMED), ["get", "divide", "time"]))
+            requests = [random_request(rng, names) for _ in range(60)]
             if event:
-                requests[28:31] = query("COMMIT"), query(chance.choice(("BEGIN", "SELECT 1"))), query(BLOCKED)
+                requests[28:31] = query("COMMIT"), query(rng.choice(("BEGIN", "SELECT 1"))), query(BLOCKED)
             data = b"".join(requests)
-            cuts = sorted(chance.sample(range(len(data)), 3))
+            cuts = sorted(rng.sample(range(len(data)), 3))
             for start, end in zip([0, *cuts], [*cuts, None], strict=True):
                 client.send(data[start:end])
             read(30)
@@ -480,9 +481,9 @@ def test_random_pipelines_match_a_direct_connection(cluster):
     causal = {"weights": (0, 1), "causal_reads": "global"}
     seeds = iter(range(1000))
     for mode in MODES:
-        for settings in (ONE_SERVER, causal, causal | AS_INIT, causal | {"memory_cache_enabled": "on"}):
+        for settings in (ONE_SERVER, causal, causal | INIT_CONF, causal | {"memory_cache_enabled": "on"}):
             with Gate(cluster, pool_mode=mode, **settings) as gate:
                 for _, seed in zip(range(2), seeds, strict=False):
                     pairs = zip(play(cluster, cluster.primary.port, seed), play(cluster, gate.port, seed), strict=True)
-                    for at, (direct, proxied) in enumerate(pairs):
-                        assert direct == proxied, f"{mode} {settings}, seed {seed}, request {at}:\n{direct}\n{proxied}"
+                    for i, (direct, proxied) in enumerate(pairs):
+                        assert direct == proxied, f"{mode} {settings}, seed {seed}, request {i}:\n{direct}\n{proxied}"

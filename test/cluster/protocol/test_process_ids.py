@@ -114,7 +114,7 @@ def test_the_result_of_pg_backend_pid_names_the_session(cluster):
             assert_terminated(target)
 
 
-def test_backend_pid_source(cluster):
+def test_backend_pid_source_chooses_the_session_id_or_the_server_pid(cluster):
     for mode, source, is_session_id in (("session", "auto", False), ("session", "session", True),
                                         ("transaction", "auto", True), ("transaction", "server", False)):
         with Gate(cluster, pool_mode=mode, backend_pid_source=source) as gate, gate.wire() as client:
@@ -122,7 +122,7 @@ def test_backend_pid_source(cluster):
             assert client.query("SELECT count(*) > 0 FROM pg_locks WHERE pid = pg_backend_pid()").one == "t"
 
 
-def test_a_terminated_session_ends_wherever_it_is(cluster):
+def test_a_terminated_session_ends_in_any_state(cluster):
     stubborn = "DO 'BEGIN PERFORM pg_sleep(600); EXCEPTION WHEN query_canceled THEN PERFORM pg_sleep(600); END'"
     for gate in gates(cluster):
         with gate.wire() as caller:
@@ -163,7 +163,7 @@ def test_a_session_signals_itself(cluster):
                 assert_terminated(client.send(wire.query(f"SELECT pg_terminate_backend({pid})")))
 
 
-def test_a_connection_that_has_changed_hands_is_left_alone(cluster):
+def test_a_connection_that_another_session_now_uses_is_not_signaled(cluster):
     with Gate(cluster, weights=(1, 0, 0), pool_mode="transaction", num_init_children=2, worker_threads=1) as gate, \
             gate.wire() as target, gate.wire() as other, gate.wire() as caller:
         caller.query("BEGIN; SELECT FROM t FOR NO KEY UPDATE")
@@ -262,7 +262,7 @@ def test_system_views_find_the_process_of_a_session(cluster):
             assert_terminated(waiter)
 
 
-def test_a_cancel_passes_a_full_pool(cluster):
+def test_pg_cancel_backend_bypasses_a_full_pool(cluster):
     for gate in gates(cluster, num_init_children=1):
         with gate.wire() as target, gate.wire() as caller:
             for request in 2 * [wire.query(f"SELECT pg_cancel_backend({target.pid})"),

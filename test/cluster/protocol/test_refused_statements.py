@@ -38,8 +38,8 @@ def assert_aborted(cluster, client) -> None:
     assert cluster.primary.one("SELECT count(*) FROM kept") == 0
 
 
-def test_a_cancel_during_a_catalog_lookup(cluster):
-    """The last `unsynced` statements before it belong to the same request."""
+def test_a_cancel_during_a_catalog_lookup_aborts_the_transaction(cluster):
+    """The last `unsynced` statements before the canceled one belong to the same request."""
     earlier = ("BEGIN", "INSERT INTO kept VALUES (1)")
     for form, unsynced in ((query, 0), (wire.ask, 0), (wire.ask, 1), (wire.ask, 2)):
         with (Gate(cluster, pool_mode="transaction", catalog_wait_timeout="60s") as gate, gate.wire() as client,
@@ -56,7 +56,7 @@ def test_a_cancel_during_a_catalog_lookup(cluster):
             assert_aborted(cluster, client)
 
 
-def test_a_cancel_during_a_wait_for_replay(cluster):
+def test_a_cancel_during_a_wait_for_replay_aborts_the_transaction(cluster):
     """From the fourth transaction on, BEGIN is deferred. Some reads are the second part of their request."""
     for mode in MODES:
         settings = {"causal_reads": "session", "causal_reads_by_table": "on", "causal_reads_timeout": "60s"}

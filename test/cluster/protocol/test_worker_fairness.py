@@ -1,4 +1,4 @@
-"""A long statement does not keep its worker from other clients."""
+"""A long statement does not keep its worker thread from serving other clients."""
 
 import re
 import shutil

@@ -1,4 +1,4 @@
-"""What pgtorii's own queries cost the servers: statements, round trips, connections and rows of catalogs."""
+"""What pgtorii's internal queries cost the servers: statements, round trips, connections and catalog rows."""
 
 import re
 import time
@@ -44,22 +44,22 @@ def audit(clauses: str = "SECURITY DEFINER SET search_path = public") -> str:
 
 
 def make_tables(stage: Stage, count: int, schema: str = "public") -> list[str]:
-    """Returns a read of each."""
+    """Creates `count` tables, and returns a SELECT for each."""
     stage.define(f"CREATE SCHEMA IF NOT EXISTS {schema};"
                  + "".join(f"CREATE TABLE {schema}.k{n} (v int);" for n in range(count)))
     return [f"SELECT v FROM k{n}" for n in range(count)]
 
 
-def connected(stage: Stage, **start_up) -> wire.Wire:
+def connected(stage: Stage, **startup) -> wire.Wire:
     """A client whose pool has a connection to each server."""
-    client = stage.client(**start_up)
+    client = stage.client(**startup)
     run(client, "SELECT 1", ON_PRIMARY + "SELECT 1")
     return client
 
 
 # The steady state ----------------------------------------------------------------------------------------------------
 
-def adds_nothing(stage: Stage, definitions: str, *requests: str | tuple) -> None:
+def check_no_overhead(stage: Stage, definitions: str, *requests: str | tuple) -> None:
     stage.define(COUNTER + definitions)
     meter = Meter(stage)
     clients = [stage.client(user="app") for _ in range(2)]
@@ -68,7 +68,7 @@ def adds_nothing(stage: Stage, definitions: str, *requests: str | tuple) -> None
 
 
 def test_audit_triggers_add_no_statement(cluster):
-    play(cluster, adds_nothing, UNCACHED, {"SECURITY DEFINER with a path": (audit(), WRITE)}, variants={
+    play(cluster, check_no_overhead, UNCACHED, {"SECURITY DEFINER with a path": (audit(), WRITE)}, variants={
         "a path": (audit("SET search_path = public"), WRITE),
         "SECURITY DEFINER": (audit("SECURITY DEFINER"), (WRITE,)),
         "in a transaction": (audit(), "BEGIN", WRITE, "COMMIT"),
@@ -76,26 +76,26 @@ def test_audit_triggers_add_no_statement(cluster):
 
 
 def test_password_hashing_adds_no_statement(cluster):
-    play(cluster, adds_nothing, UNCACHED, {"pgcrypto": (
+    play(cluster, check_no_overhead, UNCACHED, {"pgcrypto": (
         "CREATE EXTENSION pgcrypto; CREATE TABLE logins (hash text)",
         "INSERT INTO logins VALUES (crypt('x', gen_salt('md5')))")}, causal_reads="global")
 
 
 def test_truncate_and_refresh_add_no_statement(cluster):
-    play(cluster, adds_nothing, UNCACHED, {
+    play(cluster, check_no_overhead, UNCACHED, {
         "TRUNCATE": (OTHERS, "TRUNCATE staging"),
         "REFRESH": (OTHERS + "ALTER MATERIALIZED VIEW summary OWNER TO app", "REFRESH MATERIALIZED VIEW summary")})
 
 
 def test_tables_dropped_on_commit_add_no_statement(cluster):
-    play(cluster, adds_nothing, UNCACHED, {
+    play(cluster, check_no_overhead, UNCACHED, {
         "in a transaction": ("", "BEGIN", *TEMPORARY, JOIN, "COMMIT"),
         "in a function": ("CREATE FUNCTION report() RETURNS bigint LANGUAGE plpgsql AS "
                           f"'BEGIN {'; '.join(TEMPORARY)}; RETURN ({JOIN}); END'", "SELECT report()")})
 
 
 def test_one_server_with_session_pooling_gets_no_catalog_query(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define(COUNTER + OTHERS + DYNAMIC + audit())
         meter = Meter(stage)
         client = connected(stage)
@@ -107,22 +107,22 @@ def test_one_server_with_session_pooling_gets_no_catalog_query(cluster):
         assert not cost.statements and not cost.connections, cost
 
     no_standby = {f"backend_{name}1": None for name in ("hostname", "port", "weight", "application_name")}
-    play(cluster, story, SESSIONS, backend_weight0=1, catalog_check_interval="100ms", **no_standby)
+    play(cluster, run_case, SESSIONS, backend_weight0=1, catalog_check_interval="100ms", **no_standby)
 
 
 def test_dynamic_sql_adds_one_round_trip(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define(COUNTER + DYNAMIC)
         meter = Meter(stage)
         client = stage.client(user="app")
         cost = meter.steady_cost(lambda: meter.run(client, DYNAMIC_CALL, READ), times=5)
         assert cost.round_trips <= 2 * 5 and not cost.connections, cost
 
-    play(cluster, story, UNCACHED)
+    play(cluster, run_case, UNCACHED)
 
 
 def test_repeated_dynamic_sql_does_not_read_pg_settings_but_finds_changed_settings(cluster):
-    def story(stage, settings, change, name, wanted):
+    def run_case(stage, settings, change, name, wanted):
         stage.define(COUNTER + DYNAMIC + "CREATE EXTENSION pg_trgm")
         meter = Meter(stage)
         client, other = stage.client(user="app"), stage.client(user="app")
@@ -136,14 +136,14 @@ def test_repeated_dynamic_sql_does_not_read_pg_settings_but_finds_changed_settin
         expect(client, show, "t")
         expect(client, show.removeprefix(ON_PRIMARY), "t")
 
-    play(cluster, story, TRANSACTIONS, {
+    play(cluster, run_case, TRANSACTIONS, {
         "a new setting": ((), "SET work_mem = 777", "work_mem", "777kB"),
         "a recorded setting": (("SET work_mem = 666", "SET app.n = 1"), "SET work_mem = 777", "work_mem", "777kB"),
         "a library that it loads": ((), "SELECT set_limit(0.75)", "pg_trgm.similarity_threshold", "0.75")})
 
 
 def test_a_setting_that_code_gives_the_value_of_the_primary_applies_to_later_reads(cluster):
-    def story(stage, change):
+    def run_case(stage, change):
         stage.define(COUNTER + DYNAMIC + "CREATE FUNCTION prepare() RETURNS void LANGUAGE plpgsql AS"
                      " $$BEGIN SET work_mem = '4MB'; END$$")
         client = stage.client()
@@ -152,7 +152,7 @@ def test_a_setting_that_code_gives_the_value_of_the_primary_applies_to_later_rea
 
     cluster.standbys[0].set("work_mem", "5MB")
     try:
-        play(cluster, story, TRANSACTIONS, {
+        play(cluster, run_case, TRANSACTIONS, {
             "DO": ("DO $$BEGIN SET work_mem = '4MB'; END$$",),
             "a function": ("SELECT prepare(), dynamic('SELECT 1')",)}, worker_threads=1)
     finally:
@@ -160,25 +160,26 @@ def test_a_setting_that_code_gives_the_value_of_the_primary_applies_to_later_rea
 
 
 def test_clients_that_disconnect_at_once_cost_no_connections(cluster):
-    def story(stage, definitions, request):
-        def visit():
+    def run_case(stage, definitions, request):
+        def run_client():
             client = stage.client(user="app")
             meter.run(client, request)
             client.close()
 
         stage.define(COUNTER + definitions)
         meter = Meter(stage)
-        cost = meter.steady_cost(visit, times=12)
+        cost = meter.steady_cost(run_client, times=12)
         assert not cost.connections and not cost.cancels, cost
 
-    play(cluster, story, TRANSACTIONS, {"an audit trigger": (audit(), WRITE), "dynamic SQL": (DYNAMIC, DYNAMIC_CALL)},
+    play(cluster, run_case, TRANSACTIONS,
+         {"an audit trigger": (audit(), WRITE), "dynamic SQL": (DYNAMIC, DYNAMIC_CALL)},
          num_init_children=1)
 
 
-# Lookups. The standby serves the reads, so the primary's round trips are pgtorii's own --------------------------------
+# Lookups. The standby serves the reads, so all round trips to the primary are internal queries ------------------------
 
 def test_workers_and_users_share_lookups(cluster):
-    def story(stage, users, lookups):
+    def run_case(stage, users, lookups):
         reads = make_tables(stage, 10)
         meter = Meter(stage)
         first, *others = (connected(stage, user=user) for user in users)
@@ -188,13 +189,13 @@ def test_workers_and_users_share_lookups(cluster):
                 meter.run(client, *reads)
         assert cost.round_trips <= lookups * LOOKUP, cost
 
-    play(cluster, story, SESSIONS, {"workers": (["app"] * 8, 0), "users": (["postgres", "app", "member"], 2)},
+    play(cluster, run_case, SESSIONS, {"workers": (["app"] * 8, 0), "users": (["postgres", "app", "member"], 2)},
          worker_threads=4)
 
 
 def test_a_new_tenant_costs_one_lookup_and_then_nothing(cluster):
-    def story(stage):
-        def visit(tenants):
+    def run_case(stage):
+        def run_client(tenants):
             for tenant in tenants:
                 meter.run(client, "BEGIN", f"SET LOCAL search_path = {tenant}", *reads, "COMMIT")
 
@@ -203,29 +204,29 @@ def test_a_new_tenant_costs_one_lookup_and_then_nothing(cluster):
             reads = make_tables(stage, 15, schema)
         meter = Meter(stage)
         client = stage.client(user="app")
-        meter.steady_cost(lambda: visit([first]))
+        meter.steady_cost(lambda: run_client([first]))
         with meter.counting() as cold:
-            visit(others * 2)
-        warm = meter.steady_cost(lambda: visit(others), times=2)
+            run_client(others * 2)
+        warm = meter.steady_cost(lambda: run_client(others), times=2)
         assert cold.round_trips <= warm.round_trips + len(others) * LOOKUP, (cold, warm)
         assert not warm.statements, warm
 
-    play(cluster, story, TRANSACTIONS, load_balance_after_set_config="on", defer_begin="off")
+    play(cluster, run_case, TRANSACTIONS, load_balance_after_set_config="on", defer_begin="off")
 
 
 def test_a_small_relcache_size_does_not_repeat_lookups(cluster):
-    def story(stage):
+    def run_case(stage):
         reads = make_tables(stage, 20)
         meter = Meter(stage)
         client = stage.client()
         cost = meter.steady_cost(lambda: meter.run(client, *reads))
         assert not cost.statements, cost
 
-    play(cluster, story, TRANSACTIONS, relcache_size=5, num_init_children=2)
+    play(cluster, run_case, TRANSACTIONS, relcache_size=5, num_init_children=2)
 
 
 def test_more_tables_than_the_cache_holds_cost_lookups_but_no_checks(cluster):
-    def story(stage):
+    def run_case(stage):
         for first in range(0, tables, 500):
             stage.define("".join(f"CREATE TABLE k{n} ();" for n in range(first, first + 500)))
         reads = ["SELECT inet_server_port(), count(*) FROM " + ",".join(f"k{first + n}" for n in range(5))
@@ -240,10 +241,10 @@ def test_more_tables_than_the_cache_holds_cost_lookups_but_no_checks(cluster):
         assert not any("pgtorii: effect_check" in each for each in cost.statements), cost
 
     tables = 1500
-    play(cluster, story, TRANSACTIONS, relcache_size=8, catalog_wait_timeout="10s")
+    play(cluster, run_case, TRANSACTIONS, relcache_size=8, catalog_wait_timeout="10s")
 
 
-def costs_readers(stage: Stage, changes: dict, tables: int, lookups: int) -> None:
+def check_reader_cost(stage: Stage, changes: dict, tables: int, lookups: int) -> None:
     """Counts from before each change until all tables have been read again."""
     reads = make_tables(stage, tables)
     stage.define(OTHERS)
@@ -262,43 +263,44 @@ def costs_readers(stage: Stage, changes: dict, tables: int, lookups: int) -> Non
 
 
 def test_statements_that_change_no_definition_repeat_no_lookup(cluster):
-    play(cluster, costs_readers, UNCACHED, {"five tables": (NO_DDL, 5, 0)})
+    play(cluster, check_reader_cost, UNCACHED, {"five tables": (NO_DDL, 5, 0)})
 
 
 def test_tables_in_use_are_read_again_in_batches_after_ddl(cluster):
-    play(cluster, costs_readers, TRANSACTIONS, {"fifty tables": (DDL, 50, 5)})
+    play(cluster, check_reader_cost, TRANSACTIONS, {"fifty tables": (DDL, 50, 5)})
 
 
 def test_cached_results_survive_changes_of_other_objects(cluster):
-    def story(stage, database):
+    def run_case(stage, database):
         stage.define(COUNTER + OTHERS)
         run(stage.direct(database="other"), stages.EMPTYING + OTHERS)
         reader, changer = stage.client(), stage.client(database=database)
         run(changer, "TABLE staging", "TABLE summary")
-        ended_by = []
+        invalidated_by = []
         for name, (request, wanted) in (NO_DDL | DDL).items():
             stage.caches(reader, READ)
             expect(changer, request, wanted)
             run(changer, "SHOW POOL_PINS")  # until its state check ends, it holds the only connections
             if not stage.is_hit(reader, READ):
-                ended_by.append(name)
-        assert not ended_by, ended_by
+                invalidated_by.append(name)
+        assert not invalidated_by, invalidated_by
 
-    play(cluster, story, CACHED, {"the same database": ("postgres",), "another one": ("other",)}, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, CACHED, {"the same database": ("postgres",), "another one": ("other",)},
+         **NO_CATALOG_CHECKS)
 
 
 def test_lookups_start_no_parallel_workers(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define(COUNTER + "ANALYZE")
         mark = cluster.primary.log.mark()
         run(stage.client(options="-c session_preload_libraries=auto_explain -c auto_explain.log_min_duration=0"), WRITE)
         assert "Append" in (plans := cluster.primary.log.since(mark)) and "Gather" not in plans
 
-    play(cluster, story, TRANSACTIONS)
+    play(cluster, run_case, TRANSACTIONS)
 
 
 def test_a_slow_lookup_finishes_in_the_background(cluster):
-    def story(stage):
+    def run_case(stage):
         def wait_for_balancing(read):
             harness.wait_until(lambda: outcome(client, read) == str(cluster.standbys[0].port), f"{read} is balanced")
 
@@ -320,11 +322,11 @@ def test_a_slow_lookup_finishes_in_the_background(cluster):
         assert "due to statement timeout" not in cluster.primary.log.since(mark)
         stage.gate.log.wait_for(r"catalog lookup on node 0 took \d+ ms")
 
-    play(cluster, story, SESSIONS, catalog_wait_timeout="200ms")
+    play(cluster, run_case, SESSIONS, catalog_wait_timeout="200ms")
 
 
 def test_lookups_that_keep_failing_back_off_and_end_in_a_warning(cluster):
-    def story(stage):
+    def run_case(stage):
         def has_warned() -> bool:
             expect(client, read, str(cluster.primary.port))
             return bool(re.search("WARNING: +catalog lookup failed on node 0", stage.gate.log.since()))
@@ -337,13 +339,13 @@ def test_lookups_that_keep_failing_back_off_and_end_in_a_warning(cluster):
         finally:
             stage.define("GRANT SELECT ON pg_attribute TO PUBLIC")
 
-    play(cluster, story, TRANSACTIONS, worker_threads=1, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, TRANSACTIONS, worker_threads=1, **NO_CATALOG_CHECKS)
 
 
 # The periodic check --------------------------------------------------------------------------------------------------
 
 def test_the_periodic_check_does_not_read_unused_objects(cluster):
-    def story(stage):
+    def run_case(stage):
         def rows_read() -> int:
             return cluster.primary.one("SELECT sum(seq_tup_read + idx_tup_fetch) FROM pg_stat_sys_tables"
                                        " WHERE relid = 'pg_proc'::regclass")
@@ -370,11 +372,11 @@ def test_the_periodic_check_does_not_read_unused_objects(cluster):
     functions = 1000
     if cluster.major < 15:
         raise harness.NotApplicable("the statistics collector reports counters late")
-    play(cluster, story, TRANSACTIONS, catalog_check_interval="200ms")
+    play(cluster, run_case, TRANSACTIONS, catalog_check_interval="200ms")
 
 
 def test_the_periodic_check_opens_no_second_connection_for_one_slow_client(cluster):
-    def story(stage):
+    def run_case(stage):
         def read_slowly():
             time.sleep(0.25)
             meter.run(client, ON_PRIMARY + READ)
@@ -390,11 +392,11 @@ def test_the_periodic_check_opens_no_second_connection_for_one_slow_client(clust
                 read_slowly()
         assert cost.statements and cost.connections <= 1, cost
 
-    play(cluster, story, TRANSACTIONS, catalog_check_interval="200ms")
+    play(cluster, run_case, TRANSACTIONS, catalog_check_interval="200ms")
 
 
 def test_periodic_checks_of_many_databases_displace_no_connection(cluster):
-    def story(stage):
+    def run_case(stage):
         def read_all():
             stage.define(WRITE)  # without a commit, a check reads no object
             time.sleep(0.25)
@@ -411,11 +413,11 @@ def test_periodic_checks_of_many_databases_displace_no_connection(cluster):
         assert cost.round_trips > 3 * len(clients) and not cost.connections, cost
 
     databases = [f"tenant{n}" for n in range(10)]
-    play(cluster, story, TRANSACTIONS, num_init_children=4, max_pool=3, catalog_check_interval="200ms")
+    play(cluster, run_case, TRANSACTIONS, num_init_children=4, max_pool=3, catalog_check_interval="200ms")
 
 
 def test_metrics_count_internal_queries_by_purpose(cluster):
-    def story(stage):
+    def run_case(stage):
         def values(name: str) -> dict[str, float]:
             with urllib.request.urlopen(f"http://127.0.0.1:{stage.gate.rest_port}/metrics") as answer:
                 found = re.findall(rf'^{name}{{purpose="(\w+)"}} (\S+)$', answer.read().decode(), re.MULTILINE)
@@ -434,4 +436,4 @@ def test_metrics_count_internal_queries_by_purpose(cluster):
             harness.wait_until(lambda metric=name: counts_all(metric), f"{name} has grown for each purpose")
 
     purposes = {"catalog_lookup", "catalog_check", "state_check", "session_setup"}
-    play(cluster, story, TRANSACTIONS, rest_open_metrics="on", catalog_check_interval="100ms")
+    play(cluster, run_case, TRANSACTIONS, rest_open_metrics="on", catalog_check_interval="100ms")

@@ -1,4 +1,4 @@
-"""causal_reads = cluster: a read sees every earlier commit, whoever has made it."""
+"""causal_reads = cluster: a read sees every earlier commit, including those that bypass this instance."""
 
 import contextlib
 import itertools
@@ -20,7 +20,7 @@ from wire import FLUSH, SYNC, bind, describe_statement, execute, parse, query
 STANDBYS = 2
 TEST_LIMIT = 60
 # A read that waits in vain hangs its test.
-PATIENT = {"causal_reads": "cluster", "causal_reads_timeout": "3600s"}
+LONG_WAIT = {"causal_reads": "cluster", "causal_reads_timeout": "3600s"}
 SAMPLE = "pg_current_wal_insert_lsn() l"
 _numbers = itertools.count(1)
 
@@ -44,14 +44,14 @@ def ports_of(servers) -> set[int]:
 
 
 @contextlib.contextmanager
-def changed(servers, name: str, value: str, usual: str):
+def changed(servers, name: str, value: str, original: str):
     for each in servers:
         each.set(name, value)
     try:
         yield
     finally:
         for each in servers:
-            each.set(name, usual)
+            each.set(name, original)
 
 
 # Reads that begin before the commit. Each calls `commit`, and returns "1" if it then sees the row.
@@ -88,7 +88,7 @@ def later_before_one_sync(client, commit):
     return client.ask(bind(str(commit())), execute(), SYNC).one
 
 
-def after_a_description(client, commit):
+def after_describe(client, commit):
     client.send(parse("SELECT count(*) FROM seen WHERE n = $1"), describe_statement(), FLUSH).answer(until="T")
     return client.ask(bind(str(commit())), execute(), SYNC).one
 
@@ -101,23 +101,23 @@ def by_describing_a_new_table(client, commit):
     return str(int(name.encode() in described and client.ask(parse(f"TABLE {name}"), SYNC).error is None))
 
 
-WAYS = {each.__name__: lambda client, commit, read=each: read(client, commit()) for each in READS} | {
+READ_FORMS = {each.__name__: lambda client, commit, read=each: read(client, commit()) for each in READS} | {
     each.__name__: each for each in (later_in_a_transaction, after_a_deferred_begin, by_a_prepared_statement,
-                                     by_execute, later_before_one_sync, after_a_description, by_describing_a_new_table)}
+                                     by_execute, later_before_one_sync, after_describe, by_describing_a_new_table)}
 
 
-def stale_ways(cluster, gate: Gate, writer: harness.Session) -> set[str]:
-    """Returns the ways to read that miss a commit which the standbys lack."""
+def stale_forms(cluster, gate: Gate, writer: harness.Session) -> set[str]:
+    """Returns the names of the read forms that miss a commit which the standbys have not replayed."""
     def commit(sql: str = ""):
         stack.enter_context(paused(*cluster.standbys))
         return writer.run(sql) if sql else insert(writer)
 
     stale = set()
-    for name, way in WAYS.items():
+    for name, form in READ_FORMS.items():
         with gate.wire() as client, contextlib.ExitStack() as stack:
             insert(cluster)
             harness.wait_until(lambda c=client: int(c.query(PORT).one) != cluster.primary.port, "a standby serves")
-            if way(client, commit) != "1":
+            if form(client, commit) != "1":
                 stale.add(name)
     return stale
 
@@ -126,22 +126,22 @@ def test_global_misses_foreign_commits_and_cluster_does_not(cluster):
     with Gate(cluster, causal_reads="global", causal_reads_by_table="on", causal_reads_timeout=20) as gate, \
             Gate(cluster) as other, other.session() as writer:
         on_primary = {"read_in_a_snapshot", "read_through_a_cursor", "read_by_several_statements"}
-        assert stale_ways(cluster, gate, writer) >= set(WAYS) - on_primary
+        assert stale_forms(cluster, gate, writer) >= set(READ_FORMS) - on_primary
         gate.reload(causal_reads="cluster")
-        assert not stale_ways(cluster, gate, writer)
+        assert not stale_forms(cluster, gate, writer)
 
 
-def test_asynchronous_commits_with_a_redirect_and_the_cache(cluster):
+def test_asynchronous_commits_are_visible_with_a_redirect_and_the_cache(cluster):
     with Gate(cluster, causal_reads="cluster", causal_reads_timeout=20, pool_mode="transaction",
               memory_cache_enabled="on", database_redirect_preference_list="postgres:2") as gate, \
             cluster.primary.session() as writer:
         writer.run("SET synchronous_commit = off")
-        assert not stale_ways(cluster, gate, writer)
+        assert not stale_forms(cluster, gate, writer)
 
 
-def test_a_pipeline_shares_a_sample_but_not_with_later_requests(cluster):
+def test_a_pipeline_shares_an_lsn_sample_but_not_with_later_requests(cluster):
     standby = cluster.servers[1]
-    with Gate(cluster, weights=(0, 1, 0), **PATIENT) as gate, gate.wire() as client:
+    with Gate(cluster, weights=(0, 1, 0), **LONG_WAIT) as gate, gate.wire() as client:
         client.query(is_seen(0))
         mark = cluster.primary.log.mark()
         client.send(wire.ask(is_seen(0)) * 50)
@@ -164,7 +164,7 @@ def test_standbys_serve_two_instances_under_steady_writes(cluster):
         with writing.session() as writer, reading.session() as reader:
             assert {port_that_shows(reader, insert(writer)) for _ in range(60)} <= ports_of(cluster.standbys)
 
-    with Gate(cluster, **PATIENT) as one, Gate(cluster, pool_mode="transaction", **PATIENT) as other, \
+    with Gate(cluster, **LONG_WAIT) as one, Gate(cluster, pool_mode="transaction", **LONG_WAIT) as other, \
             changed(cluster.standbys, "recovery_min_apply_delay", "5ms", "0"), \
             cluster.primary.session() as direct, meanwhile(lambda: insert(direct)):
         harness.run_in_parallel(*[lambda: check(one, other), lambda: check(other, one)] * 2)
@@ -176,14 +176,14 @@ def test_a_read_waits_by_default_and_keeps_to_its_redirect(cluster):
             gate.session() as reader, cluster.primary.session() as writer:
         harness.wait_until(lambda: {port_that_shows(reader, insert(writer)) for _ in range(20)}
                            == {cluster.servers[2].port}, "the standby serves twenty reads in a row")
-        gate.reload(**PATIENT)
+        gate.reload(**LONG_WAIT)
         lines = [line for (line,) in reader.rows(f"EXPLAIN (ROUTE) {is_seen(0)}")]
         assert "(node 2)" in lines[0] and any("causal_reads = cluster" in each for each in lines)
 
 
 def test_wal_without_commits_holds_no_read_back(cluster):
     """Replay is paused, so that a flush cannot help."""
-    with Gate(cluster, **PATIENT) as gate, gate.session() as reader, cluster.primary.session() as unfinished:
+    with Gate(cluster, **LONG_WAIT) as gate, gate.session() as reader, cluster.primary.session() as unfinished:
         number = insert(cluster)
         unfinished.run("BEGIN")
         with paused(*cluster.standbys):
@@ -212,7 +212,7 @@ def test_lagging_standbys_do_not_delay_every_read(cluster):
 
 
 def test_a_waiting_read_can_be_canceled(cluster):
-    with Gate(cluster, **PATIENT) as gate, gate.session() as reader, paused(*cluster.standbys):
+    with Gate(cluster, **LONG_WAIT) as gate, gate.session() as reader, paused(*cluster.standbys):
         number = insert(cluster.primary)
         with meanwhile(reader.connection.cancel):
             reader.fails("57014", is_seen(number))
@@ -230,9 +230,9 @@ def test_reloads_apply_to_open_sessions(cluster):
                 assert reader.one(is_seen(insert(cluster.primary))) == 0, mode
 
 
-def test_samples_for_each_read(cluster):
+def test_concurrent_reads_share_lsn_samples(cluster):
     """Prints how many samples the primary runs for each read. Polls are too rare to contribute."""
-    with Operated(cluster, causal_reads_poll="10s", num_init_children=34, max_pool=1, **PATIENT) as gate:
+    with Operated(cluster, causal_reads_poll="10s", num_init_children=34, max_pool=1, **LONG_WAIT) as gate:
         gate.write_files({"read.sql": is_seen(0)})
         gate.one(is_seen(0))
         ratios = {}
@@ -274,7 +274,7 @@ def test_the_cache_answers_until_anything_commits(cluster):
                 until_cached(reader, count, writer.one(count))
                 insert(cluster)
                 assert reader.one(count) < writer.one(count)
-                gate.reload(**PATIENT)
+                gate.reload(**LONG_WAIT)
                 for table in ("fleeting", "seen"):
                     count = f"SELECT count(*) FROM {table}"
                     known = writer.one(count)
@@ -287,7 +287,7 @@ def test_the_cache_answers_until_anything_commits(cluster):
 
 def test_instances_share_results_in_memcached(cluster):
     with Memcached() as memcached:
-        settings = {"memory_cache_enabled": "on", **memcached.settings, **PATIENT}
+        settings = {"memory_cache_enabled": "on", **memcached.settings, **LONG_WAIT}
         with Gate(cluster, **settings) as one, Gate(cluster, **settings) as other, \
                 one.session() as first, other.session() as second:
             until_cached(second, is_seen(0), 0)
@@ -296,11 +296,11 @@ def test_instances_share_results_in_memcached(cluster):
             assert is_hit(second, sql, 1)
 
 
-def test_a_commit_that_becomes_visible_without_new_wal_ends_cached_results(cluster):
+def test_a_commit_that_becomes_visible_without_new_wal_invalidates_results(cluster):
     primary, number = cluster.primary, next(_numbers)
-    alone = {f"backend_{name}{node}": None for name in ("hostname", "port", "weight", "application_name")
-             for node in (1, 2)}
-    with Gate(cluster, weights=(1, 0, 0), memory_cache_enabled="on", **alone, **PATIENT) as gate, \
+    no_standbys = {f"backend_{name}{node}": None for name in ("hostname", "port", "weight", "application_name")
+                   for node in (1, 2)}
+    with Gate(cluster, weights=(1, 0, 0), memory_cache_enabled="on", **no_standbys, **LONG_WAIT) as gate, \
             gate.session() as reader, wire.Wire(primary.port).log_in(user="postgres") as writer:
         with changed([primary], "synchronous_standby_names", "absent", ""):
             primary.run("CHECKPOINT")  # the checkpointer announces the setting
@@ -322,10 +322,10 @@ def test_reads_need_a_primary():
         standby.pause_replay()
         number = insert(primary)
         primary.stop()
-        with Gate(cluster, waits=False, failover_hold_timeout=1, **PATIENT) as gate:
+        with Gate(cluster, waits=False, failover_hold_timeout=1, **LONG_WAIT) as gate:
             gate.log.wait_for("standby node is 1")
-            with wire.Wire(gate.port) as bound:  # it could never leave the standby
-                assert "causal_reads" in bound.prove("secret", user="unlisted", database="postgres").error["D"]
+            with wire.Wire(gate.port) as pinned:  # it could never leave the standby
+                assert "causal_reads" in pinned.prove("secret", user="unlisted", database="postgres").error["D"]
             with gate.session() as reader:
                 reader.fails("57P03", is_seen(number))
                 primary.start()
@@ -341,7 +341,7 @@ def test_reads_need_a_primary():
 
 
 def test_a_standby_that_keeps_the_sampler_awake_does_not_hide_writes_from_it(cluster):
-    """No probe changes the view, and no read waits: both would wake all tasks of the sampler."""
+    """No health check changes the cluster state, and no read waits: either would wake all tasks of the sampler."""
     primary, standby, _ = cluster.servers
     cluster.run("CREATE ROLE sampler LOGIN IN ROLE pg_monitor")
     with Gate(cluster, weights=(1, 0, 0), causal_reads="global", causal_reads_poll="1ms", causal_reads_timeout="3600s",
@@ -377,7 +377,7 @@ def test_the_sampler_follows_the_address_of_the_primary():
             gate.until(lambda: port_that_shows(reader, insert(new)) == standby.port, "it serves on the new timeline")
 
 
-def test_a_discovered_standby_does_not_inherit_the_position_of_its_node_id():
+def test_a_discovered_standby_does_not_inherit_the_lsn_of_its_node_id():
     with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster):
         prepare(cluster)
         primary, first, second = cluster.servers
@@ -402,7 +402,7 @@ def test_without_wal_functions_no_read_waits(cluster):
     cluster.run("CREATE ROLE monitor LOGIN IN ROLE pg_monitor")
     for name in ("pg_current_wal_insert_lsn", "pg_last_wal_replay_lsn"):
         cluster.run(f"REVOKE EXECUTE ON FUNCTION {name} FROM PUBLIC")
-        with Gate(cluster, sr_check_user="monitor", memory_cache_enabled="on", **PATIENT) as gate, \
+        with Gate(cluster, sr_check_user="monitor", memory_cache_enabled="on", **LONG_WAIT) as gate, \
                 gate.session() as reader, cluster.primary.session() as writer:
             for _ in range(20):
                 assert port_that_shows(reader, insert(writer)) == cluster.primary.port

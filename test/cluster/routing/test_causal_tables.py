@@ -43,17 +43,17 @@ CREATE FUNCTION top_of(t text) RETURNS int STABLE LANGUAGE plpgsql AS
 CREATE PROCEDURE put_and_commit(n int) LANGUAGE plpgsql AS 'BEGIN INSERT INTO audit VALUES (n); COMMIT; END';
 """
 
-# Statements for a new number. Each of these writes has known tables.
-NARROW = [[f"INSERT INTO {table} VALUES (#)"]
-          for table in ("plain", "plain_view", "parted", "part0", "child", "audited", "deferring", "ruled")] + [
-    ["UPDATE parent SET n = #"], ["UPDATE keys SET n = #"], ["SELECT put(#)"], ["SELECT setval('counter', #)"],
-    ["WITH w AS (INSERT INTO audited VALUES (#)) INSERT INTO parted VALUES (#)"],
-    ["EXPLAIN ANALYZE INSERT INTO plain VALUES (#)"],
-    ["PREPARE w# AS INSERT INTO audited VALUES (#)", "EXECUTE w#"],
-    ["BEGIN", "INSERT INTO plain VALUES (#)", "UPDATE keys SET n = #", "COMMIT"],
-    ["BEGIN", "INSERT INTO child VALUES (#)", "COMMIT AND CHAIN", "ROLLBACK"],
-    ["BEGIN", "SET LOCAL synchronous_commit = off", "INSERT INTO plain VALUES (#)", "COMMIT"]]
-OTHERS = [
+# "#" stands for a new number. pgtorii knows which tables each of these writes changes.
+KNOWN_WRITES = [[f"INSERT INTO {table} VALUES (#)"]
+                for table in ("plain", "plain_view", "parted", "part0", "child", "audited", "deferring", "ruled")] + [
+          ["UPDATE parent SET n = #"], ["UPDATE keys SET n = #"], ["SELECT put(#)"], ["SELECT setval('counter', #)"],
+          ["WITH w AS (INSERT INTO audited VALUES (#)) INSERT INTO parted VALUES (#)"],
+          ["EXPLAIN ANALYZE INSERT INTO plain VALUES (#)"],
+          ["PREPARE w# AS INSERT INTO audited VALUES (#)", "EXECUTE w#"],
+          ["BEGIN", "INSERT INTO plain VALUES (#)", "UPDATE keys SET n = #", "COMMIT"],
+          ["BEGIN", "INSERT INTO child VALUES (#)", "COMMIT AND CHAIN", "ROLLBACK"],
+          ["BEGIN", "SET LOCAL synchronous_commit = off", "INSERT INTO plain VALUES (#)", "COMMIT"]]
+OTHER_WRITES = [
     ["CALL put_and_commit(#)"], ["DO 'BEGIN UPDATE keys SET n = #; END'"], ["TRUNCATE parted"],
     ["INSERT INTO plain VALUES (#)", "REFRESH MATERIALIZED VIEW summary"], ["SELECT lo_put(4242, 0, '#')"],
     ["BEGIN", "INSERT INTO audited VALUES (#)", "PREPARE TRANSACTION 'p'", "COMMIT PREPARED 'p'"],
@@ -95,15 +95,16 @@ def read_after_flush(client, sql):
     return client.ask(step(sql), SYNC).rows[0]
 
 
-# Most begin with a read that any standby may serve.
-WAYS = (lambda client, sql: run(client, sql)[0],
-        lambda client, sql: client.ask(wire.ask(sql)).rows[0],
-        lambda client, sql: client.ask(step(QUIET), step(sql), step(QUIET), SYNC).rows[1],
-        lambda client, sql: run(client, f"{QUIET}; {sql}")[-1],
-        lambda client, sql: run(client, "BEGIN READ ONLY", QUIET, sql, "COMMIT")[-1],
-        lambda client, sql: run(client, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY", QUIET, sql, "COMMIT")[-1],
-        lambda client, sql: run(client, "BEGIN", QUIET, f"DECLARE c CURSOR FOR {sql}", "FETCH c", "COMMIT")[-1],
-        read_prepared, read_after_flush)
+# Most of these forms begin with a read that any standby may serve.
+READ_FORMS = (lambda client, sql: run(client, sql)[0],
+              lambda client, sql: client.ask(wire.ask(sql)).rows[0],
+              lambda client, sql: client.ask(step(QUIET), step(sql), step(QUIET), SYNC).rows[1],
+              lambda client, sql: run(client, f"{QUIET}; {sql}")[-1],
+              lambda client, sql: run(client, "BEGIN READ ONLY", QUIET, sql, "COMMIT")[-1],
+              lambda client, sql: run(client, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY",
+                                      QUIET, sql, "COMMIT")[-1],
+              lambda client, sql: run(client, "BEGIN", QUIET, f"DECLARE c CURSOR FOR {sql}", "FETCH c", "COMMIT")[-1],
+              read_prepared, read_after_flush)
 
 
 def is_on_standby(cluster, client, sql=QUIET) -> bool:
@@ -119,22 +120,22 @@ def catch_up(cluster, client) -> None:
 
 def check_all_writes(cluster, seed, **settings):
     """After each write, with replay paused, every read must give what the primary gives."""
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     with by_table(cluster, causal_reads_timeout=0, **settings) as gate, gate.wire() as reader, \
             gate.wire() as other, wire.Wire(cluster.primary.port).log_in(user="postgres") as primary:
         writer = other if settings["causal_reads"] == "global" else reader
-        for write in chance.sample(NARROW + OTHERS, len(NARROW + OTHERS)):
+        for write in rng.sample(KNOWN_WRITES + OTHER_WRITES, len(KNOWN_WRITES + OTHER_WRITES)):
             run(reader, *READS)
             catch_up(cluster, reader)
-            with paused(*chance.sample(cluster.standbys, chance.choice((1, 2, 2)))):
+            with paused(*rng.sample(cluster.standbys, rng.choice((1, 2, 2)))):
                 number = str(next(_numbers))
                 for sql in (each.replace("#", number) for each in write):
-                    assert writer.ask(chance.choice((query, wire.ask))(sql)).error is None, sql
-                assert write in OTHERS or is_on_standby(cluster, reader), (seed, write)
+                    assert writer.ask(rng.choice((query, wire.ask))(sql)).error is None, sql
+                assert write in OTHER_WRITES or is_on_standby(cluster, reader), (seed, write)
                 # The last one has unknown effects, and so counts as a write of all tables.
-                for sql in (*chance.sample(READS, len(READS)), "SELECT top_of('audit')"):
-                    for way in (0, chance.randrange(len(WAYS))):
-                        assert WAYS[way](reader, sql) == run(primary, sql)[0], (seed, write, sql, way)
+                for sql in (*rng.sample(READS, len(READS)), "SELECT top_of('audit')"):
+                    for form in (0, rng.randrange(len(READ_FORMS))):
+                        assert READ_FORMS[form](reader, sql) == run(primary, sql)[0], (seed, write, sql, form)
 
 
 def test_no_read_is_stale_in_global_mode(cluster):
@@ -149,15 +150,15 @@ def test_no_read_is_stale_with_the_query_cache(cluster):
     check_all_writes(cluster, 3, causal_reads="global", memory_cache_enabled="on")
 
 
-def test_a_snapshot_that_an_unwritten_table_fixes_has_all_writes(cluster):
+def test_a_snapshot_taken_by_a_read_of_an_unchanged_table_has_all_writes(cluster):
     for options in ("", r"-c default_transaction_isolation=repeatable\ read"):
         with by_table(cluster, causal_reads="global") as gate, gate.wire(options=options) as client:
             catch_up(cluster, client)
             with paused(*cluster.standbys):
                 number = run(client, f"INSERT INTO plain VALUES ({next(_numbers)}) RETURNING n")[0]
-                for way in WAYS:
+                for form in READ_FORMS:
                     assert is_on_standby(cluster, client)
-                    assert way(client, READS[0]) == number, (options, WAYS.index(way))
+                    assert form(client, READS[0]) == number, (options, READ_FORMS.index(form))
 
 
 def test_a_request_goes_to_the_standby_that_suits_all_its_reads(cluster):
@@ -183,7 +184,7 @@ def test_an_open_pipeline_sees_later_writes(cluster):
             assert reader.ask(step(READS[0]), SYNC).rows == number
 
 
-def test_a_trigger_counts_before_its_creation_is_reported(cluster):
+def test_a_triggers_writes_are_tracked_before_its_creation_is_reported(cluster):
     cluster.run("CREATE TABLE late (n int)")
     with by_table(cluster, causal_reads="global") as gate, gate.wire() as client, gate.wire() as migration, \
             cluster.primary.session() as locker:
@@ -201,7 +202,7 @@ def test_a_trigger_counts_before_its_creation_is_reported(cluster):
         assert migration.answer().error is None
 
 
-def test_a_commit_counts_although_its_connection_is_lost(cluster):
+def test_a_commit_is_tracked_although_its_connection_is_lost(cluster):
     with by_table(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
         catch_up(cluster, reader)
         with paused(*cluster.standbys):
@@ -213,7 +214,7 @@ def test_a_commit_counts_although_its_connection_is_lost(cluster):
             assert reader.query(READS[0]).one == str(number)
 
 
-def test_reads_can_depend_on_all_writes(cluster):
+def test_without_causal_reads_by_table_a_read_depends_on_all_writes(cluster):
     with Gate(cluster, causal_reads="global") as gate, gate.wire() as client:
         catch_up(cluster, client)
         with paused(*cluster.standbys):
@@ -222,7 +223,7 @@ def test_reads_can_depend_on_all_writes(cluster):
 
 
 def test_a_read_waits_only_if_the_configuration_asks_for_it(cluster):
-    """With so long a poll, only a waiter's own samples show in time that a standby has a write."""
+    """The poll interval is so long that only the LSN samples of a waiting read show the standby's progress."""
     def count_on_standbys(client):
         count = 0
         for _ in range(20):
@@ -241,7 +242,7 @@ def test_a_read_waits_only_if_the_configuration_asks_for_it(cluster):
         assert count_on_standbys(client) == 20
 
 
-def test_a_read_does_not_wait_for_standbys_that_are_far_behind(cluster):
+def test_a_read_does_not_wait_for_standbys_with_a_large_lag(cluster):
     with by_table(cluster, causal_reads="session", causal_reads_poll="20ms") as gate, gate.wire() as client:
         catch_up(cluster, client)
         with paused(*cluster.standbys):

@@ -1,4 +1,4 @@
-"""DDL makes only a part of the catalog cache stale. That part must include all that it has changed."""
+"""DDL invalidates only a part of the catalog cache. That part must include every object that the DDL changed."""
 
 import harness
 import stage as stages
@@ -79,14 +79,14 @@ STEPS = [
     "CREATE TABLE app.t (v int); ALTER TABLE app.t OWNER TO readers", "DROP OWNED BY readers CASCADE",
     "CREATE TABLE app.pg_class ()", "DROP SCHEMA app CASCADE",
 ]
-WIDEST = "DO 'BEGIN CREATE SCHEMA scratch; DROP SCHEMA scratch; END'"
+INVALIDATE_ALL = "DO 'BEGIN CREATE SCHEMA scratch; DROP SCHEMA scratch; END'"
 DYNAMIC = "CREATE FUNCTION dynamic(s text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END';"
-SERIES = [f"CREATE TABLE step{n} ()" for n in range(20)]
+MIGRATION = [f"CREATE TABLE step{n} ()" for n in range(20)]
 NEVER = {"ddl_pause": 3_600_000}
 
 
-def test_effects_after_ddl_are_those_of_a_catalog_that_is_read_anew(cluster):
-    def story(stage):
+def test_effects_after_ddl_match_those_after_a_full_invalidation(cluster):
+    def run_case(stage):
         stage.define(SCHEMA)
         client = stage.client(user="app", options="-c search_path=app,closed,public,pg_catalog")
         changer = stage.client()
@@ -101,25 +101,25 @@ def test_effects_after_ddl_are_those_of_a_catalog_that_is_read_anew(cluster):
             run(changer, step if int(stage.truth("SHOW server_version_num")) >= 140000
                 else step.removesuffix(" CONCURRENTLY"))
             after = effects()
-            run(changer, WIDEST)
+            run(changer, INVALIDATE_ALL)
             wanted = effects()
             assert after == wanted, (step, [(each, after[each], wanted[each]) for each in PROBES
                                             if after[each] != wanted[each]])
             assert after != before, f"no probe shows {step}"
             before = after
 
-    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
+    play(cluster, run_case, CACHED_TRANSACTIONS, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
 
 
 def test_a_changed_type_invalidates_results(cluster):
-    def story(stage, definitions, change, wanted):
+    def run_case(stage, definitions, change, wanted):
         stage.define(definitions)
         reader = stage.client()
         stage.caches(reader, READ)
         run(stage.client(), change)
         expect(reader, READ, wanted)
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "an enum": ("CREATE TYPE mood AS ENUM ('ok'); CREATE TABLE t AS SELECT '{ok}'::mood[] AS v",
                     "ALTER TYPE mood RENAME VALUE 'ok' TO 'fine'", "{fine}"),
         "a typed table": ("CREATE TYPE shape AS (v int, w int); CREATE TABLE t OF shape; INSERT INTO t VALUES (1, 2)",
@@ -128,12 +128,12 @@ def test_a_changed_type_invalidates_results(cluster):
                      "ALTER DOMAIN amount SET NOT NULL", "23502")}, **NO_CATALOG_CHECKS)
 
 
-def test_a_function_that_was_judged_by_its_old_source_leaves_nothing_to_others(cluster):
+def test_a_function_analyzed_by_its_old_source_leaks_no_state(cluster):
     def source(expression: str) -> str:
         return ("CREATE OR REPLACE FUNCTION f() RETURNS int STABLE LANGUAGE plpgsql AS"
                 f" $$ BEGIN PERFORM {expression}; RETURN 1; END $$;")
 
-    def story(stage, directly, *requests):
+    def run_case(stage, directly, *requests):
         stage.define(COUNTER + source("1") + """CREATE TABLE other ();
             CREATE FUNCTION g() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM f(); RETURN NEW; END';
             CREATE CONSTRAINT TRIGGER g AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION g()""")
@@ -146,7 +146,7 @@ def test_a_function_that_was_judged_by_its_old_source_leaves_nothing_to_others(c
                                " WHERE locktype = 'advisory'", "0,f")
 
     call, sets = ON_PRIMARY + "SELECT f() FROM t", source("set_config('work_mem', '777', false)")
-    play(cluster, story, CACHED_TRANSACTIONS, {
+    play(cluster, run_case, CACHED_TRANSACTIONS, {
         "other DDL hides a direct change": (sets, call, "DROP TABLE other CASCADE"),
         "a cursor": (READ, "BEGIN", f"DECLARE c CURSOR FOR {call}", sets, "FETCH c", "COMMIT"),
         "a deferred trigger": (READ, "BEGIN", "INSERT INTO t VALUES (1)", source("pg_advisory_lock(7)"),
@@ -155,7 +155,7 @@ def test_a_function_that_was_judged_by_its_old_source_leaves_nothing_to_others(c
 
 
 def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster):
-    def story(stage, *requests):
+    def run_case(stage, *requests):
         stage.define(COUNTER + "CREATE TABLE u AS SELECT 2 AS v; CREATE VIEW shown AS TABLE t;"
                      f"CREATE PROCEDURE replace_view() LANGUAGE plpgsql AS 'BEGIN {replace}; COMMIT; END'")
         reader, changer = stage.client(), stage.client()
@@ -168,7 +168,7 @@ def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster
 
     replace = "CREATE OR REPLACE VIEW shown AS TABLE u"
     call = wire.parse("CALL replace_view()") + wire.bind() + wire.execute()
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "an error": (f"BEGIN; {replace}; COMMIT; SELECT 1 / 0",),
         "AND CHAIN": ("BEGIN", replace, "COMMIT AND CHAIN", "CREATE TABLE undone ()", "ROLLBACK"),
         "a pipeline": (call + wire.ask("BEGIN"), "CREATE TABLE undone ()", "ROLLBACK"),
@@ -176,7 +176,7 @@ def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster
 
 
 def test_failed_ddl_and_ddl_on_other_objects_cost_a_reader_nothing(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define(COUNTER + "CREATE TABLE heir () INHERITS (t); CREATE TABLE staging ();"
                      "CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN amount int")
         meter = Meter(stage)
@@ -192,11 +192,11 @@ def test_failed_ddl_and_ddl_on_other_objects_cost_a_reader_nothing(cluster):
                 meter.run(reader, read)
             assert not cost.statements, (request, cost)
 
-    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
+    play(cluster, run_case, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
 
 
-def test_the_owners_and_privileges_of_a_restore_outdate_no_other_table(cluster):
-    def story(stage):
+def test_the_owners_and_privileges_of_a_restore_invalidate_no_other_table(cluster):
+    def run_case(stage):
         stage.define(SCHEMA + "DROP FOREIGN DATA WRAPPER wrapper CASCADE; ALTER TABLE parted ADD PRIMARY KEY (v);"
                               "ALTER TABLE child ADD FOREIGN KEY (v) REFERENCES parted")
         meter = Meter(stage)
@@ -211,11 +211,11 @@ def test_the_owners_and_privileges_of_a_restore_outdate_no_other_table(cluster):
                 meter.run(writer, write)
             assert sum("WITH RECURSIVE" in each for each in cost.statements) == count, (request, cost)
 
-    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
+    play(cluster, run_case, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
 
 
 def test_a_revoked_privilege_invalidates_results(cluster):
-    def story(stage, privilege):
+    def run_case(stage, privilege):
         stage.define(COUNTER + "CREATE FUNCTION same(int) RETURNS int IMMUTABLE LANGUAGE plpgsql"
                                " AS 'BEGIN RETURN $1; END'; GRANT ALL ON FUNCTION abs(int) TO PUBLIC")
         reader = stage.client(user="app")
@@ -224,17 +224,17 @@ def test_a_revoked_privilege_invalidates_results(cluster):
         run(stage.client(), f"REVOKE ALL ON {privilege} FROM PUBLIC, app")
         expect(reader, read, "42501")
 
-    play(cluster, story, CACHED_TRANSACTIONS, {each: (each,) for each in (
+    play(cluster, run_case, CACHED_TRANSACTIONS, {each: (each,) for each in (
         "FUNCTION same", "FUNCTION abs(int)", "ALL FUNCTIONS IN SCHEMA public", "ALL TABLES IN SCHEMA public")},
         **NO_CATALOG_CHECKS)
 
 
 def test_a_migration_keeps_its_connection_and_its_state_to_itself(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define(stages.TENANTS)
         migration, other = stage.client(), stage.client()
         pid = ON_PRIMARY + "SELECT pg_backend_pid() + 0"
-        run(migration, *SERIES, "DO 'BEGIN SET search_path = s1; SET work_mem = 777; END'")
+        run(migration, *MIGRATION, "DO 'BEGIN SET search_path = s1; SET work_mem = 777; END'")
         for _ in range(stages.READS):
             expect(migration, READ, "s1")
             expect(other, READ, "public")
@@ -245,11 +245,11 @@ def test_a_migration_keeps_its_connection_and_its_state_to_itself(cluster):
         run(migration, *[pid] * 300)
         assert not keeps_link(migration, other, pid)
 
-    play(cluster, story, TRANSACTIONS | CACHED_TRANSACTIONS, limits=NEVER, worker_threads=1, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, TRANSACTIONS | CACHED_TRANSACTIONS, limits=NEVER, worker_threads=1, **NO_CATALOG_CHECKS)
 
 
 def test_a_write_to_many_partitions_invalidates_only_their_results(cluster):
-    def story(stage, parent, child):
+    def run_case(stage, parent, child):
         stage.define(COUNTER + f"CREATE TABLE big (k int, v int) {parent};"
                      + "".join(f"CREATE TABLE part{n} {child.format(n)};" for n in range(1010))
                      + "INSERT INTO part1009 VALUES (1009, 0); CREATE TABLE small (k int) PARTITION BY LIST (k)")
@@ -261,13 +261,13 @@ def test_a_write_to_many_partitions_invalidates_only_their_results(cluster):
             run(writer, write)
             assert stage.is_hit(reader, read), read
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "partitions": ("PARTITION BY LIST (k)", "PARTITION OF big FOR VALUES IN ({})"),
         "inheritance": ("", "() INHERITS (big)")}, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
 
 
 def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define("CREATE TABLE big (k int) PARTITION BY LIST (k);" + ";".join(parts[:900]))
         meter = Meter(stage)
         client = stage.client()
@@ -277,11 +277,11 @@ def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
         assert "and 921 more" in outcome(client, "EXPLAIN (ROUTE) TABLE big")
 
     parts = [f"CREATE TABLE part{n} PARTITION OF big FOR VALUES IN ({n})" for n in range(930)]
-    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
+    play(cluster, run_case, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
 
 
 def test_frequent_ddl_elsewhere_does_not_read_many_partitions_each_time(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define(SCHEMA + DYNAMIC + "DROP FOREIGN DATA WRAPPER wrapper CASCADE;"
                      "CREATE TABLE big (k int, v int) PARTITION BY LIST (k);"
                      + "".join(f"CREATE TABLE big{n} PARTITION OF big FOR VALUES IN ({n});" for n in range(900))
@@ -303,21 +303,21 @@ def test_frequent_ddl_elsewhere_does_not_read_many_partitions_each_time(cluster)
         follow_writes(stage, reader, client, "SELECT v FROM all_of_big WHERE k = 1", [write])
         assert "Writes: public.big" in outcome(client, f"EXPLAIN (ROUTE) {write}")
 
-    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
+    play(cluster, run_case, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
 
 
 def test_cached_plans_do_not_keep_an_object_that_a_new_one_hides(cluster):
-    def story(stage, definitions, hiding, request):
+    def run_case(stage, definitions, hiding, request):
         stage.define("CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v; CREATE SCHEMA c;"
                      "CREATE TABLE c.t AS SELECT 100 AS v;" + definitions)
         first, changer = stage.client(options=path), stage.client()
-        again = wire.bind(statement="s") + wire.execute() + wire.SYNC
-        run(first, wire.parse(request, "s") + wire.SYNC, *[again] * 8)
+        execution = wire.bind(statement="s") + wire.execute() + wire.SYNC
+        run(first, wire.parse(request, "s") + wire.SYNC, *[execution] * 8)
         run(changer, hiding)
         cluster.wait_for_replay()
         before = stage.truth("TABLE b.t")
         for _ in range(stages.READS):
-            assert int(outcome(first, again)) >= 100
+            assert int(outcome(first, execution)) >= 100
         first.close()
         second = stage.client(options=path)
         for _ in range(stages.READS):
@@ -329,7 +329,7 @@ def test_cached_plans_do_not_keep_an_object_that_a_new_one_hides(cluster):
     writer = ("CREATE FUNCTION b.f() RETURNS int LANGUAGE plpgsql AS"
               " 'DECLARE n int; BEGIN UPDATE t SET v = v + 1 RETURNING v INTO n; RETURN n; END'")
     constant = "CREATE FUNCTION {}.f() RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT {}'"
-    play(cluster, story, TRANSACTIONS | CACHED, {
+    play(cluster, run_case, TRANSACTIONS | CACHED, {
         "a read": ("", "CREATE TABLE a.t AS TABLE c.t", READ),
         "a write": ("", moved, "UPDATE t SET v = v + 1 RETURNING v"),
         "a write in a function": (writer, moved, "SELECT f()"),
@@ -338,7 +338,7 @@ def test_cached_plans_do_not_keep_an_object_that_a_new_one_hides(cluster):
 
 
 def test_a_cached_plan_does_not_outlive_the_evicted_entry_of_its_name(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define("CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v")
         client, other = stage.client(options="-c search_path=a,b"), stage.client()
         run(client, "PREPARE s AS UPDATE t SET v = v RETURNING v", *["EXECUTE s"] * 3)
@@ -347,11 +347,11 @@ def test_a_cached_plan_does_not_outlive_the_evicted_entry_of_its_name(cluster):
         run(other, "CREATE TABLE a.t AS SELECT 100 AS v")
         expect(client, "EXECUTE s", "100")
 
-    play(cluster, story, CACHED, relcache_size=8, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
+    play(cluster, run_case, CACHED, relcache_size=8, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
 
 
 def test_a_lagging_standby_plans_again_once_it_has_the_table_that_hides_another(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define("CREATE SCHEMA a; CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v")
         client = stage.client(options="-c search_path=a,b")
         run(client, f"PREPARE s AS {READ}", *["EXECUTE s"] * 3)
@@ -363,12 +363,12 @@ def test_a_lagging_standby_plans_again_once_it_has_the_table_that_hides_another(
             cluster.standbys[0].run("SELECT pg_wal_replay_resume()")
         harness.wait_until(lambda: outcome(client, "EXECUTE s") == "100", "the standby reads the new table")
 
-    play(cluster, story, stages.SESSIONS | TRANSACTIONS | stages.CACHED_SESSIONS, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, stages.SESSIONS | TRANSACTIONS | stages.CACHED_SESSIONS, **NO_CATALOG_CHECKS)
 
 
 def test_a_burst_of_lookups_sees_the_ddl_between_them(cluster):
     """Such lookups share a transaction, in which the server does not update its caches."""
-    def story(stage):
+    def run_case(stage):
         stage.define(SCHEMA + "CREATE FUNCTION key_of(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT logged($1)';"
                      "CREATE TABLE keyed (v int) PARTITION BY LIST (key_of(v))")
         client = stage.client()
@@ -381,11 +381,11 @@ def test_a_burst_of_lookups_sees_the_ddl_between_them(cluster):
             run(client, f"SET search_path = new{n}, public", READ, f"CREATE SCHEMA new{n}", "CREATE TABLE t (v int)")
             assert f"new{n}.t" in outcome(client, f"EXPLAIN (ROUTE) {READ}")
 
-    play(cluster, story, CACHED_TRANSACTIONS, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
+    play(cluster, run_case, CACHED_TRANSACTIONS, catalog_wait_timeout="10s", **NO_CATALOG_CHECKS)
 
 
-def test_known_writes_to_the_catalogs_are_not_taken_for_ddl_of_unknown_code(cluster):
-    def story(stage, *known):
+def test_known_catalog_writes_are_not_mistaken_for_ddl_of_unknown_code(cluster):
+    def run_case(stage, *known):
         stage.define(COUNTER + DYNAMIC + "CREATE TABLE staging (v int); CREATE VIEW shown AS TABLE t")
         meter = Meter(stage)
         reader, changer = stage.client(user="app"), stage.client()
@@ -401,7 +401,7 @@ def test_known_writes_to_the_catalogs_are_not_taken_for_ddl_of_unknown_code(clus
 
     if cluster.major < 15:
         raise harness.NotApplicable("a report of the counters between two checks can hide DDL")
-    play(cluster, story, CACHED, {
+    play(cluster, run_case, CACHED, {
         "DDL": ("CREATE INDEX ON staging (v)",),
         "TRUNCATE": ("TRUNCATE staging",),
         "a temporary table": ("BEGIN", "CREATE TEMP TABLE staged (v int) ON COMMIT DROP", "COMMIT"),
@@ -410,7 +410,7 @@ def test_known_writes_to_the_catalogs_are_not_taken_for_ddl_of_unknown_code(clus
 
 
 def test_a_cancel_request_reaches_unknown_code_that_waits_behind_a_check(cluster):
-    def story(stage):
+    def run_case(stage):
         stage.define(COUNTER + DYNAMIC)
         client, locker = stage.client(), stage.direct(application_name="harness")
         call = "SELECT dynamic('SELECT pg_sleep({})')"
@@ -425,11 +425,11 @@ def test_a_cancel_request_reaches_unknown_code_that_waits_behind_a_check(cluster
         run(locker, "ROLLBACK")
         assert client.answer().error["C"] == "57014"
 
-    play(cluster, story, TRANSACTIONS, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, TRANSACTIONS, **NO_CATALOG_CHECKS)
 
 
 def test_state_is_found_although_its_code_replaces_the_prepared_check(cluster):
-    def story(stage, tampering):
+    def run_case(stage, tampering):
         stage.define(COUNTER + DYNAMIC)
         client, other = stage.client(), stage.client()
         mark = cluster.primary.log.mark()
@@ -440,13 +440,13 @@ def test_state_is_found_although_its_code_replaces_the_prepared_check(cluster):
         expect(client, "SHOW work_mem", "777kB")
 
     name = "pgtorii_catalog_state"
-    play(cluster, story, TRANSACTIONS, {
+    play(cluster, run_case, TRANSACTIONS, {
         "dropped": ("",), "replaced": (f"PREPARE {name} AS SELECT E'\\npostgres\\x01postgres\\n'",)},
         worker_threads=1, **NO_CATALOG_CHECKS)
 
 
 def test_ddl_is_noticed_although_its_code_replaces_the_prepared_check(cluster):
-    def story(stage, tampering):
+    def run_case(stage, tampering):
         stage.define(COUNTER + "CREATE TABLE u (v int); CREATE VIEW shown AS TABLE t; CREATE FUNCTION dynamic(s text)"
                      " RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END'")
         client = stage.client()
@@ -457,5 +457,5 @@ def test_ddl_is_noticed_although_its_code_replaces_the_prepared_check(cluster):
         expect(client, "TABLE u", "")
 
     name = "pgtorii_catalog_effects"
-    play(cluster, story, stages.SESSIONS, {
+    play(cluster, run_case, stages.SESSIONS, {
         "dropped": ("",), "replaced": (f"PREPARE {name} AS INSERT INTO u VALUES (1)",)}, **NO_CATALOG_CHECKS)

@@ -18,7 +18,7 @@ from stage import CACHED, CACHED_TRANSACTIONS, ON_PRIMARY, TRANSACTIONS, UNCACHE
 STANDBYS = 1
 prepare = stages.prepare
 BALANCED = {"load_balance_after_set_config": "on"}
-UNHURRIED = {"limits": {"deferred_begin": NEVER, "deferred_read": NEVER}}
+NO_TIMEOUTS = {"limits": {"deferred_begin": NEVER, "deferred_read": NEVER}}
 play = functools.partial(stages.play, **BALANCED)
 
 TABLE = "CREATE TABLE t (v text);"
@@ -34,7 +34,7 @@ def read_only(client: wire.Wire, count: int = 4, role: str = "seller") -> None:
 
 
 def send_with_begin(client: wire.Wire, request: bytes) -> wire.Wire:
-    """Sends both at once, so that no pause starts the transaction. Returns after the answer to BEGIN."""
+    """Sends BEGIN and `request` together, so that no pause starts the transaction. Waits for the reply to BEGIN."""
     assert client.ask(wire.query("BEGIN") + request).status == "T"
     return client
 
@@ -49,10 +49,10 @@ def require_unreported_role(cluster: harness.Cluster) -> None:
         raise harness.NotApplicable("PostgreSQL 13 reports is_superuser at each role change, which needs the primary")
 
 
-def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
+def test_reading_transactions_skip_the_primary_unless_defer_begin_is_off(cluster):
     require_unreported_role(cluster)
 
-    def story(stage: Stage, count: int) -> None:
+    def run_case(stage: Stage, count: int) -> None:
         stage.define(TABLE)
         client = stage.client(user="member")
         read_only(client, 10)
@@ -61,8 +61,8 @@ def test_the_primary_is_spared_unless_the_parameter_is_off(cluster):
         log = cluster.primary.log.since(mark)
         assert [log.count(each) for each in ("BEGIN", "app.uid", "COMMIT")] == [count] * 3
 
-    play(cluster, story, UNCACHED, {"on": (0,)}, **UNHURRIED)
-    play(cluster, story, UNCACHED, {"off": (5,)}, defer_begin="off")
+    play(cluster, run_case, UNCACHED, {"on": (0,)}, **NO_TIMEOUTS)
+    play(cluster, run_case, UNCACHED, {"off": (5,)}, defer_begin="off")
 
 
 def test_random_transactions_get_the_replies_of_a_direct_connection(cluster):
@@ -92,20 +92,20 @@ def test_random_transactions_get_the_replies_of_a_direct_connection(cluster):
                              answer.error and answer.error["C"]))
         return seen
 
-    def story(stage: Stage, user: str) -> None:
+    def run_case(stage: Stage, user: str) -> None:
         stage.define(TABLE)
         wanted, found = replies(stage, stage.direct(user=user)), replies(stage, stage.client(user=user))
-        for at, each in enumerate(found):
-            assert each == wanted[at], f"{each}, not {wanted[at]}, after {[step[0] for step in found[at - 6:at]]}"
+        for i, each in enumerate(found):
+            assert each == wanted[i], f"{each}, not {wanted[i]}, after {[step[0] for step in found[i - 6:i]]}"
 
-    play(cluster, story, UNCACHED, {"a user": ("member",), "a superuser, whose role is reported": ("postgres",)})
-    play(cluster, story, TRANSACTIONS, {"no balancing": ("member",)}, load_balance_mode="off")
+    play(cluster, run_case, UNCACHED, {"a user": ("member",), "a superuser, whose role is reported": ("postgres",)})
+    play(cluster, run_case, TRANSACTIONS, {"no balancing": ("member",)}, load_balance_mode="off")
 
 
-def test_a_setting_on_the_standby_does_not_keep_the_names_of_others(cluster):
+def test_a_deferred_transaction_sees_no_custom_setting_of_another_session(cluster):
     read = "SELECT current_setting('app.other', true), count(*) FROM t"
 
-    def story(stage: Stage, request: bytes) -> None:
+    def run_case(stage: Stage, request: bytes) -> None:
         stage.define(TABLE)
         client, other = stage.client(user="member"), stage.client(user="member")
         for _ in range(3):
@@ -116,14 +116,14 @@ def test_a_setting_on_the_standby_does_not_keep_the_names_of_others(cluster):
             run(client, "COMMIT")
 
     described = wire.parse(read) + wire.describe_statement() + wire.FLUSH + wire.bind() + wire.execute() + wire.SYNC
-    play(cluster, story, TRANSACTIONS,
+    play(cluster, run_case, TRANSACTIONS,
          {"simple": (wire.query(read),), "extended": (wire.ask(read),), "described": (described,)},
          num_init_children=1, max_pool=1, worker_threads=1)
 
 
 def test_no_write_runs_without_its_role(cluster):
     require_unreported_role(cluster)
-    with Stage(cluster, BALANCED | UNHURRIED) as stage:
+    with Stage(cluster, BALANCED | NO_TIMEOUTS) as stage:
         stage.define(TABLE + "CREATE ROLE former ROLE member")
         client = stage.client(user="member")
         read_only(client, role="former")
@@ -135,7 +135,7 @@ def test_no_write_runs_without_its_role(cluster):
         expect(client, "SELECT count(*) FROM t", "0")
 
 
-def test_lag_and_the_loss_of_either_connection():
+def test_a_deferred_transaction_survives_lag_and_lost_connections_until_it_writes():
     with harness.Cluster(standbys=1) as cluster:
         cluster.run(TABLE + "GRANT ALL ON t TO PUBLIC; CREATE ROLE seller; CREATE ROLE member LOGIN IN ROLE seller")
         primary, standby = cluster.servers
@@ -155,7 +155,7 @@ def test_lag_and_the_loss_of_either_connection():
 
             open_deferred(client)
             primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
-            expect(client, WRITE, "seller7")  # it had only read
+            expect(client, WRITE, "seller7")  # the transaction had only read so far
             primary.terminate("SELECT pid FROM pg_stat_activity WHERE usename = 'member'")
             refused = ask(client, WRITE)
             assert (refused.error["C"], refused.status) == ("40001", "E")
@@ -183,7 +183,7 @@ def test_a_long_read_starts_the_transaction_on_the_primary(cluster):
     def count_open() -> int:
         return cluster.primary.count_backends("state = 'idle in transaction' AND usename = 'member'")
 
-    def story(stage: Stage, rest: tuple[str, ...], written: str) -> None:
+    def run_case(stage: Stage, rest: tuple[str, ...], written: str) -> None:
         stage.define(TABLE)
         client = stage.client(user="member")
         open_deferred(client)
@@ -198,12 +198,13 @@ def test_a_long_read_starts_the_transaction_on_the_primary(cluster):
         assert count_open() == 0
         assert stage.truth("SELECT concat(max(v)) FROM t") == written
 
-    play(cluster, story, UNCACHED, {"commit": (("COMMIT",), ""), "write": ((WRITE, "COMMIT"), "seller7"),
-                                    "rollback": ((WRITE, "ROLLBACK"), ""), "error": (("SELECT 1 / 0", "COMMIT"), "")})
+    play(cluster, run_case, UNCACHED, {"commit": (("COMMIT",), ""), "write": ((WRITE, "COMMIT"), "seller7"),
+                                       "rollback": ((WRITE, "ROLLBACK"), ""),
+                                       "error": (("SELECT 1 / 0", "COMMIT"), "")})
 
 
 def test_only_a_pause_counts_towards_the_idle_timeout_of_the_servers(cluster):
-    def story(stage: Stage, warm_up: tuple, requests: list) -> None:
+    def run_case(stage: Stage, warm_up: tuple, requests: list) -> None:
         stage.define(TABLE + "CREATE FUNCTION nap(float) RETURNS void STABLE LANGUAGE sql AS 'SELECT pg_sleep($1)'")
         client = stage.client(user="member")
         run(client, *warm_up, "SET idle_in_transaction_session_timeout = 1500", "BEGIN")
@@ -212,7 +213,7 @@ def test_only_a_pause_counts_towards_the_idle_timeout_of_the_servers(cluster):
             time.sleep(0.02)
         assert client.answer(until="E").error["C"] == "25P03"
 
-    play(cluster, story, CACHED_TRANSACTIONS, {
+    play(cluster, run_case, CACHED_TRANSACTIONS, {
         "a long read": ((), ["SELECT nap(1.7)"]),
         "deferred": (WARM_UP, [("SELECT nap(2)",)]),
         "short reads and hits": ((), [READ] * 85 + ["SELECT v FROM t"] * 85),
@@ -220,7 +221,7 @@ def test_only_a_pause_counts_towards_the_idle_timeout_of_the_servers(cluster):
 
 
 def test_a_busy_client_outlasts_idle_session_timeout(cluster):
-    def story(stage: Stage, start: tuple[str, ...], repeated: tuple[str, ...]) -> None:
+    def run_case(stage: Stage, start: tuple[str, ...], repeated: tuple[str, ...]) -> None:
         stage.define(TABLE)
         client = stage.client(user="member", options="-c idle_session_timeout=2000")
         run(client, *start)
@@ -234,18 +235,18 @@ def test_a_busy_client_outlasts_idle_session_timeout(cluster):
 
     if cluster.major < 14:
         raise harness.NotApplicable("idle_session_timeout needs PostgreSQL 14")
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "deferred transactions": ((), ("BEGIN", READ, "COMMIT")),
         "cache hits with a lock": (("SELECT pg_advisory_lock(1)",), ("SELECT v FROM t",))})
 
 
 def test_no_statement_runs_if_its_begin_fails(cluster):
-    class Spoiler(Relay):
+    class CorruptingRelay(Relay):
         def altered(self, data: bytes) -> bytes:
             return data.replace(wire.parse("BEGIN"), wire.parse("BEGUN"))
 
-    with Spoiler(target=cluster.primary.port) as relay, \
-            Stage(cluster, {"backend_port0": relay.port} | UNHURRIED) as stage:
+    with CorruptingRelay(target=cluster.primary.port) as relay, \
+            Stage(cluster, {"backend_port0": relay.port} | NO_TIMEOUTS) as stage:
         stage.define(TABLE)
         for encode in (wire.query, wire.ask):
             client = stage.client()
@@ -256,7 +257,7 @@ def test_no_statement_runs_if_its_begin_fails(cluster):
         assert stage.truth("SELECT count(*) FROM t") == "0"
 
 
-def test_transactions_pass_a_switchover_and_begin_on_the_next_primary_after_a_failure():
+def test_transactions_survive_a_switchover_and_begin_on_the_next_primary_after_a_failure():
     with scenario() as (servers, gate):
         servers[0].run("DROP TABLE IF EXISTS t;" + TABLE)
         clients = [gate.wire() for _ in range(3)]

@@ -32,8 +32,8 @@ def trigger(event: str, body: str, clauses: str = "") -> str:
             + f"CREATE TRIGGER fired {event} EXECUTE FUNCTION fired();")
 
 
-def test_currval_behind_a_name_never_returns_another_sessions_value(cluster):
-    def story(stage, definitions, request):
+def test_an_implicit_currval_never_returns_another_sessions_value(cluster):
+    def run_case(stage, definitions, request):
         stage.define("CREATE TABLE orders (id serial); CREATE TABLE lines (o bigint);" + definitions)
         clients = [stage.client() for _ in range(2)]
         for _ in range(4):
@@ -44,7 +44,7 @@ def test_currval_behind_a_name_never_returns_another_sessions_value(cluster):
             stages.wait_for_catalog(clients[0])
 
     current, insert = "currval('orders_id_seq')", "INSERT INTO lines DEFAULT VALUES RETURNING o"
-    play(cluster, story, TRANSACTIONS, {
+    play(cluster, run_case, TRANSACTIONS, {
         "a default": (f"ALTER TABLE lines ALTER o SET DEFAULT {current}", insert),
         "a domain": (f"CREATE DOMAIN latest bigint DEFAULT {current}; ALTER TABLE lines ALTER o TYPE latest", insert),
         "a view": (f"CREATE VIEW latest AS SELECT {current}", "TABLE latest"),
@@ -54,13 +54,13 @@ def test_currval_behind_a_name_never_returns_another_sessions_value(cluster):
     }, num_init_children=1, **NO_CATALOG_CHECKS)
 
 
-def test_refresh_inside_a_function_ends_cached_results(cluster):
-    def story(stage, definitions, *more):
+def test_refresh_inside_a_function_invalidates_cached_results(cluster):
+    def run_case(stage, definitions, *more):
         stage.define(COUNTER + "CREATE MATERIALIZED VIEW m AS TABLE t; CREATE UNIQUE INDEX ON m (v);" + definitions)
         follow_writes(stage, stage.client(), stage.client(), "TABLE m", [WRITE, *more])
 
     refresh = function("renew() RETURNS void", "REFRESH MATERIALIZED VIEW m")
-    play(cluster, story, DIRECT | CACHED, variants={
+    play(cluster, run_case, DIRECT | CACHED, variants={
         "a trigger": (trigger("AFTER UPDATE ON t", "REFRESH MATERIALIZED VIEW m"),),
         "CONCURRENTLY": (trigger("AFTER UPDATE ON t", "REFRESH MATERIALIZED VIEW CONCURRENTLY m"),),
         "a function that a trigger calls": (refresh + trigger("AFTER UPDATE ON t", "PERFORM renew()"),),
@@ -68,8 +68,8 @@ def test_refresh_inside_a_function_ends_cached_results(cluster):
     }, **NO_CATALOG_CHECKS)
 
 
-def test_a_function_that_is_never_called_pins_nobody(cluster):
-    def story(stage, unused, logging):
+def test_a_function_that_is_never_called_pins_no_session(cluster):
+    def run_case(stage, unused, logging):
         stage.define(COUNTER + "CREATE TABLE audit (v int);" + function("unused(a text, b text) RETURNS void", unused)
                      + trigger("AFTER UPDATE ON t FOR EACH ROW", logging, "SECURITY DEFINER"))
         client = stage.client(user="app")
@@ -81,7 +81,7 @@ def test_a_function_that_is_never_called_pins_nobody(cluster):
             assert not keeps_link(client, stage.client(user="app"), ON_PRIMARY + "SELECT pg_backend_pid() + 0")
 
     update, insert = "EXECUTE format('UPDATE %I SET %I = 1', a, b)", "INSERT INTO audit VALUES (NEW.v)"
-    play(cluster, story, UNCACHED, {"a dynamic UPDATE": (update, insert)}, variants={
+    play(cluster, run_case, UNCACHED, {"a dynamic UPDATE": (update, insert)}, variants={
         "a computed setting": ("PERFORM set_config(a, b, false)", insert),
         "a dynamic trigger": (update, "EXECUTE format('INSERT INTO %I VALUES (1)', 'audit')"),
     }, worker_threads=1, **NO_CATALOG_CHECKS)
@@ -101,8 +101,8 @@ def test_a_write_is_noticed_however_the_call_is_spelled(cluster):
         for kind, (name, call) in SPELLINGS.items()}, **NO_CATALOG_CHECKS)
 
 
-def test_a_write_in_another_encoding_ends_cached_results(cluster):
-    def story(stage, table, reading, writing):
+def test_a_write_in_another_encoding_invalidates_cached_results(cluster):
+    def run_case(stage, table, reading, writing):
         stage.define(f"CREATE TABLE {table} AS SELECT 0 AS v")
         reader, writer = stage.client(client_encoding=reading), stage.client(client_encoding=writing)
         read = wire.query(f"SELECT v FROM {table}".encode(reading))
@@ -112,7 +112,7 @@ def test_a_write_in_another_encoding_ends_cached_results(cluster):
             run(writer, wire.query(f"UPDATE {table} SET v = v + 1".encode(writing)))
             expect(reader, read, value)
 
-    play(cluster, story, DIRECT | CACHED, variants={
+    play(cluster, run_case, DIRECT | CACHED, variants={
         "a LATIN1 writer": ("bücher", "UTF8", "LATIN1"),
         "a LATIN1 reader": ("bücher", "LATIN1", "UTF8"),
         "an EUC_JP reader": ("商品", "EUC_JP", "UTF8"),
@@ -120,17 +120,18 @@ def test_a_write_in_another_encoding_ends_cached_results(cluster):
     }, **NO_CATALOG_CHECKS)
 
 
-def test_a_write_on_a_replication_connection_ends_cached_results(cluster):
-    def story(stage, *writing):
+def test_a_write_on_a_replication_connection_invalidates_cached_results(cluster):
+    def run_case(stage, *writing):
         stage.define(COUNTER)
         follow_writes(stage, stage.client(), stage.client(replication="database"), READ, list(writing))
 
-    play(cluster, story, DIRECT | CACHED, variants={"alone": (WRITE,), "in a transaction": ("BEGIN", WRITE, "COMMIT")},
+    play(cluster, run_case, DIRECT | CACHED,
+         variants={"alone": (WRITE,), "in a transaction": ("BEGIN", WRITE, "COMMIT")},
          **NO_CATALOG_CHECKS)
 
 
 def test_explain_route_hides_what_the_catalog_hides_from_the_user(cluster):
-    def story(stage, catalog, request):
+    def run_case(stage, catalog, request):
         stage.define("CREATE TABLE payroll (v int); CREATE VIEW front AS TABLE payroll;" + COUNTER
                      + trigger("AFTER UPDATE ON t", "INSERT INTO payroll VALUES (1)")
                      + f"REVOKE SELECT ON {catalog} FROM PUBLIC")
@@ -143,7 +144,7 @@ def test_explain_route_hides_what_the_catalog_hides_from_the_user(cluster):
             answer = client.query(f"EXPLAIN (ROUTE) {request}")
             assert answer.rows and ("payroll" in str(answer.messages)) == may_know, (user, answer.rows[-6:])
 
-    play(cluster, story, SESSIONS, {
+    play(cluster, run_case, SESSIONS, {
         "a view without pg_class": ("pg_class", "TABLE front"),
         "a view without pg_rewrite": ("pg_rewrite", "TABLE front"),
         "a trigger without pg_proc": ("pg_proc", WRITE),
@@ -151,7 +152,7 @@ def test_explain_route_hides_what_the_catalog_hides_from_the_user(cluster):
 
 
 def test_a_tenant_created_directly_is_looked_up_although_its_names_are_known(cluster):
-    def story(stage):
+    def run_case(stage):
         run(stage.direct(), "SELECT pg_advisory_lock(1)")
         client = stage.client()
         for tenant in "abc":
@@ -160,11 +161,11 @@ def test_a_tenant_created_directly_is_looked_up_although_its_names_are_known(clu
             expect(client, f"SELECT {tenant}.locks()", "f")
             expect(client, f"TABLE {tenant}.scratch", "1")
 
-    play(cluster, story, UNCACHED, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, UNCACHED, **NO_CATALOG_CHECKS)
 
 
 def test_a_name_that_is_too_long_only_in_utf8_hides_no_write(cluster):
-    def story(stage, other):
+    def run_case(stage, other):
         name = "я" * 32
         run(stage.direct(), "DROP DATABASE IF EXISTS cyrillic WITH (FORCE)",
             "CREATE DATABASE cyrillic ENCODING 'WIN1251' LOCALE 'C' TEMPLATE template0")
@@ -176,14 +177,14 @@ def test_a_name_that_is_too_long_only_in_utf8_hides_no_write(cluster):
             run(client, write)
             expect(client, "TABLE w", str(value))
 
-    play(cluster, story, CACHED, {"alone": ("other",), "beside its prefix": ("я" * 31,)}, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, CACHED, {"alone": ("other",), "beside its prefix": ("я" * 31,)}, **NO_CATALOG_CHECKS)
 
 
 def test_ddl_around_a_write_leaves_no_stale_result(cluster):
     insert = "INSERT INTO a VALUES (1)"
     writing = function("f() RETURNS trigger", "UPDATE public.t SET v = v + 1; RETURN NEW")
 
-    def story(stage, definitions, read, *steps):
+    def run_case(stage, definitions, read, *steps):
         stage.define(COUNTER + "CREATE TABLE a (v int); CREATE TABLE k (v int PRIMARY KEY, w int);"
                      "INSERT INTO k VALUES (1, 1);" + definitions)
         reader, writer = stage.client(), stage.client()
@@ -204,7 +205,7 @@ def test_ddl_around_a_write_leaves_no_stale_result(cluster):
         run(holder, "COMMIT")
         assert not changer.answer().error
 
-    play(cluster, story, stages.CACHED_SESSIONS, {
+    play(cluster, run_case, stages.CACHED_SESSIONS, {
         "a foreign key with disabled triggers": (
             "ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES k; ALTER TABLE k DISABLE TRIGGER ALL", READ,
             "TRUNCATE k CASCADE"),
@@ -218,7 +219,7 @@ def test_ddl_around_a_write_leaves_no_stale_result(cluster):
 
 
 def test_a_setting_with_a_constant_name_pins_nothing(cluster):
-    def story(stage, request):
+    def run_case(stage, request):
         stage.define(COUNTER + function("unused(p text) RETURNS void",
                                         "EXECUTE format('SELECT set_config(%L, %L, false)', 'search_path', p)"))
         client, other = stage.client(), stage.client()
@@ -227,7 +228,7 @@ def test_a_setting_with_a_constant_name_pins_nothing(cluster):
         expect(other, "SHOW work_mem", stage.truth("SHOW work_mem"))
         assert not other.query("SHOW POOL_PINS").rows
 
-    play(cluster, story, TRANSACTIONS, {
+    play(cluster, run_case, TRANSACTIONS, {
         "in a long batch": ("SET work_mem = '9MB';" + "INSERT INTO t VALUES (1);" * 4000,),
         "in an unused function": ("SET work_mem = '9MB'; DO $$ BEGIN END $$",),
     })
@@ -245,8 +246,8 @@ def test_set_config_without_a_lookup_shows_no_custom_setting_of_an_earlier_sessi
         assert backends[0] == backends[1]
 
 
-def test_code_that_ddl_runs_without_naming_it_ends_cached_results(cluster):
-    def story(stage, definitions, *requests):
+def test_code_that_ddl_runs_implicitly_invalidates_cached_results(cluster):
+    def run_case(stage, definitions, *requests):
         stage.define(COUNTER + "CREATE TABLE other (k int PRIMARY KEY); INSERT INTO other VALUES (1);" + definitions)
         reader, changer = stage.client(), stage.client()
         for each in requests:
@@ -254,7 +255,7 @@ def test_code_that_ddl_runs_without_naming_it_ends_cached_results(cluster):
             run(changer, each)
             expect(reader, READ, stage.truth(READ))
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "the default of a domain": (
             function("counted() RETURNS int", f"{WRITE}; RETURN 1") + "CREATE DOMAIN d int DEFAULT counted()",
             "ALTER TABLE other ADD c d"),

@@ -13,7 +13,7 @@ from wire import FLUSH, SYNC, bind, close_portal, describe_statement, execute, p
 STANDBYS = 1
 MODES = ("session", "transaction")
 SERVER = "SELECT current_setting('test.server')"
-# Each is refused in another place of PostgreSQL's source.
+# A standby rejects each of these at a different place in PostgreSQL's source.
 REFUSED = ("SELECT nextval(''s'')", "TABLE u", "SELECT pg_current_wal_lsn()", "SELECT txid_current()",
            "SELECT lo_create(0)", "LOCK t IN SHARE MODE", "SELECT pg_walfile_name(''1/1'')")
 _numbers = itertools.count(1)
@@ -65,7 +65,7 @@ def route(client, sql: str) -> str:
 
 
 def conflict(cluster) -> None:
-    """Makes the standby cancel all that hold a lock on t."""
+    """Causes a recovery conflict for every session on the standby that holds a lock on t."""
     cluster.run("LOCK t; COMMENT ON TABLE t IS 'flushes the WAL'")
 
 
@@ -102,7 +102,7 @@ def test_current_schema_may_create_the_temporary_schema(cluster):
         assert client.query("SELECT current_schema()").one.startswith("pg_temp")
 
 
-def test_a_refused_read_moves_inside_a_transaction(cluster):
+def test_a_refused_read_is_retried_on_the_primary_inside_a_transaction(cluster):
     for client in clients(cluster):
         # From the fourth transaction on, BEGIN is deferred.
         for request in (wire.query, wire.ask) * 3:
@@ -186,7 +186,7 @@ def test_a_lost_portal_asks_for_a_retry_on_the_primary(cluster):
         assert client.query("FETCH p").error["C"] == "34000"
 
 
-def test_a_transaction_has_one_time(cluster):
+def test_now_is_the_same_throughout_a_transaction(cluster):
     reads = [parse(sql) + bind() + execute() for sql in (
         "SELECT now()", "SELECT pg_catalog.transaction_timestamp()", "SELECT CURRENT_TIMESTAMP(6)",
         "SELECT timestamptz 'NOW'", "SELECT $$now$$::timestamptz", "TABLE by_call", "TABLE by_keyword",
@@ -308,10 +308,10 @@ def test_init_and_check_warn_without_hot_standby_feedback(cluster):
         for value in ("off", "on"):
             standby.set("hot_standby_feedback", value)
             directory = harness.make_directory() / "new"
-            for said in (output("check", "-f", gate.conf, *gate.arguments),
-                         output("init", "--directory", directory, "--standby", f"127.0.0.1:{standby.port}",
-                                f"host=127.0.0.1 port={cluster.primary.port} user=postgres")):
-                assert said.count("hot_standby_feedback is off") == (value == "off"), said
+            for report in (output("check", "-f", gate.conf, *gate.arguments),
+                           output("init", "--directory", directory, "--standby", f"127.0.0.1:{standby.port}",
+                                  f"host=127.0.0.1 port={cluster.primary.port} user=postgres")):
+                assert report.count("hot_standby_feedback is off") == (value == "off"), report
             assert "\nload_balance_read_write_transactions = off" in (directory / "pgpool.conf").read_text()
 
 

@@ -24,19 +24,19 @@ def domain(base: str) -> str:
     return writer("f()") + f"CREATE DOMAIN counted {base} CHECK (f());"
 
 
-def test_a_namesake_for_other_types_leaves_reads_cached(cluster):
-    def story(stage, definitions):
+def test_an_overload_for_other_types_leaves_reads_cached(cluster):
+    def run_case(stage, definitions):
         stage.define(COUNTER + definitions)
         stage.caches(stage.client(), "SELECT other.counted FROM other WHERE other.counted = 1")
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "a domain": (domain("text"),),
         "a domain over the type of an extension": ("CREATE EXTENSION citext;" + domain("citext"),),
         "a function": (writer("counted(text)"),),
         "a comparison of an enum": (operator("=", "text"),)})
 
 
-def test_a_field_calls_a_function_or_a_domain(cluster):
+def test_a_function_or_domain_called_by_field_notation_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, variants={
         "of a value": (writer("counted(int)"), "SELECT (n).counted FROM one"),
         "of a function in FROM": (writer("counted(int)"), "SELECT g.counted FROM generate_series(1, 1) AS g"),
@@ -50,7 +50,7 @@ def test_a_field_calls_a_function_or_a_domain(cluster):
         "a domain of a row": (domain("one"), "SELECT one.counted FROM one")})
 
 
-def test_an_operator_of_an_enum_writes(cluster):
+def test_a_writing_operator_of_an_enum_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, variants={
         "for a column": (operator("=", "int"), "SELECT m = 1 FROM moods"),
         "for a result": (operator("=", "int") + "CREATE FUNCTION g() RETURNS mood[] IMMUTABLE LANGUAGE plpgsql"
@@ -66,18 +66,18 @@ def test_an_operator_of_an_enum_writes(cluster):
 
 
 def test_a_type_that_only_a_parse_message_declares_runs_its_code(cluster):
-    def story(stage, definitions, name, sql):
+    def run_case(stage, definitions, name, sql):
         stage.define(COUNTER + definitions)
         oid = int(stage.direct().query(f"SELECT '{name}'::regtype::oid").one)
         request = wire.parse(sql, types=(oid,)) + wire.bind("ok") + wire.execute() + wire.SYNC
         follow_writes(stage, stage.client(), stage.client(user="app"), READ, [request])
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "a domain": (domain("text"), "counted", "SELECT $1"),
         "an operator": (operator("=", "int"), "mood", "SELECT $1 = 1")})
 
 
-def test_a_cast_writes_for_a_source_type_that_nothing_names(cluster):
+def test_a_writing_cast_from_an_inferred_type_invalidates_results(cluster):
     def cast(source: str, target: str, definitions: str = "") -> str:
         return TABLES + f"""CREATE TYPE grade AS ENUM (); {definitions};
             CREATE FUNCTION f({source}) RETURNS {target} LANGUAGE plpgsql
@@ -98,13 +98,13 @@ def test_a_cast_writes_for_a_source_type_that_nothing_names(cluster):
 
 
 def test_an_operator_writes_for_a_type_that_an_earlier_statement_named(cluster):
-    def story(stage, *requests):
+    def run_case(stage, *requests):
         stage.define(COUNTER + operator("=", "int"))
         client = stage.client()
         run(client, *requests[:-1])
         follow_writes(stage, stage.client(), client, READ, [requests[-1]])
 
-    play(cluster, story, CACHED, {
+    play(cluster, run_case, CACHED, {
         "a temporary table": ("CREATE TEMP TABLE staged AS TABLE moods", "SELECT m = 1 FROM staged"),
         "one that hides another": ("CREATE TEMP TABLE one AS TABLE moods", "SELECT m = 1 FROM one"),
         "through an immutable cast": (
@@ -115,7 +115,7 @@ def test_an_operator_writes_for_a_type_that_an_earlier_statement_named(cluster):
 
 
 def test_domain_constraints_leave_reads_balanced_and_cached(cluster):
-    def story(stage, volatility, body):
+    def run_case(stage, volatility, body):
         stage.define(f"CREATE FUNCTION is_valid(n int) RETURNS bool {volatility} LANGUAGE plpgsql"
                      f" AS $$BEGIN {body}; RETURN n > 0; END$$;"
                      "CREATE DOMAIN valid int CHECK (is_valid(VALUE)); CREATE TABLE t AS SELECT 1::valid AS v")
@@ -126,14 +126,14 @@ def test_domain_constraints_leave_reads_balanced_and_cached(cluster):
         assert not cost.statements, cost
         expect(client, read, str(cluster.standbys[0].port))
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "the time": ("VOLATILE", "PERFORM clock_timestamp()"),
         "a system view": ("STABLE", "PERFORM FROM pg_timezone_abbrevs"),
         "code that cannot be analyzed": ("VOLATILE", "EXECUTE 'SELECT ' || n")})
 
 
 def test_casts_of_an_extension_do_not_affect_comparisons_of_other_types(cluster):
-    def story(stage, source, target, clause, body, read):
+    def run_case(stage, source, target, clause, body, read):
         stage.define(COUNTER + f"""CREATE EXTENSION hstore; CREATE TYPE handle AS (id int); ALTER TABLE t ADD h hstore;
             CREATE TABLE plain (v int);
             CREATE FUNCTION convert({source}) RETURNS {target} LANGUAGE plpgsql AS $$BEGIN {body}; END$$;
@@ -144,7 +144,7 @@ def test_casts_of_an_extension_do_not_affect_comparisons_of_other_types(cluster)
         cost = meter.steady_cost(lambda: meter.run(client, ON_PRIMARY + read))
         assert not cost.statements, cost
 
-    play(cluster, story, CACHED, variants={
+    play(cluster, run_case, CACHED, variants={
         "dynamic SQL, as in postgis_topology": ("handle", "hstore", "AS IMPLICIT", "EXECUTE $1::text",
                                                 f"{READ} WHERE h = h"),
         "a volatile cast to its type": ("xml", "hstore", "", "RETURN NULL", "SELECT v FROM plain WHERE v = 1"),

@@ -1,4 +1,4 @@
-"""Open sessions follow the standbys, the weights and the load, without going back in time."""
+"""Open sessions are rebalanced when the standbys, the weights or the load change, and their reads stay monotonic."""
 
 import contextlib
 import time
@@ -48,7 +48,7 @@ class Readers(contextlib.ExitStack):
         return [self.read(i) for i in range(len(self.clients))]
 
     def wait_for(self, nodes) -> None:
-        """Reads without pause."""
+        """Reads continuously until the sessions are on these nodes."""
         until = time.monotonic() + harness.WAIT_LIMIT
         while (found := self.nodes()) != nodes:
             assert time.monotonic() < until, (found, nodes)

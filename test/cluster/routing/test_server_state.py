@@ -1,4 +1,4 @@
-"""What a standby would tell of itself: whether it is the primary, where sequences stand; and cursors that SQL names."""
+"""Reads whose results differ on a standby (recovery status, sequences, statistics), and cursors used by name."""
 
 import psycopg2
 
@@ -17,7 +17,7 @@ def standby_setting(cluster) -> str:
 def prepare(cluster):
     in_recovery = "SELECT pg_is_in_recovery()"
     body = f"BEGIN ATOMIC {in_recovery}; END" if cluster.major >= 14 else f"AS '{in_recovery}'"
-    naming = "c := 'c';" if cluster.major >= 16 else ""  # before, a bound cursor had the name of its variable
+    naming = "c := 'c';" if cluster.major >= 16 else ""  # before 16, a bound cursor had the name of its variable
     cluster.run(f"""
         CREATE TABLE t (i int PRIMARY KEY); INSERT INTO t SELECT generate_series(1, 9);
         CREATE TABLE written (i int); CREATE TABLE other (i int);
@@ -44,14 +44,14 @@ def prepare(cluster):
 
 
 def each_client(cluster, **settings):
-    """A client in session and one in transaction pooling, whose reads go to a standby."""
+    """Yields a client in each pool mode, whose reads go to a standby."""
     for mode in ("session", "transaction"):
         with Gate(cluster, pool_mode=mode, **settings) as gate, gate.wire() as client:
             assert client.query(PORT).one != str(cluster.primary.port)
             yield client
 
 
-def roles(setting: str) -> dict[str, str]:
+def primary_checks(setting: str) -> dict[str, str]:
     return {
         # pgjdbc and pgx; libpq before PostgreSQL 14; Npgsql.
         "show transaction_read_only": "off", "SHOW transaction_read_only": "off",
@@ -69,16 +69,16 @@ def roles(setting: str) -> dict[str, str]:
 def test_clients_that_look_for_the_primary_find_it(cluster):
     setting = standby_setting(cluster)
     for client in each_client(cluster):
-        for sql, wanted in roles(setting).items():
+        for sql, wanted in primary_checks(setting).items():
             assert client.query(sql).one == wanted, sql
             assert client.ask(wire.ask(sql)).one == wanted, sql
         assert dict(row[:2] for row in client.query("SHOW ALL").rows)[setting] == "off"
         assert client.ask(parse("SELECT current_setting($1)"), bind(setting), execute(), SYNC).one == "off"
-        # Npgsql asks in one unit.
+        # Npgsql sends both queries before one Sync.
         answer = client.ask(parse("select pg_is_in_recovery()"), bind(), execute(),
                             parse("SHOW default_transaction_read_only"), bind(), execute(), SYNC)
         assert [row[0] for row in answer.rows] == ["f", "off"]
-        # None of it keeps the reads that follow from the standby.
+        # The reads after these queries still go to the standby.
         client.query("BEGIN")
         assert client.query("SHOW transaction_read_only").one == "off"
         assert client.query(f"SELECT current_setting('{setting}')").one == "off"
@@ -102,7 +102,7 @@ def test_function_lists_do_not_hide_the_primary(cluster):
         assert client.query("SELECT pg_is_in_recovery()").one == "f"
 
 
-def test_a_sequence_is_read_where_numbers_are_taken(cluster):
+def test_a_sequence_is_read_on_the_primary(cluster):
     for client in each_client(cluster):
         client.query("SELECT setval('s', 1, false)")
         client.query("SELECT nextval('s')")
@@ -119,7 +119,7 @@ def test_a_sequence_is_read_where_numbers_are_taken(cluster):
         assert client.query("EXECUTE p").one == "2"
 
 
-def test_a_sequence_is_told_from_a_table_when_no_table_is_checked(cluster):
+def test_a_sequence_is_read_on_the_primary_although_table_checks_are_off(cluster):
     checks = {"check_temp_table": "none", "check_unlogged_table": "off", "write_function_list": "f_writes"}
     for client in each_client(cluster, **checks):
         client.query("SELECT setval('s', 1, false)")
@@ -132,7 +132,7 @@ def test_a_sequence_is_told_from_a_table_when_no_table_is_checked(cluster):
         assert client.ask(wire.ask("SELECT last_value FROM s")).one == "3"
 
 
-def test_what_a_server_has_of_its_own_is_known_through_views_and_functions(cluster):
+def test_views_and_functions_that_read_server_state_run_on_the_primary(cluster):
     for client in each_client(cluster):
         for sql, wanted in (("SELECT is_primary()", "t"), ("SELECT is_standby()", "f"),
                             ("SELECT * FROM is_standby_view", "f"), ("SELECT setting FROM role_view", "off")):
@@ -147,8 +147,8 @@ def test_what_a_server_has_of_its_own_is_known_through_views_and_functions(clust
         assert client.query("SELECT last_number()").one == "1"
 
 
-def test_counters_are_those_of_the_primary(cluster):
-    """As those of the views over them."""
+def test_statistics_functions_run_on_the_primary(cluster):
+    """The statistics views that call them run there too."""
     with Gate(cluster) as gate, gate.wire() as client:
         for sql in ("SELECT pg_stat_get_db_numbackends(1) /* mark */",
                     "SELECT * FROM pg_stat_get_activity(1) /* mark */",
@@ -160,7 +160,7 @@ def test_counters_are_those_of_the_primary(cluster):
 
 # Cursors -------------------------------------------------------------------------------------------------------------
 
-ALL = [(str(i),) for i in range(1, 10)]
+ALL_ROWS = [(str(i),) for i in range(1, 10)]
 
 
 def test_a_cursor_of_a_function_is_found(cluster):
@@ -168,11 +168,11 @@ def test_a_cursor_of_a_function_is_found(cluster):
         for call in ("SELECT opens()", "SELECT opens_as('c')", "SELECT * FROM opens_two()", "SELECT opens_quietly()"):
             client.query("BEGIN")
             assert client.query(call).error is None, call
-            assert client.query("FETCH ALL FROM c").rows == ALL, call
+            assert client.query("FETCH ALL FROM c").rows == ALL_ROWS, call
             client.query("COMMIT")
             client.ask(wire.ask("BEGIN"))
             client.ask(wire.ask(call))
-            assert client.ask(wire.ask("FETCH ALL FROM c")).rows == ALL, call
+            assert client.ask(wire.ask("FETCH ALL FROM c")).rows == ALL_ROWS, call
             client.ask(wire.ask("COMMIT"))
         mark = cluster.primary.log.mark()
         assert client.query("SELECT only_says() /* mark */").one == "open c;"
@@ -182,15 +182,15 @@ def test_a_cursor_of_a_function_is_found(cluster):
 def test_function_lists_do_not_hide_a_cursor(cluster):
     for lists in ({"write_function_list": "f_writes"}, {"read_only_function_list": "opens,inet_server_port"}):
         for client in each_client(cluster, **lists):
-            for run in (client.query, lambda sql, own=client: own.ask(wire.ask(sql))):
+            for run in (client.query, lambda sql, session=client: session.ask(wire.ask(sql))):
                 run("BEGIN")
                 assert run("SELECT opens()").one == "c"
-                assert run("FETCH ALL FROM c").rows == ALL
+                assert run("FETCH ALL FROM c").rows == ALL_ROWS
                 run("COMMIT")
 
 
-def test_a_row_of_a_portal_is_updated_at_the_second_try(cluster):
-    """The first tells that it is worth trying again, in the way that frameworks do."""
+def test_where_current_of_a_standby_portal_succeeds_on_retry(cluster):
+    """The first attempt fails with SQLSTATE 40001, which frameworks retry."""
     for client in each_client(cluster):
         for wanted in ("40001", ""):
             client.query("BEGIN")
@@ -214,7 +214,7 @@ def test_an_unknown_portal_is_no_reason_to_retry(cluster):
             client.query("ROLLBACK")
 
 
-def test_sql_finds_a_portal_of_the_protocol(cluster):
+def test_fetch_move_and_close_find_a_protocol_level_portal(cluster):
     for client in each_client(cluster):
         client.ask(wire.ask("BEGIN"))
         answer = client.ask(parse(f"SELECT i, ({PORT}) FROM t ORDER BY i"), bind(portal="P 1"), execute("P 1", 2), SYNC)
@@ -224,7 +224,7 @@ def test_sql_finds_a_portal_of_the_protocol(cluster):
         assert client.ask(wire.ask("FETCH NEXT FROM \"P 1\"")).rows[0][0] == "5"
         assert client.query("MOVE 1 IN \"P 1\"").tags == ["MOVE 1"]
         assert client.ask(execute("P 1", 1), SYNC).rows[0][0] == "7"
-        # In one unit with the Bind, and beside a cursor of SQL on the primary.
+        # FETCH also works in the same request as the Bind, and beside an SQL cursor on the primary.
         answer = client.ask(parse("SELECT i FROM t ORDER BY i"), bind(portal="q"), execute("q", 1),
                             parse("FETCH 1 FROM q"), bind(), execute(), SYNC)
         assert [row[0] for row in answer.rows] == ["1", "2"], answer.error
@@ -236,7 +236,7 @@ def test_sql_finds_a_portal_of_the_protocol(cluster):
         client.query("ROLLBACK")
 
 
-def test_a_closed_name_can_be_taken_again(cluster):
+def test_the_name_of_a_closed_portal_can_be_reused(cluster):
     for client in each_client(cluster):
         for close in ("CLOSE p", "CLOSE ALL"):
             client.query("BEGIN")
@@ -250,19 +250,19 @@ def test_a_closed_name_can_be_taken_again(cluster):
 
 # dml_adaptive --------------------------------------------------------------------------------------------------------
 
-def test_a_function_writes_the_tables_that_are_tied_to_it(cluster):
+def test_dml_adaptive_uses_the_tables_listed_for_a_function(cluster):
     for lists in ({"write_function_list": "f_writes,f_unknown"}, {}):
         for client in each_client(cluster, disable_load_balance_on_write="dml_adaptive",
                                   dml_adaptive_object_relationship_list="f_writes():written", **lists):
-            def port(table: str, own=client) -> int:
-                return int(own.query(f"SELECT inet_server_port(), count(*) FROM {table}").rows[0][0])
+            def port(table: str, session=client) -> int:
+                return int(session.query(f"SELECT inet_server_port(), count(*) FROM {table}").rows[0][0])
 
-            for run in (client.query, lambda sql, own=client: own.ask(wire.ask(sql))):
+            for run in (client.query, lambda sql, session=client: session.ask(wire.ask(sql))):
                 run("BEGIN")
                 assert run("SELECT f_writes()").error is None
                 assert port("written") == cluster.primary.port
                 assert port("t") != cluster.primary.port
-                # Of this one nobody has told what it writes.
+                # This function is not in dml_adaptive_object_relationship_list.
                 run("SELECT f_unknown()")
                 assert port("t") == cluster.primary.port
                 run("ROLLBACK")

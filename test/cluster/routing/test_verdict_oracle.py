@@ -20,7 +20,7 @@ STANDBYS = 0
 COUNT = int(os.environ.get("PGTORII_SCHEMAS", 300))
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 TEST_LIMIT = 180 + COUNT // 4
-BATCH = 50  # schemas; then dead rows go, and the direct backends with their plans of dropped functions
+BATCH = 50  # schemas; after each batch, VACUUM runs and new backends replace those with plans of dropped functions
 USER = "app"  # no superuser, so that policies apply
 
 
@@ -54,7 +54,7 @@ def check_variety(observations: list[Observation]) -> None:
 
 def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
     results = []
-    with (gate.session(user=USER) as author, gate.session(user=USER) as asker,
+    with (gate.session(user=USER) as author, gate.session(user=USER) as client,
           cluster.primary.session(user=USER) as direct, cluster.primary.session() as superuser):
         observer = Observer(direct, superuser, CUSTOM_SETTING)
         for seed in seeds:
@@ -62,7 +62,7 @@ def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
             try:
                 author.run(script_of(chains))
                 # All verdicts first: pgtorii does not know at once what the direct statements change.
-                verdicts = [verdict_of(asker, chain.use) for chain in chains]
+                verdicts = [verdict_of(client, chain.use) for chain in chains]
             except psycopg2.Error:
                 print(f"seed {seed}:", script_of(chains), *(chain.use for chain in chains), sep="\n")
                 raise
@@ -78,7 +78,7 @@ def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
 def test_verdicts_cover_observed_effects(cluster):
     seeds = range(FIRST_SEED, FIRST_SEED + COUNT)
     with judging_gate(cluster) as gate:
-        results = [each for at in range(0, COUNT, BATCH) for each in run_batch(cluster, gate, seeds[at:at + BATCH])]
+        results = [each for i in range(0, COUNT, BATCH) for each in run_batch(cluster, gate, seeds[i:i + BATCH])]
     print("all statements:", unknown_shares([verdict for verdict, _ in results]))
     print("those that left no session state:",
           unknown_shares([verdict for verdict, seen in results if not seen.state and not seen.error]))
