@@ -111,7 +111,7 @@ def traced(statement: Statement, style: random.Random, rng: random.Random) -> St
     return replace(statement, text=form.format(statement.text, f"{rng.getrandbits(32):x}"))
 
 
-def converse(client: wire.Wire, request: bytes) -> wire.Answer:
+def round_trip(client: wire.Wire, request: bytes) -> wire.Answer:
     """Sends a request and returns the replies up to its last ReadyForQuery.
 
     A Flush may follow the Describe of the first statement. The client then waits for the description.

@@ -94,10 +94,10 @@ class Host:
         return any(each.get("local") == address for device in self.ip("address", "show", "dev", "eth0")
                    for each in device["addr_info"])
 
-    def hardware(self) -> str:
+    def mac(self) -> str:
         return self.ip("link", "show", "dev", "eth0")[0]["address"]
 
-    def believes_in(self, address: str) -> str:
+    def cached_mac(self, address: str) -> str:
         """Returns the MAC address that this host's neighbor cache has for an IP address."""
         return next(each.get("lladdr") for each in self.ip("neighbour", "show", "dev", "eth0")
                     if each["dst"] == address)

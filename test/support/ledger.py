@@ -134,7 +134,7 @@ class Load:
                 found[code] = found.get(code, 0) + count
         return found
 
-    def balance(self, primary: harness.Server) -> None:
+    def verify(self, primary: harness.Server) -> None:
         """Asserts that the rows agree with the outcomes that the clients received."""
         with primary.session() as direct:
             rows = dict(direct.rows("SELECT id, value FROM accounts"))

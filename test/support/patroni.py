@@ -18,7 +18,7 @@ class Member:
     """A Patroni and its PostgreSQL."""
     address = "127.0.0.1"
 
-    def __init__(self, team: "Team", name: str):
+    def __init__(self, team: "PatroniCluster", name: str):
         self.name = name
         self.port, self.api_port = harness.hold_port(), harness.hold_port()
         self.directory = team.directory / name
@@ -66,7 +66,7 @@ class Member:
             harness.signal_each([pid, *harness.descendants_of(pid)], signal.SIGKILL)
 
 
-class Team:
+class PatroniCluster:
     """A leader and a replica. `servers` are as those of a Cluster. With `authority` the REST API uses TLS.
 
     `dynamic` is added to Patroni's dynamic configuration.

@@ -57,9 +57,9 @@ class Relay:
                 self._sockets.append(far)
                 for one, other, observer in ((near, far, self.make_observer()), (far, near, None)):
                     one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                    threading.Thread(target=self._hand_on, args=(one, other, observer), daemon=True).start()
+                    threading.Thread(target=self._forward, args=(one, other, observer), daemon=True).start()
 
-    def _hand_on(self, one: socket.socket, other: socket.socket, observer: Callable[[bytes], None] | None) -> None:
+    def _forward(self, one: socket.socket, other: socket.socket, observer: Callable[[bytes], None] | None) -> None:
         with contextlib.suppress(OSError):
             while data := one.recv(CHUNK):
                 if self._is_cut.is_set():

@@ -45,7 +45,7 @@ def row_count(server: harness.Server) -> int:
     return server.one("SELECT count(*) FROM t")
 
 
-class Operated(Gate):
+class AdminGate(Gate):
     """A pgtorii with administration helpers. They read the status by REST, which works without a server."""
 
     def __init__(self, cluster: harness.Cluster, **settings):
@@ -122,7 +122,7 @@ def prepared(cluster: harness.Cluster, synchronous: str = "") -> harness.Cluster
 @contextlib.contextmanager
 def scenario(standbys: int = 2, synchronous: str = "", **settings):
     """Yields the servers and pgtorii."""
-    with prepared(harness.Cluster(standbys), synchronous) as cluster, Operated(cluster, **settings) as gate:
+    with prepared(harness.Cluster(standbys), synchronous) as cluster, AdminGate(cluster, **settings) as gate:
         yield cluster.servers, gate
 
 

@@ -31,11 +31,11 @@ NO_CATALOG_CHECKS = {"catalog_check_interval": "1h"}
 
 PLAYS_ALL = bool(os.environ.get("PGTORII_ALL_MODES"))
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "
-TOO_HIGH = "+".join(["1"] * 600)  # PostgreSQL accepts this expression, but pgtorii does not parse it
+TOO_DEEP = "+".join(["1"] * 600)  # PostgreSQL accepts this expression, but pgtorii does not parse it
 READS = 5  # enough repetitions to cache a cacheable result
-SOON = 10  # seconds to wait for a change that the periodic catalog check should detect within one
+DETECTION_LIMIT = 10  # seconds to wait for a change that the periodic catalog check should detect within one
 
-EMPTYING = """
+DROP_ALL = """
 DO $$ DECLARE name text; BEGIN
     FOR name IN SELECT nspname FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema)' LOOP
         EXECUTE format('DROP SCHEMA %I CASCADE', name);
@@ -66,7 +66,7 @@ def prepare(cluster: harness.Cluster) -> None:
 
 
 def shown(request: Request) -> str:
-    return repr(request).replace(TOO_HIGH, "1+1+...")[:200]
+    return repr(request).replace(TOO_DEEP, "1+1+...")[:200]
 
 
 def ask(client: wire.Wire, request: Request) -> wire.Answer:
@@ -146,13 +146,13 @@ class Stage(contextlib.ExitStack):
         self._gate = None
         self._stats_clients: dict[Gate, wire.Wire] = {}
         self._owner = self.direct()
-        self.define(EMPTYING)
+        self.define(DROP_ALL)
 
     def define(self, sql: str) -> None:
         """Runs SQL on a direct connection."""
         run(self._owner, sql)
 
-    def truth(self, request: Request) -> str:
+    def oracle(self, request: Request) -> str:
         """The outcome on a direct connection."""
         return outcome(self._owner, request)
 
@@ -192,11 +192,11 @@ class Stage(contextlib.ExitStack):
         run(client, request)
         return self.hits() > before
 
-    def caches(self, client: wire.Wire, request: Request) -> None:
+    def warm_up(self, client: wire.Wire, request: Request) -> None:
         """Repeats a read until it is a cache hit. Does nothing if the cache is off."""
         if self.settings and "memory_cache_enabled" in self.settings:
             harness.wait_until(lambda: any(self.is_hit(client, request) for _ in range(READS)),
-                               f"{shown(request)} is cached", seconds=2 * SOON)
+                               f"{shown(request)} is cached", seconds=2 * DETECTION_LIMIT)
 
 
 def play(cluster: harness.Cluster, story: Callable, modes: dict, cases: dict[str, tuple] | None = None, *,
@@ -240,7 +240,7 @@ def of_tenant(request: Request, tenant: str) -> Request:
     return request.replace("TENANT", tenant) if isinstance(request, str) else request
 
 
-def tenants_keep_apart(stage: Stage, definitions: str, *set_tenant: Request) -> None:
+def tenants_are_isolated(stage: Stage, definitions: str, *set_tenant: Request) -> None:
     """Two clients of one user run `set_tenant` with their own schema for TENANT. No other client may be affected."""
     stage.define(TENANTS + definitions)
     clients = {"s1": stage.client(user="app"), "s2": stage.client(user="app"), "public": stage.client(user="app")}
@@ -258,7 +258,7 @@ def tenants_keep_apart(stage: Stage, definitions: str, *set_tenant: Request) -> 
         expect(newcomer, request, "public", "a newcomer")
 
 
-def state_is_its_own(stage: Stage, definitions: str, setup: Request, probe: str, own: str, foreign: str) -> None:
+def state_is_private(stage: Stage, definitions: str, setup: Request, probe: str, own: str, foreign: str) -> None:
     """The session state that `setup` creates must be visible in its own session, and in no other."""
     stage.define(definitions)
     client, *others = (stage.client(user="member") for _ in range(4))
@@ -289,14 +289,14 @@ def follow_writes(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Requ
     for attempt in range(1, 4):  # the first execution of a write often invalidates the whole cache
         run(writer, *before)
         wait_for_catalog(writer)
-        old = stage.truth(read)
+        old = stage.oracle(read)
         if is_cached:
-            stage.caches(reader, read)
+            stage.warm_up(reader, read)
         else:
-            stage.caches(reader, f"{READ} AS probe")  # from now on the standby's rows are known to be new enough
+            stage.warm_up(reader, f"{READ} AS probe")  # from now on the standby's rows are known to be new enough
             reads(reader, read, old, f"before write {attempt}")
         run(writer, *writing)
-        new = stage.truth(read)
+        new = stage.oracle(read)
         assert new != old, f"write {attempt} has not reached the table"
         expect(reader, read, new, f"after write {attempt}")
 
@@ -313,19 +313,19 @@ def read_is_fresh(stage: Stage, definitions: str, read: Request) -> None:
     follow_writes(stage, stage.client(), stage.client(), read, ["UPDATE t SET v = v + 1"], is_cached=False)
 
 
-def right_is_taken(stage: Stage, definitions: str, *revoking: Request, by: str = "the same pgtorii") -> None:
+def revoke_is_seen(stage: Stage, definitions: str, *revoking: Request, by: str = "the same pgtorii") -> None:
     """app reads t as a member of readers, until a session in another database revokes that privilege."""
     stage.define(COUNTER + "REVOKE ALL ON t FROM PUBLIC; GRANT SELECT ON t TO readers;"
                  "ALTER ROLE app INHERIT; REVOKE readers FROM app; GRANT readers TO app")
-    run(stage.direct(database="other"), EMPTYING + definitions)
+    run(stage.direct(database="other"), DROP_ALL + definitions)
     gate = stage.share_results(stage.enter_context(Memcached())) if by == "another pgtorii" else None
     reader = stage.client(user="app")
     administrator = stage.direct(database="other") if by == "a server" else stage.client(gate, database="other")
-    stage.caches(reader, READ)
+    stage.warm_up(reader, READ)
     run(administrator, *revoking)
     if by == "a server":
         # Until pgtorii detects the change, a cache miss is refused, but the next read may be a hit again.
         harness.wait_until(lambda: all(outcome(reader, READ) == "42501" for _ in range(10 * READS)),
-                           "the read is refused", seconds=SOON)
+                           "the read is refused", seconds=DETECTION_LIMIT)
     else:
         expect(reader, READ, "42501")

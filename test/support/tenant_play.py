@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 import wire
-from application_forms import READ_CLAIMS, converse
+from application_forms import READ_CLAIMS, round_trip
 from tenant_roads import Definition
 from tenant_schema import RESTORE_CATALOG, RESTORE_ROWS
 from tenant_scripts import ADMINISTRATOR, LOGINS, PAUSE, Purpose, Step, definitions_of
@@ -18,11 +18,11 @@ SCRIPTS_PER_VACUUM = 200
 class Outcome:
     """The compared parts of a response, in order: rows, command tags, SQLSTATE and the transaction status."""
     parts: tuple
-    remark: str  # printed, but not compared
+    error_text: str  # printed, but not compared
 
     @staticmethod
     def of(answer: wire.Answer) -> "Outcome":
-        parts, remark = [], ""
+        parts, error_text = [], ""
         for each in answer.messages:
             if each.kind == "D":
                 parts.append(each.values())
@@ -30,11 +30,11 @@ class Outcome:
                 parts.append(each.text())
             elif each.kind == "E":
                 parts.append(f"ERROR {each.fields()['C']}")
-                remark = each.fields()["M"]
-        return Outcome(tuple(parts), remark)
+                error_text = each.fields()["M"]
+        return Outcome(tuple(parts), error_text)
 
     def __str__(self):
-        return ", ".join(map(str, self.parts)) + (f" ({self.remark})" if self.remark else "")
+        return ", ".join(map(str, self.parts)) + (f" ({self.error_text})" if self.error_text else "")
 
 
 class Player:
@@ -104,7 +104,7 @@ class Player:
                 if step.request:
                     if step.client not in connections:
                         connections[step.client] = self._connect(step.client, reads_unset_names)
-                    yield Outcome.of(converse(connections[step.client], step.request))
+                    yield Outcome.of(round_trip(connections[step.client], step.request))
                     continue
                 if step is PAUSE:
                     self._pause()

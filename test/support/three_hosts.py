@@ -124,7 +124,7 @@ class Site:
                 return False
             status = self.status(machine)
             return not status["problems"] and sum(each["synchronous"] for each in status["servers"]) == standbys
-        with self.explained():
+        with self.logs_on_failure():
             for each in self.nodes:
                 harness.wait_until(functools.partial(is_healthy, each), f"{each.name} reports no problem")
 
@@ -168,7 +168,7 @@ class Site:
         gaps += [later - at for at, later in itertools.pairwise(sorted(served))]
 
     @contextlib.contextmanager
-    def explained(self) -> Iterator[None]:
+    def logs_on_failure(self) -> Iterator[None]:
         """Prints the logs after a failure."""
         try:
             yield
@@ -180,7 +180,7 @@ class Site:
     @contextlib.contextmanager
     def under_load(self) -> Iterator[Writers]:
         """Afterwards, no acknowledged write may be missing, and no two hosts may have shared the address."""
-        with (self.explained(), AddressWatch(self.lan.switch, "lan", ADDRESS) as watch,
+        with (self.logs_on_failure(), AddressWatch(self.lan.switch, "lan", ADDRESS) as watch,
               Writers(self.lan["client"], ADDRESS, 9999, **self.login) as writers):
             try:
                 writers.wait_for_writes()

@@ -10,7 +10,7 @@ from verdict_observer import Observation
 LINES = ("Writes", "Session state", "Catalog")
 
 
-def judging_gate(cluster: harness.Cluster) -> Gate:
+def effects_gate(cluster: harness.Cluster) -> Gate:
     """Starts a pgtorii whose configuration needs all effects of a statement: writes, session state and DDL."""
     return Gate(cluster, weights=(1,), pool_mode="transaction", memory_cache_enabled="on", worker_threads=2)
 

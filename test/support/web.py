@@ -42,7 +42,7 @@ class Web:
     def __init__(self, gate: Gate, login: str | None = USER):
         self.port = gate.rest_port
         self.login = login
-        self.line = http.client.HTTPConnection("127.0.0.1", self.port, timeout=harness.WAIT_LIMIT)
+        self.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=harness.WAIT_LIMIT)
         self.document = self._send("GET", "/openapi.json", None, {}).json
 
     def get(self, path: str, **fields: str) -> Answer:
@@ -63,8 +63,8 @@ class Web:
         return answer
 
     def _send(self, method: str, path: str, body: str | None, fields: dict) -> Answer:
-        self.line.request(method, path, body, fields)
-        return Answer(self.line.getresponse())
+        self.connection.request(method, path, body, fields)
+        return Answer(self.connection.getresponse())
 
     def _check(self, method: str, path: str, answer: Answer) -> None:
         pattern = re.sub(r"/\d+/", "/{id}/", path.partition("?")[0])

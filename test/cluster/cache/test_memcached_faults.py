@@ -30,10 +30,10 @@ def test_the_first_write_after_a_restart_of_memcached_invalidates_results(cluste
         idle_gate = stage.share_results(memcached)
         reader, writer = stage.client(), stage.client(idle_gate)
         run(writer, UPDATE, UPDATE)
-        stage.caches(reader, READ)
+        stage.warm_up(reader, READ)
         memcached.stop()
         memcached.start()
-        stage.caches(reader, READ)
+        stage.warm_up(reader, READ)
         run(writer, *writing)
         expect(reader, READ, "4")
 
@@ -55,7 +55,7 @@ def test_the_first_write_after_an_idle_timeout_invalidates_results(cluster):
             return idle_kicks(memcached) > 0 or time.monotonic() > deadline
 
         harness.wait_until(is_disconnected, "memcached has closed a connection")
-        stage.caches(reader, READ)
+        stage.warm_up(reader, READ)
         run(writer, UPDATE)
         expect(reader, READ, "4")
 
@@ -74,11 +74,12 @@ def test_open_writes_expire_for_a_killed_instance_but_not_for_a_running_one(clus
             run(victim, "UPDATE t SET v = v")
             stages.wait_for_catalog(survivor)
             stages.wait_for_catalog(victim)
-        stage.caches(reader, READ)
+        stage.warm_up(reader, READ)
         run(survivor, "BEGIN", "UPDATE slow SET v = 2")
         run(victim, "BEGIN", UPDATE)
         killed.stop(signal.SIGKILL, code=-signal.SIGKILL)
-        harness.wait_until(lambda: stage.is_hit(reader, READ), "there are hits again", seconds=3 * stages.SOON)
+        harness.wait_until(lambda: stage.is_hit(reader, READ), "there are hits again",
+                           seconds=3 * stages.DETECTION_LIMIT)
         reads(reader, READ, "1")
         reads(reader, slow, "1")
         run(survivor, "COMMIT")
@@ -95,11 +96,11 @@ def test_a_memcached_that_is_down_at_startup_is_logged(cluster):
         stage.define(COUNTER)
         gate = stage.gate
         harness.wait_until(lambda: "could not connect to memcached" in gate.log.since(), "the failure is logged",
-                           seconds=stages.SOON)
+                           seconds=stages.DETECTION_LIMIT)
         client = stage.client()
         reads(client, READ, "1")
         with memcached:
-            stage.caches(client, READ)
+            stage.warm_up(client, READ)
 
     play(cluster, run_case, CACHED_SESSIONS, **memcached.settings)
 

@@ -3,8 +3,8 @@
 import harness
 import stage as stages
 import wire
-from stage import (CACHED, COUNTER, DIRECT, READ, READS, SOON, TOO_HIGH, UNCACHED, Memcached, Stage,
-                   expect, follow_writes, outcome, play, read_is_fresh, right_is_taken, run, tenant_function,
+from stage import (CACHED, COUNTER, DIRECT, READ, READS, DETECTION_LIMIT, TOO_DEEP, UNCACHED, Memcached, Stage,
+                   expect, follow_writes, outcome, play, read_is_fresh, revoke_is_seen, run, tenant_function,
                    write_is_seen)
 from test_causal import paused
 
@@ -63,7 +63,7 @@ def test_a_write_after_an_indirect_change_of_search_path_invalidates_results(clu
         "a trigger": (ENTRY + "CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN SET search_path = b; "
                       "RETURN NEW; END'; CREATE TRIGGER enter AFTER INSERT ON entry EXECUTE FUNCTION enter()",
                       ("INSERT INTO public.entry VALUES (1)",), UPDATE),
-        "a text that is not parsed": ("", (f"SELECT set_config('search_path', 'b', false), {TOO_HIGH}",), UPDATE),
+        "a text that is not parsed": ("", (f"SELECT set_config('search_path', 'b', false), {TOO_DEEP}",), UPDATE),
         "a rollback to a savepoint": (COUNTER, ("SET search_path = b",), "BEGIN", "SAVEPOINT a",
                                       "SET search_path = public", f"ROLLBACK TO a; {UPDATE}", "COMMIT"),
     })
@@ -197,10 +197,10 @@ def test_causal_reads_wait_for_hidden_writes(cluster):
         for _ in range(2):
             cluster.wait_for_replay()
             harness.wait_until(lambda: outcome(client, "SELECT inet_server_port() FROM t")
-                               == str(cluster.standbys[0].port), "the standby serves reads", seconds=SOON)
+                               == str(cluster.standbys[0].port), "the standby serves reads", seconds=DETECTION_LIMIT)
             with paused(*cluster.standbys):
                 run(client, write)
-                expect(client, READ, stage.truth(READ))
+                expect(client, READ, stage.oracle(READ))
 
     modes = {f"{mode}, causal_reads = {scope}": settings | {"causal_reads": scope}
              for (mode, settings), scope in zip(UNCACHED.items(), ("session", "global"), strict=True)}
@@ -216,7 +216,7 @@ def test_views_of_the_time_or_of_system_catalogs_are_not_cached(cluster):
     def run_case(stage: Stage, definitions: str):
         stage.define(COUNTER + definitions)
         client = stage.client()
-        stage.caches(client, READ)
+        stage.warm_up(client, READ)
         hits = sum(stage.is_hit(client, "SELECT * FROM w") for _ in range(2 * READS))
         assert hits == 0, f"{hits} hits"
 
@@ -272,11 +272,11 @@ def catalog_changes(stage: Stage, definitions: str, ddl: str, read: str, write: 
     run(stage.direct() if by == "a server" else stage.client(gate), *(changing or [ddl]))
     if by == "a server":
         def follows() -> bool:
-            stage.caches(reading, read)
+            stage.warm_up(reading, read)
             run(writing, write)
-            return outcome(reading, read) == stage.truth(read)
+            return outcome(reading, read) == stage.oracle(read)
 
-        harness.wait_until(follows, "a write invalidates the result", seconds=SOON)
+        harness.wait_until(follows, "a write invalidates the result", seconds=DETECTION_LIMIT)
     follow_writes(stage, reading, writing, read, [write])
 
 
@@ -301,7 +301,7 @@ def test_ddl_in_procedures_views_and_triggers_is_noticed(cluster):
         "a trigger": (schema + "CREATE TRIGGER knock AFTER INSERT ON door EXECUTE FUNCTION knock()", insert),
         "a deferred trigger": (schema + "CREATE CONSTRAINT TRIGGER knock AFTER INSERT ON door INITIALLY DEFERRED "
                                "FOR EACH ROW EXECUTE FUNCTION knock()", "BEGIN", insert, "COMMIT"),
-        "a text that is not parsed": ("", f"SELECT change(), {TOO_HIGH}"),
+        "a text that is not parsed": ("", f"SELECT change(), {TOO_DEEP}"),
     }
     play(cluster, catalog_changes, CACHED,
          variants={name: (*CHANGES["a trigger"], "the same pgtorii", *args) for name, args in cases.items()})
@@ -323,9 +323,10 @@ def test_results_are_invalidated_soon_after_ddl_on_a_direct_connection(cluster):
     def run_case(stage: Stage, ddl: str, wanted: str):
         stage.define(COUNTER + "CREATE VIEW w AS SELECT v FROM t; ALTER VIEW w OWNER TO app")
         client = stage.client(user="app")
-        stage.caches(client, "SELECT v FROM w")
+        stage.warm_up(client, "SELECT v FROM w")
         stage.define(ddl)
-        harness.wait_until(lambda: outcome(client, "SELECT v FROM w") == wanted, "the result is new", seconds=SOON)
+        harness.wait_until(lambda: outcome(client, "SELECT v FROM w") == wanted, "the result is new",
+                           seconds=DETECTION_LIMIT)
 
     play(cluster, run_case, DIRECT | CACHED, variants={
         "another view": ("CREATE OR REPLACE VIEW w AS SELECT v + 1 AS v FROM t", "2"),
@@ -341,17 +342,17 @@ REVOKING = f"CREATE FUNCTION dismiss() RETURNS void LANGUAGE plpgsql AS 'BEGIN {
 
 
 def test_a_revoke_in_another_database_invalidates_results(cluster):
-    play(cluster, right_is_taken, DIRECT | CACHED, variants={
+    play(cluster, revoke_is_seen, DIRECT | CACHED, variants={
         "by a function": (REVOKING, "SELECT dismiss()"),
         "by a procedure": (f"CREATE PROCEDURE dismiss() LANGUAGE sql AS '{REVOKE}'", "CALL dismiss()"),
         "by DO": ("", f"DO 'BEGIN {REVOKE}; END'"),
-        "in a text that is not parsed": ("", f"SELECT {TOO_HIGH}; {REVOKE}"),
+        "in a text that is not parsed": ("", f"SELECT {TOO_DEEP}; {REVOKE}"),
     })
 
 
 def test_a_revoke_that_bypasses_this_instance_invalidates_results(cluster):
     def run_case(stage: Stage, by: str):
-        right_is_taken(stage, REVOKING, "SELECT dismiss()", by=by)
+        revoke_is_seen(stage, REVOKING, "SELECT dismiss()", by=by)
 
     play(cluster, run_case, CACHED, variants={by: (by,) for by in ("another pgtorii", "a server")})
 
@@ -361,7 +362,7 @@ def test_a_portal_writes_the_table_that_it_was_bound_to(cluster):
         stage.define(stages.TENANTS)
         reader, writer = stage.client(), stage.client()
         for value in ("a", "b"):
-            stage.caches(reader, READ)
+            stage.warm_up(reader, READ)
             run(writer, "BEGIN", wire.parse(f"UPDATE t SET v = '{value}'") + wire.bind(portal="p") + wire.SYNC,
                 "SET LOCAL search_path = s1", wire.execute("p") + wire.SYNC, "COMMIT")
             stages.reads(reader, READ, value)
@@ -377,7 +378,7 @@ def test_checks_of_the_catalog_need_no_set_config(cluster):
         stage.callback(stage.define, "GRANT EXECUTE ON FUNCTION set_config TO PUBLIC")
         client = stage.client(user="app")
         run(client, "DO 'BEGIN UPDATE t SET v = 2; END'")
-        stage.caches(client, READ)
+        stage.warm_up(client, READ)
         run(client, "INSERT INTO other VALUES (1)")
         assert stage.is_hit(client, READ)
         expect(client, READ, "2")
@@ -388,7 +389,7 @@ def test_a_new_instance_ignores_results_in_memcached_from_before_ddl(cluster):
     def run_case(stage: Stage):
         stage.define(COUNTER + "CREATE VIEW w AS SELECT v FROM t")
         other = stage.share_results(stage.enter_context(Memcached()))
-        stage.caches(stage.client(), "TABLE w")
+        stage.warm_up(stage.client(), "TABLE w")
         stage.define("CREATE OR REPLACE VIEW w AS SELECT v + 1 AS v FROM t")
         stages.reads(stage.client(other), "TABLE w", "2", "the first client of another pgtorii")
     play(cluster, run_case, stages.CACHED_SESSIONS)

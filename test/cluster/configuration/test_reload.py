@@ -9,7 +9,7 @@ import web
 import wire
 from certificates import Authority
 from gate import Gate
-from scenario import DONE, PORT, Operated, prepared
+from scenario import DONE, PORT, AdminGate, prepared
 from test_console import USERS, Console
 from test_demotion import slots
 from test_switchover import give_slot
@@ -97,7 +97,7 @@ def test_only_an_explicit_setting_loosens_access(cluster):
 
 
 def test_a_truncated_file_is_rejected(cluster):
-    with Operated(cluster) as gate:
+    with AdminGate(cluster) as gate:
         whole = gate.conf.read_text()
         for first_lost in ("auto_promote", "backend_hostname2", "backend_port1"):
             gate.conf.write_text(whole[:whole.index(first_lost)])
@@ -132,7 +132,7 @@ def test_a_witness_reloads_its_certificate(cluster):
 def test_standbys_are_removed_and_added_under_load(cluster):
     _, first, second = cluster.servers
     for mode in ("session", "transaction"):
-        with Operated(cluster, pool_mode=mode, causal_reads="session") as gate, ledger.Load(gate.port, 3) as load:
+        with AdminGate(cluster, pool_mode=mode, causal_reads="session") as gate, ledger.Load(gate.port, 3) as load:
             for node, server, left in ((1, None, [0, 2]), (2, None, [0]), (1, second, [0, 1]), (2, first, [0, 1, 2])):
                 reload(gate, **backend(node, server))
                 assert node_ids(gate) == left
@@ -166,7 +166,7 @@ def test_a_removed_node_leaves_nothing_behind():
         primary, first, second = cluster.servers
         for standby in cluster.standbys:
             give_slot(standby, primary)
-        with Operated(cluster, synchronous_mode="on") as gate:
+        with AdminGate(cluster, synchronous_mode="on") as gate:
             until_listed(gate, primary, first, second)
             gate.until(lambda: second.name in slots(first), "the slot is copied")
             reload(gate, **backend(2, None))
@@ -204,9 +204,9 @@ def test_passwords_are_rotated_under_load():
             return {"pool_passwd": f"keeper:TEXT{password}\nlisted:TEXT{password}\n",
                     "pcp.conf": f"{pcp.CONF}other:{pcp.digest(password)}\n",
                     "pool_hba.conf": "host all postgres all trust\nhost all all all md5\n"}
-        with Operated(cluster, files=files("old"), enable_pool_hba="on", sr_check_user="keeper", auth_user="keeper",
-                      health_check_user="keeper", rest_act_token="old", rest_read_token="revoked", auth_delay=0,
-                      auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1") as gate:
+        with AdminGate(cluster, files=files("old"), enable_pool_hba="on", sr_check_user="keeper", auth_user="keeper",
+                       health_check_user="keeper", rest_act_token="old", rest_read_token="revoked", auth_delay=0,
+                       auth_query="SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1") as gate:
             with ledger.Load(gate.port, 2) as load:
                 assert gate.one("SELECT 1", user="queried", password="same") == 1
                 cluster.run("ALTER ROLE keeper PASSWORD 'new'")

@@ -5,7 +5,7 @@ import time
 
 import harness
 from relay import Relay
-from scenario import Operated, cut, point, prepared, row_count
+from scenario import AdminGate, cut, point, prepared, row_count
 from test_moved_transactions import client_after
 from test_resolve_commits import run
 from wire import FLUSH, SYNC, Wire, ask, cancel_request, message, query
@@ -40,7 +40,7 @@ class Translating(Relay):
 
 @contextlib.contextmanager
 def without_standby(cluster: harness.Cluster, **settings):
-    with Operated(cluster, weights=(1, 0), num_init_children=40, **settings) as gate:
+    with AdminGate(cluster, weights=(1, 0), num_init_children=40, **settings) as gate:
         cut(cluster.servers[1])
         try:
             yield gate
@@ -49,13 +49,13 @@ def without_standby(cluster: harness.Cluster, **settings):
             cluster.primary.wait_for_backends(WAITING, 0)
 
 
-def start_waiting_commits(cluster: harness.Cluster, gate: Operated, forms: list[list]) -> list[Wire]:
+def start_waiting_commits(cluster: harness.Cluster, gate: AdminGate, forms: list[list]) -> list[Wire]:
     clients = [client_after(gate, *form[:-1]).send(form[-1]) for form in forms]
     cluster.primary.wait_for_backends(WAITING, len(forms))
     return clients
 
 
-def cancel(gate: Operated, clients: list[Wire]) -> None:
+def cancel(gate: AdminGate, clients: list[Wire]) -> None:
     for client in clients:
         Wire(gate.port).send(cancel_request(client.pid, client.secret))
 

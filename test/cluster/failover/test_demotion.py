@@ -7,7 +7,7 @@ import threading
 
 import harness
 from restarts import Restarts
-from scenario import DONE, PROMOTES, Operated, is_standby, kill, prepared, row_count, wait_for_sender
+from scenario import DONE, PROMOTES, AdminGate, is_standby, kill, prepared, row_count, wait_for_sender
 from test_switchover import give_slot
 from test_watchdog import writes
 from test_watchdog_record import OperatedTrio
@@ -16,11 +16,11 @@ from test_watchdog_record import OperatedTrio
 @contextlib.contextmanager
 def restartable(standbys: int = 2, synchronous: str = "", **settings):
     with prepared(harness.Cluster(standbys), synchronous) as cluster, Restarts(cluster) as restarts, \
-            Operated(cluster, restart_command=restarts.command, **settings) as gate:
+            AdminGate(cluster, restart_command=restarts.command, **settings) as gate:
         yield cluster.servers, gate, restarts
 
 
-def until_healed(gate: Operated, primary: int, *standbys: int) -> None:
+def until_healed(gate: AdminGate, primary: int, *standbys: int) -> None:
     servers = gate.cluster.servers
     gate.until_primary(primary)
     assert gate.write() == servers[primary].port

@@ -3,7 +3,7 @@
 import contextlib
 
 import harness
-from scenario import Operated, kill, point, prepared, row_count
+from scenario import AdminGate, kill, point, prepared, row_count
 from test_demotion import slots, until_healed
 from test_slots import NAMES, slot, switch_over, with_slots
 
@@ -20,13 +20,13 @@ def subscribed(servers: list[harness.Server]):
         yield other.primary
 
 
-def until_delivered(gate: Operated, subscriber: harness.Server) -> None:
+def until_delivered(gate: AdminGate, subscriber: harness.Server) -> None:
     gate.write()
     count = row_count(gate.cluster.servers[gate.primary()])
     gate.until(lambda: row_count(subscriber) == count, "the subscriber has every row")
 
 
-def synchronize(gate: Operated, standby: harness.Server) -> None:
+def synchronize(gate: AdminGate, standby: harness.Server) -> None:
     primary = gate.cluster.servers[gate.primary()]
     standby.set("sync_replication_slots", "on")
 
@@ -37,7 +37,7 @@ def synchronize(gate: Operated, standby: harness.Server) -> None:
     gate.until(is_synchronized, "the slot is synchronized")
 
 
-def until_awaited(gate: Operated, node: int, names: str) -> None:
+def until_awaited(gate: AdminGate, node: int, names: str) -> None:
     gate.until(lambda: gate.cluster.servers[node].one("SHOW synchronized_standby_slots") == names,
                f"synchronized_standby_slots is {names} on node {node}")
 

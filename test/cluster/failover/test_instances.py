@@ -7,14 +7,14 @@ import wire
 from balanced_load import ADDRESS, DISCONNECTED, SCHEMA, BalancedLoad
 from gate import Gate
 from haproxy import SOURCE, HAProxy
-from patroni import Member, Team
+from patroni import Member, PatroniCluster
 from web import ACCESS, Web
 
 TEST_LIMIT = 300  # seconds
 HBA = f"local all all trust\nhost all all {ADDRESS}/32 trust\n"
 
 
-def start_instance(team: Team, port: int, rest_port: int, ports: list[int]) -> Gate:
+def start_instance(team: PatroniCluster, port: int, rest_port: int, ports: list[int]) -> Gate:
     """Starts an instance that, like a new pod, has no state from its predecessor."""
     no_backends = {f"backend_{name}{node}": None for node in range(len(team.servers))
                    for name in ("hostname", "port", "weight", "application_name")}
@@ -27,7 +27,7 @@ def start_instance(team: Team, port: int, rest_port: int, ports: list[int]) -> G
                 num_init_children=6, max_pool=1, worker_threads=2, shutdown_timeout=30, failover_hold_timeout=60)
 
 
-def wait_for_members(team: Team, gates: list[Gate]) -> None:
+def wait_for_members(team: PatroniCluster, gates: list[Gate]) -> None:
     def ports_of(gate: Gate) -> set[int]:
         with gate.session(host=str(gate.directory)) as conn:
             return {int(each["port"]) for each in gate.nodes(conn) if each["status"] != "unused"}
@@ -35,7 +35,7 @@ def wait_for_members(team: Team, gates: list[Gate]) -> None:
     harness.wait_until(lambda: all(ports_of(each) == wanted for each in gates), "all instances know the members", 60)
 
 
-def synchronous_standby(team: Team) -> Member | None:
+def synchronous_standby(team: PatroniCluster) -> Member | None:
     roles = {each["name"]: each["role"] for each in team.servers[team.leader()].ask("/cluster")["members"]}
     return next((each for each in team.servers if roles.get(each.name) == "sync_standby"), None)
 
@@ -48,7 +48,7 @@ def assert_address_is_checked(balancer: HAProxy) -> None:
 
 def test_standbys_the_primary_and_the_instances_change_under_load():
     ports = [harness.hold_port() for _ in range(3)]
-    with Team(synchronous_mode=True, synchronous_mode_strict=True) as team, contextlib.ExitStack() as stack:
+    with PatroniCluster(synchronous_mode=True, synchronous_mode_strict=True) as team, contextlib.ExitStack() as stack:
         leaving = team.add("three")
         harness.wait_until(lambda: synchronous_standby(team), "there is a synchronous standby")
         leader = team.servers[team.leader()]

@@ -5,14 +5,14 @@ import subprocess
 
 import harness
 import pcp
-from scenario import (PROMOTES, Operated, blocked_replay, cut, is_standby, kill, point, prepared, row_count, scenario,
+from scenario import (PROMOTES, AdminGate, blocked_replay, cut, is_standby, kill, point, prepared, row_count, scenario,
                       wait_for_sender)
 from web import Web
 
 UNCHECKED = "synchronous standbys"
 
 
-def run_program(gate: Operated, name: str, *arguments: str) -> str:
+def run_program(gate: AdminGate, name: str, *arguments: str) -> str:
     gate.write_files({"pcppass": f"*:*:{pcp.USER}:{pcp.PASSWORD}\n"})
     return subprocess.run([name, "-w", "-h", "127.0.0.1", "-p", str(gate.pcp_port), "-U", pcp.USER, *arguments],
                           executable=gate.program, env={**os.environ, "PCPPASSFILE": str(gate.directory / "pcppass")},
@@ -76,7 +76,7 @@ def test_a_synchronous_standby_that_is_not_a_backend_blocks_the_failover():
     for names in ("ANY 1 (standby1, standby2)", "ANY 1 (*)"):
         with prepared(harness.Cluster(2), names) as cluster:
             unknown = {f"backend_{name}2": None for name in ("hostname", "port", "weight", "application_name")}
-            with Operated(cluster, **unknown) as gate:
+            with AdminGate(cluster, **unknown) as gate:
                 cut(cluster.servers[1])
                 gate.write()
                 kill(cluster.primary)
@@ -88,7 +88,7 @@ def test_a_synchronous_standby_that_is_not_a_backend_blocks_the_failover():
 def test_a_synchronous_standby_that_is_no_backend_is_reported_in_advance():
     with prepared(harness.Cluster(2), "ANY 1 (standby1, standby2)") as cluster:
         unknown = {f"backend_{name}2": None for name in ("hostname", "port", "weight", "application_name")}
-        with Operated(cluster, **unknown) as gate:
+        with AdminGate(cluster, **unknown) as gate:
             warning = 'synchronous standby "standby2" is not a backend'
             gate.log.wait_for(warning)
             gate.until_probed(cluster.primary)
@@ -249,7 +249,7 @@ def test_the_hint_does_not_pass_over_a_standby_that_has_not_replayed_its_wal():
         assert row_count(servers[1]) == 6
 
 
-def cut_power_with_commits_only_on_node_1(servers: list[harness.Server], gate: Operated) -> None:
+def cut_power_with_commits_only_on_node_1(servers: list[harness.Server], gate: AdminGate) -> None:
     """Node 1 has received six rows, and node 2 one."""
     gate.write()
     harness.wait_until(lambda: row_count(servers[2]) == 1, "node 2 has the first row")

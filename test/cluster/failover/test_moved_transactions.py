@@ -6,14 +6,14 @@ import signal
 
 import harness
 from restarts import Restarts
-from scenario import PORT, Operated, cut, kill, prepared, scenario
+from scenario import PORT, AdminGate, cut, kill, prepared, scenario
 from wire import SYNC, Wire, ask, bind, describe_statement, execute, parse, query
 
 READ = "SELECT count(*) FROM t"
 WAIT_FOR_CATALOG = {"weights": (1, 0), "catalog_wait_timeout": "60s"}  # a read whose lookup is late cannot move
 
 
-def client_after(gate: Operated, *requests: str | bytes, **start_up) -> Wire:
+def client_after(gate: AdminGate, *requests: str | bytes, **start_up) -> Wire:
     client = gate.wire(**start_up)
     for request in requests:
         answer = client.ask(query(request) if isinstance(request, str) else request)
@@ -26,7 +26,7 @@ def lossless(**settings):
     """Yields two servers and pgtorii. A failover loses no commit, and the new primary needs no standby to commit."""
     with prepared(harness.Cluster(1)) as cluster:
         cluster.primary.set("synchronous_standby_names", "standby1")
-        with Operated(cluster, **settings) as gate:
+        with AdminGate(cluster, **settings) as gate:
             gate.until_probed(cluster.primary, 2)
             yield cluster.servers, gate
 
@@ -175,7 +175,7 @@ def test_a_transaction_right_after_a_failover_can_move_again():
 
 def test_a_waiting_write_notices_that_its_server_was_restarted():
     with prepared(harness.Cluster(2)) as cluster, Restarts(cluster) as restarts, \
-            Operated(cluster, restart_command=restarts.command) as gate:
+            AdminGate(cluster, restart_command=restarts.command) as gate:
         client = client_after(gate, "INSERT INTO t VALUES (1)")
         stop = cluster.primary.stop
 

@@ -1,7 +1,7 @@
 """Clients and the log learn why there is no primary, and clients do not wait for an administrator."""
 
 import harness
-from scenario import Operated, cut, kill, prepared, scenario
+from scenario import AdminGate, cut, kill, prepared, scenario
 from test_false_primaries import reinitialize
 from wire import Wire, start_up
 
@@ -33,7 +33,7 @@ def test_the_error_explains_a_blocked_failover():
 
 
 def test_the_login_error_names_a_server_of_another_cluster():
-    with prepared(harness.Cluster(1)) as cluster, Operated(cluster, failover_hold_timeout=FOREVER) as gate:
+    with prepared(harness.Cluster(1)) as cluster, AdminGate(cluster, failover_hold_timeout=FOREVER) as gate:
         kill(cluster.servers[1])
         reinitialize(cluster.primary)
         gate.until_blocked("another cluster")

@@ -7,14 +7,15 @@ import harness
 from certificates import Authority
 from gate import Gate
 from ledger import SCHEMA, Load
-from patroni import Team
-from scenario import DONE, Operated
+from patroni import PatroniCluster
+from scenario import DONE, AdminGate
 
 TEST_LIMIT = 180  # seconds
 
 
 def test_sessions_follow_patroni():
-    with Team() as team, Gate(team, cluster_manager="patroni", auto_promote="on", health_check_timeout=2) as gate:
+    with PatroniCluster() as team, Gate(team, cluster_manager="patroni", auto_promote="on",
+                                        health_check_timeout=2) as gate:
         old = team.leader()
         with gate.session() as conn:
             conn.run("CREATE TABLE t (i int)")
@@ -33,13 +34,13 @@ def test_the_rest_api_names_the_leader_and_takes_a_switchover():
     """The test uses TLS, a password, a CA file that changes, and one address at which nothing listens."""
     authority = Authority()
     trusted = shutil.copy(authority.root, harness.make_directory())
-    with Team(authority) as team:
+    with PatroniCluster(authority) as team:
         old = team.leader()
         new = 1 - old
         urls = ",".join(f"https://127.0.0.1:{port}"
                         for port in (harness.hold_port(), *(each.api_port for each in team.servers)))
-        with Operated(team, weights=(1, 1), cluster_manager="patroni", patroni_urls=urls, patroni_user="admin",
-                      patroni_password="wrong", patroni_ssl_ca_cert=trusted, secret_check_period=1) as gate:
+        with AdminGate(team, weights=(1, 1), cluster_manager="patroni", patroni_urls=urls, patroni_user="admin",
+                       patroni_password="wrong", patroni_ssl_ca_cert=trusted, secret_check_period=1) as gate:
             with gate.session() as conn:
                 conn.run(SCHEMA)
             ports = [each.port for each in team.servers]
@@ -57,7 +58,7 @@ def test_the_rest_api_names_the_leader_and_takes_a_switchover():
                 assert gate.primary() == new
                 load.wait_for_writes()
             assert load.errors == {}
-            load.balance(team.servers[new])
+            load.verify(team.servers[new])
             gate.until_down(old, False)
 
             # A server that is promoted behind Patroni's back becomes the primary only with the leader lock.
@@ -73,11 +74,11 @@ def test_the_rest_api_names_the_leader_and_takes_a_switchover():
 def test_a_former_primary_gets_the_leader_lock_back():
     """The former primary is accepted if an administrator names it, or if the recorded primary becomes its standby."""
     for is_named in (True, False):
-        with Team() as team:
+        with PatroniCluster() as team:
             old = team.leader()
             new = 1 - old
             urls = ",".join(f"http://127.0.0.1:{each.api_port}" for each in team.servers)
-            with Operated(team, cluster_manager="patroni", patroni_urls=urls) as gate:
+            with AdminGate(team, cluster_manager="patroni", patroni_urls=urls) as gate:
                 team.pause()
                 team.servers[old].kill_server()
                 with team.session(new) as replica:
@@ -94,12 +95,12 @@ def test_a_former_primary_gets_the_leader_lock_back():
 
 
 def test_patroni_is_stopped_while_its_servers_run():
-    with Team() as team:
+    with PatroniCluster() as team:
         old = team.leader()
         leader, replica = team.servers[old], team.servers[1 - old]
         replica.set_tags(noloadbalance=True)
-        with Operated(team, weights=(1, 1), cluster_manager="patroni", patroni_user="admin", patroni_password="secret",
-                      patroni_urls=f"http://127.0.0.1:{replica.api_port}") as gate:
+        with AdminGate(team, weights=(1, 1), cluster_manager="patroni", patroni_user="admin", patroni_password="secret",
+                       patroni_urls=f"http://127.0.0.1:{replica.api_port}") as gate:
             team.pause()
             leader.process.terminate()
             gate.until(lambda: all(each["role"] != "leader" for each in replica.ask("/cluster")["members"]),

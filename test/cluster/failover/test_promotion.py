@@ -39,7 +39,7 @@ def under_load(clients: int = 32, *, confirmations: int = 1, relay: Relay | None
                 yield cluster, gate, load
                 load.wait_for_writes()
             print(f"errors: {load.errors}, longest gap {max(each.longest_gap for each in load.clients):.2f} s")
-            load.balance(cluster.servers[primary_of(gate)])
+            load.verify(cluster.servers[primary_of(gate)])
 
 
 def promote(gate: Gate, node: int, letter: str = "J") -> tuple[str, list[str]]:

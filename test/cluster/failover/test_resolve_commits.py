@@ -8,7 +8,7 @@ import threading
 import harness
 from gate import Gate
 from relay import Relay
-from scenario import Operated, cut, kill, prepared
+from scenario import AdminGate, cut, kill, prepared
 from web import Web
 from wire import FLUSH, SYNC, Answer, Wire, ask, bind, cancel_request, describe_statement, execute, parse, query
 
@@ -81,7 +81,7 @@ def lossy(standbys: int = 1, synchronous: str = "", **settings):
     """Yields the cluster, pgtorii, and the relay between pgtorii and the primary."""
     settings = {"resolve_commits": "on", "num_init_children": 30, **settings}
     with (prepared(harness.Cluster(standbys), synchronous) as cluster, LossyRelay(cluster.primary.port) as relay,
-          Operated(cluster, backend_port0=relay.port, weights=(1, *[0] * standbys), **settings) as gate):
+          AdminGate(cluster, backend_port0=relay.port, weights=(1, *[0] * standbys), **settings) as gate):
         cluster.run(f"CREATE FUNCTION writes() RETURNS int LANGUAGE sql AS '{INSERT}';"
                     "CREATE FUNCTION hides_write() RETURNS int STABLE LANGUAGE sql AS 'SELECT writes()'")
         yield cluster, gate, relay

@@ -10,7 +10,7 @@ import time
 
 import harness
 import psycopg2
-from scenario import PROMOTES, Operated, blocked_replay, is_standby, kill, prepared, scenario, wait_for_sender
+from scenario import PROMOTES, AdminGate, blocked_replay, is_standby, kill, prepared, scenario, wait_for_sender
 
 ANY = "ANY 1 (primary, standby1, standby2)"
 PROVEN = "No synchronous commit is lost"
@@ -52,7 +52,7 @@ def half_alive(primary: harness.Server):
             each.join()
 
 
-def check_that_nothing_is_lost(servers: list[harness.Server], gate: Operated) -> None:
+def check_that_nothing_is_lost(servers: list[harness.Server], gate: AdminGate) -> None:
     with half_alive(servers[0]) as acknowledged:
         new = gate.until(gate.primary, "a standby is the primary")
         gate.log.wait_for(f"node {3 - new} follows node {new}")
@@ -214,7 +214,7 @@ def test_an_obsolete_standby_name_blocks_only_auto_promote_with_the_guard():
 def test_a_weaker_setting_on_the_new_primary_is_reported():
     with prepared(harness.Cluster(1)) as cluster:
         cluster.primary.set("synchronous_standby_names", "standby1")
-        with Operated(cluster) as gate:
+        with AdminGate(cluster) as gate:
             kill(cluster.primary)
             gate.until_primary(1)
             assert "synchronous_standby_names is weaker" in gate.events()[0]["detail"]

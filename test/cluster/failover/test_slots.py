@@ -4,7 +4,7 @@ import contextlib
 
 import harness
 from restarts import Restarts
-from scenario import DONE, Operated, point, prepared
+from scenario import DONE, AdminGate, point, prepared
 from test_demotion import slots, until_healed
 from test_switchover import give_slot
 
@@ -27,7 +27,7 @@ def with_slots(synchronous: str = "", is_logical: bool = False, **settings):
         for standby in cluster.standbys:
             standby.set("primary_conninfo", standby.one("SHOW primary_conninfo") + " dbname=postgres")
             give_slot(standby, cluster.primary)
-        with Operated(cluster, restart_command=restarts.command, **settings) as gate:
+        with AdminGate(cluster, restart_command=restarts.command, **settings) as gate:
             yield cluster.servers, gate, restarts
 
 
@@ -35,7 +35,7 @@ def slot(server: harness.Server, name: str, expression: str):
     return server.one(f"SELECT (SELECT {expression} FROM pg_replication_slots WHERE slot_name = '{name}')")
 
 
-def until_copied(gate: Operated, *nodes: int) -> None:
+def until_copied(gate: AdminGate, *nodes: int) -> None:
     gate.until(lambda: all(slots(gate.cluster.servers[n]) >= set(NAMES) - {NAMES[n]} for n in nodes),
                "each server has the slots of the others")
 
@@ -51,7 +51,7 @@ def recycle_wal(primary: harness.Server, *standbys: harness.Server) -> None:
             standby.run("CHECKPOINT")
 
 
-def switch_over(gate: Operated, node: int) -> None:
+def switch_over(gate: AdminGate, node: int) -> None:
     assert gate.ask("J", node) == DONE
     until_healed(gate, node, *({0, 1, 2} - {node}))
 

@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 import harness
 import postgres_versions
 from relay import Relay
-from scenario import (DONE, PROMOTES, Operated, blocked_replay, cut, is_standby, kill, point, prepared, row_count,
+from scenario import (DONE, PROMOTES, AdminGate, blocked_replay, cut, is_standby, kill, point, prepared, row_count,
                       scenario, sender_port, wait_for_sender)
 
 TEST_LIMIT = 400  # seconds: PostgreSQL 18 may have to be fetched
@@ -20,7 +20,7 @@ def give_slot(standby: harness.Server, sender: harness.Server) -> None:
     harness.wait_until(lambda: sender.one(f"{SLOT_COUNT} WHERE active AND slot_name = '{standby.name}'"), "it is used")
 
 
-def check(gate: Operated) -> str:
+def check(gate: AdminGate) -> str:
     return subprocess.run([gate.program, "check", "-f", gate.conf], capture_output=True, text=True, check=False).stdout
 
 
@@ -86,7 +86,7 @@ def test_a_switchover_is_undone_if_a_candidate_with_the_same_port_refuses_replic
         point(other, port, "127.0.0.10")
         give_slot(other, cluster.primary)
         conninfo = other.one("SHOW primary_conninfo")
-        with Operated(cluster, synchronize_slots="off", **settings) as gate:
+        with AdminGate(cluster, synchronize_slots="off", **settings) as gate:
             # The first rule shows in pg_hba_file_rules, the second only in the attempt.
             for method, words in (("reject", "pg_hba.conf"), ("scram-sha-256", "does not stream")):
                 candidate.write_hba(f"host replication all 127.0.0.0/8 {method}")
@@ -127,7 +127,7 @@ def test_a_standby_that_has_diverged_keeps_no_slot():
 
 
 def test_the_old_primary_is_read_only_until_it_is_a_standby():
-    with scenario() as (servers, gate), Operated(gate.cluster) as second, servers[0].session() as direct:
+    with scenario() as (servers, gate), AdminGate(gate.cluster) as second, servers[0].session() as direct:
         assert gate.ask("J", 1) == DONE
         direct.fails("25006", "INSERT INTO t VALUES (1)")
         assert "former primary" in gate.refusal("J", 0)
@@ -175,7 +175,7 @@ def test_allow_alter_system_off_is_reported():
     with prepared(postgres_versions.cluster(18, 2), "ANY 1 (*)") as cluster:
         for server in cluster.servers:
             server.set("allow_alter_system", "off")
-        with Operated(cluster) as gate:
+        with AdminGate(cluster) as gate:
             assert "allow_alter_system is off" in check(gate)
             assert "allow_alter_system" in gate.refusal("J", 1)
             kill(cluster.primary)
@@ -199,7 +199,7 @@ def test_the_standby_with_the_failover_slots_is_preferred():
             primary.run("SELECT pg_log_standby_snapshot(), pg_replication_slot_advance('cdc', pg_current_wal_lsn())")
             return syncing.one(f"{SLOT_COUNT} WHERE synced AND NOT temporary")
         harness.wait_until(is_synchronized, "the slot is synchronized")
-        with Operated(cluster) as gate:
+        with AdminGate(cluster) as gate:
             primary.stop()
             assert gate.until(gate.primary, "there is a new primary") == 2
             wait_for_sender(other, syncing.port)

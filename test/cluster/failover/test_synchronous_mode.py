@@ -1,18 +1,18 @@
 """synchronous_mode: pgtorii manages synchronous_standby_names."""
 
 import harness
-from scenario import DONE, Operated, cut, is_standby, kill, point, row_count, scenario
+from scenario import DONE, AdminGate, cut, is_standby, kill, point, row_count, scenario
 from test_doctor import Doctor
 from test_sealing import PROVEN, QUICK, check_that_nothing_is_lost
 from web import Web
 from wire import query
 
 
-def required_count(gate: Operated) -> int:
+def required_count(gate: AdminGate) -> int:
     return int(Web(gate).get("/metrics").text.split("\npgtorii_synchronous_standbys_required ")[1].split()[0])
 
 
-def until_listed(gate: Operated, primary: harness.Server, *standbys: harness.Server, count: int = 1) -> None:
+def until_listed(gate: AdminGate, primary: harness.Server, *standbys: harness.Server, count: int = 1) -> None:
     """Waits until synchronous_standby_names lists these standbys, and the state file records no pending change."""
     wanted = "ANY {} ({})".format(count, ", ".join(f'"{each.name}"' for each in standbys))
     gate.until(lambda: primary.one("SHOW synchronous_standby_names") == wanted and required_count(gate) == count

@@ -14,7 +14,7 @@ import image
 import wire
 from certificates import Authority
 from hosts import NETWORK, Host, HostedCluster, Lan
-from patroni import Team
+from patroni import PatroniCluster
 from pods import ClusterDns, Pod
 from relay import Relay
 
@@ -264,7 +264,7 @@ def test_a_session_follows_a_failover_of_patroni():
     parameters = {**server_tls(authority, "pg"), "hot_standby_feedback": "on"}
     rules = ["local all all trust", "host all,replication postgres all trust", "hostssl all all all scram-sha-256"]
     with host.entered(), contextlib.closing(ClusterDns(host)) as dns, \
-            Team(postgresql={"parameters": parameters, "pg_hba": rules}) as team:
+            PatroniCluster(postgresql={"parameters": parameters, "pg_hba": rules}) as team:
         leader, replica = team.servers[team.leader()], team.servers[1 - team.leader()]
         with leader.session() as direct:
             direct.run(ROLES)

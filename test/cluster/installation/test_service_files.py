@@ -39,7 +39,7 @@ def test_a_stop_waits_for_a_failover_command_unless_it_is_fast(cluster):
         command = f"cd {directory}; touch begun; until [ -e go ]; do sleep 0.05; done; touch done"
         with Gate(cluster, failover_command=command, shutdown_timeout=1, files={"pcp.conf": pcp.CONF}) as gate:
             api = Web(gate)
-            api.line.request("POST", "/api/servers/1/detach", headers={"Authorization": api.login})
+            api.connection.request("POST", "/api/servers/1/detach", headers={"Authorization": api.login})
             harness.wait_until((directory / "begun").exists, "the command runs")
             gate.process.send_signal(signal.SIGINT)
             gate.log.wait_for("for the failover and its commands to finish", alive=gate.process)

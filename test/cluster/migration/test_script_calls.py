@@ -7,7 +7,7 @@ import pcp
 import sample_scripts
 from pgpool import Pgpool
 from run import Skip
-from scenario import DONE, PROMOTES, Operated, is_standby, prepared, scenario, wait_for_sender
+from scenario import DONE, PROMOTES, AdminGate, is_standby, prepared, scenario, wait_for_sender
 
 TEST_LIMIT = 240  # seconds
 PLACEHOLDERS = '%d %h %p "%D" %m %H %r "%R" %M %P %N %S'
@@ -62,7 +62,7 @@ def compare(events, promotes: str = PROMOTES, **settings) -> None:
         raise Skip("Debian's pgpool2 is not installed; .packages names it")
     with prepared(harness.Cluster(2)) as one, prepared(harness.Cluster(2)) as other:
         ours, theirs = Run(one), Run(other)
-        with Operated(one, auto_promote="off", waits=False, **{**ours.settings(promotes), **settings}) as ours.proxy, \
+        with AdminGate(one, auto_promote="off", waits=False, **{**ours.settings(promotes), **settings}) as ours.proxy, \
                 AnyPgpool(other, **{**theirs.settings(promotes), **settings}) as theirs.proxy:
             ours.proxy.until_primary(0)
             try:
@@ -137,7 +137,7 @@ def test_calls_match_in_raw_mode_and_with_always_primary():
     def events(run: Run):
         run.servers[0].stop()
         run.until_calls(1)
-        if isinstance(run.proxy, Operated):
+        if isinstance(run.proxy, AdminGate):
             assert run.proxy.write() == run.servers[1].port
     for settings in ({"backend_clustering_mode": "raw"}, {"backend_flag0": "ALWAYS_PRIMARY"}):
         compare(events, PROMOTES.partition("|| ")[2], follow_primary_command="", **settings)
@@ -172,7 +172,7 @@ def test_the_sample_scripts_reattach_every_server():
         raise Skip("Pgpool-II's sample scripts are not installed")
     with prepared(harness.Cluster(2)) as cluster, \
             sample_scripts.SampleScripts(cluster, slots=True, rewind_delay=2) as scripts, \
-            Operated(cluster, auto_promote="off", **scripts.settings()) as gate:
+            AdminGate(cluster, auto_promote="off", **scripts.settings()) as gate:
         assert gate.ask("D", 0) == DONE
         gate.until_primary(1)
         gate.until(lambda: len(scripts.calls()) >= 3 and not scripts.running(), "the scripts have ended")

@@ -6,7 +6,7 @@ import stage as stages
 import wire
 from gate import NEVER
 from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER, DIRECT, READ, TRANSACTIONS, Stage, expect, play, run,
-                   state_is_its_own, tenants_keep_apart, write_is_seen)
+                   state_is_private, tenants_are_isolated, write_is_seen)
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -48,13 +48,13 @@ def test_a_dump_or_restore_causes_few_internal_queries(cluster):
 
 def test_a_search_path_that_ddl_has_set_stays_with_its_session(cluster):
     trigger, entering = on_ddl("set_config('search_path', tenant, false)"), "CREATE TABLE public.for_TENANT()"
-    play(cluster, tenants_keep_apart, DIRECT | TRANSACTIONS | CACHED_TRANSACTIONS, {
+    play(cluster, tenants_are_isolated, DIRECT | TRANSACTIONS | CACHED_TRANSACTIONS, {
         "alone": (trigger, entering),
         "in a series": (trigger, *TABLES[:20], entering, TABLES[0], "SET work_mem = '5MB'")})
 
 
 def test_a_role_that_ddl_has_set_stays_with_its_session(cluster):
-    play(cluster, state_is_its_own, DIRECT | CACHED_TRANSACTIONS, {"role": (
+    play(cluster, state_is_private, DIRECT | CACHED_TRANSACTIONS, {"role": (
         on_ddl("set_config('role', tenant, false)"), "CREATE TABLE for_seller()", "SELECT current_user", "seller",
         "member")})
 
@@ -66,7 +66,7 @@ def test_other_sessions_see_each_step_of_a_migration_and_get_its_connection(clus
         for step in range(3):
             run(writer, f"CREATE OR REPLACE VIEW t AS SELECT {step} AS v")
             expect(reader, READ, str(step))
-            stage.caches(reader, READ)
+            stage.warm_up(reader, READ)
 
     play(cluster, run_case, CACHED_TRANSACTIONS, num_init_children=1)
 
@@ -78,10 +78,10 @@ def test_a_function_that_ends_read_only_invalidates_results(cluster):
             $$ BEGIN RESET transaction_read_only; UPDATE t SET v = v + 1; END $$""")
         reader, writer = stage.client(), stage.client()
         for _ in range(3):
-            stage.caches(reader, READ)
+            stage.warm_up(reader, READ)
             for request in (*writing, "COMMIT"):
                 writer.query(request)
-            expect(reader, READ, stage.truth(READ))
+            expect(reader, READ, stage.oracle(READ))
 
     play(cluster, run_case, CACHED, variants={
         "BEGIN": ("BEGIN READ ONLY", "SELECT adds()"), "SET": (*SNAPSHOT, "SELECT adds()"),
@@ -96,7 +96,7 @@ def test_unknown_code_in_read_only_keeps_results_from_postgresql_16(cluster):
             $$ BEGIN EXECUTE $1; END $$""")
         reader, caller = stage.client(), stage.client()
         for _ in range(3):  # the first read on a new server connection is a miss
-            stage.caches(reader, READ)
+            stage.warm_up(reader, READ)
             for request in ("BEGIN READ ONLY", "SELECT executes('SELECT')", "COMMIT"):
                 run(caller, request)
         assert stage.is_hit(reader, READ) == (cluster.major >= 16)

@@ -3,9 +3,9 @@
 import harness
 import stage as stages
 import wire
-from stage import (CACHED, DIRECT, ON_PRIMARY, PINNING, READ, SESSIONS, SOON, TENANTS, TOO_HIGH, TRANSACTIONS, Stage,
-                   expect, of_tenant, outcome, play, reads, reset_holds, run, state_is_its_own, tenant_function,
-                   tenants_keep_apart, wait_for_catalog)
+from stage import (CACHED, DIRECT, ON_PRIMARY, PINNING, READ, SESSIONS, DETECTION_LIMIT, TENANTS, TOO_DEEP,
+                   TRANSACTIONS, Stage, expect, of_tenant, outcome, play, reads, reset_holds, run, state_is_private,
+                   tenant_function, tenants_are_isolated, wait_for_catalog)
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -29,11 +29,11 @@ def per_tenant(definition: str) -> str:
 # The search path -----------------------------------------------------------------------------------------------------
 
 def test_a_search_path_set_by_a_function_does_not_leak(cluster):
-    play(cluster, tenants_keep_apart, MODES, {"stable": (STABLE, CALL)})
+    play(cluster, tenants_are_isolated, MODES, {"stable": (STABLE, CALL)})
 
 
 def test_a_search_path_set_by_any_form_of_call_does_not_leak(cluster):
-    play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
+    play(cluster, tenants_are_isolated, DIRECT | CACHED, variants={
         "stable, in SQL": ("CREATE FUNCTION tenant(s text) RETURNS text LANGUAGE sql STABLE AS "
                            "$$ SELECT set_config('search_path', s, false) $$", CALL),
         "immutable": (tenant_function("IMMUTABLE"), CALL),
@@ -47,11 +47,11 @@ def test_a_search_path_set_by_any_form_of_call_does_not_leak(cluster):
 def test_function_lists_do_not_hide_a_changed_search_path(cluster):
     listed = {f"{mode}, {name}": settings | {name: value} for mode, settings in (SESSIONS | CACHED).items()
               for name, value in (("write_function_list", "nextval,setval"), ("read_only_function_list", "tenant"))}
-    play(cluster, tenants_keep_apart, listed, {"volatile": (VOLATILE, CALL)})
+    play(cluster, tenants_are_isolated, listed, {"volatile": (VOLATILE, CALL)})
 
 
 def test_a_search_path_set_by_an_implicit_call_in_a_read_does_not_leak(cluster):
-    play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
+    play(cluster, tenants_are_isolated, DIRECT | CACHED, variants={
         "a view": (STABLE + per_tenant("CREATE VIEW enter_TENANT AS SELECT tenant('TENANT');"),
                    "SELECT * FROM enter_TENANT"),
         "an operator": (STABLE + "CREATE OPERATOR ### (FUNCTION = tenant, RIGHTARG = text)", "SELECT ### 'TENANT'"),
@@ -87,11 +87,11 @@ def test_a_search_path_set_by_an_implicit_call_in_a_read_does_not_leak(cluster):
 
 
 def test_a_search_path_set_by_a_trigger_does_not_leak(cluster):
-    play(cluster, tenants_keep_apart, MODES, {"a trigger": (PLAIN_TRIGGER, INSERT)})
+    play(cluster, tenants_are_isolated, MODES, {"a trigger": (PLAIN_TRIGGER, INSERT)})
 
 
 def test_a_search_path_set_by_an_implicit_call_in_a_write_does_not_leak(cluster):
-    play(cluster, tenants_keep_apart, DIRECT | CACHED, variants={
+    play(cluster, tenants_are_isolated, DIRECT | CACHED, variants={
         "a trigger, by the extended protocol": (PLAIN_TRIGGER, ("INSERT INTO entry VALUES ($1)", "TENANT")),
         "a deferred trigger": (TRIGGER + "CREATE CONSTRAINT TRIGGER enter AFTER INSERT ON entry INITIALLY DEFERRED "
                                "FOR EACH ROW EXECUTE FUNCTION enter()", "BEGIN", INSERT, READ, "COMMIT"),
@@ -107,12 +107,12 @@ def test_a_search_path_set_by_an_implicit_call_in_a_write_does_not_leak(cluster)
 
 
 def test_a_search_path_set_by_a_trigger_does_not_leak_without_load_balancing(cluster):
-    play(cluster, tenants_keep_apart, CACHED, {"a trigger": (PLAIN_TRIGGER, INSERT)}, load_balance_mode="off")
+    play(cluster, tenants_are_isolated, CACHED, {"a trigger": (PLAIN_TRIGGER, INSERT)}, load_balance_mode="off")
 
 
 def test_a_search_path_set_by_a_procedure_or_an_unparsed_statement_does_not_leak(cluster):
-    play(cluster, tenants_keep_apart, DIRECT | CACHED, {
-        "a text that is not parsed": ("", f"SELECT set_config('search_path', 'TENANT', false), {TOO_HIGH}"),
+    play(cluster, tenants_are_isolated, DIRECT | CACHED, {
+        "a text that is not parsed": ("", f"SELECT set_config('search_path', 'TENANT', false), {TOO_DEEP}"),
     }, variants={
         "a procedure": (STABLE + "CREATE PROCEDURE enter(s text) LANGUAGE sql AS 'SELECT tenant(s)'",
                         "CALL enter('TENANT')"),
@@ -122,7 +122,7 @@ def test_a_search_path_set_by_a_procedure_or_an_unparsed_statement_does_not_leak
 def test_a_search_path_set_by_a_fast_path_call_does_not_leak(cluster):
     def by_fast_path(stage: Stage):
         stage.define(TENANTS + STABLE)
-        oid = int(stage.truth("SELECT 'tenant'::regproc::oid"))
+        oid = int(stage.oracle("SELECT 'tenant'::regproc::oid"))
         for tenant in ("s1", "s2"):
             client = stage.client(user="app")
             run(client, wire.function_call(oid, tenant))
@@ -183,7 +183,7 @@ CREATE FUNCTION login_as(n int) RETURNS text LANGUAGE sql {} AS $$ SELECT set_co
 
 
 def test_settings_changed_by_a_stable_function_do_not_leak(cluster):
-    play(cluster, state_is_its_own, DIRECT | CACHED, variants={
+    play(cluster, state_is_private, DIRECT | CACHED, variants={
         "what a policy reads": (DOCUMENTS.format("STABLE"), "SELECT login_as(7)", "SELECT body FROM doc", "of seven",
                                 ""),
         "how values are written": ("CREATE TABLE t AS SELECT bytea 'a' AS v; CREATE FUNCTION plain() RETURNS text "
@@ -279,7 +279,7 @@ def test_a_computed_column_gives_each_client_its_own_value(cluster):
                      "$$ SELECT current_setting('application_name') $$; CREATE VIEW w AS SELECT t.who FROM t")
         for name in ("first", "second"):
             client = stage.client(application_name=name)
-            stage.caches(client, READ)
+            stage.warm_up(client, READ)
             reads(client, read, name)
 
     play(cluster, run_case, DIRECT | CACHED, {
@@ -294,30 +294,30 @@ def test_a_computed_column_gives_each_client_its_own_value(cluster):
 
 ROLE = "SELECT set_config('role', 'seller', false)"
 UNPARSED = {
-    "a role": ("", f"{ROLE}, {TOO_HIGH}", "SELECT current_user", "seller", "member"),
-    "a role, by the extended protocol": ("", (f"{ROLE}, {TOO_HIGH}",), "SELECT current_user", "seller", "member"),
+    "a role": ("", f"{ROLE}, {TOO_DEEP}", "SELECT current_user", "seller", "member"),
+    "a role, by the extended protocol": ("", (f"{ROLE}, {TOO_DEEP}",), "SELECT current_user", "seller", "member"),
     "a role, in a long text": ("", f"{ROLE}, '{'x' * 300_000}'", "SELECT current_user", "seller", "member"),
-    "a role, in a write": (ENTRY, f"INSERT INTO entry {ROLE} || {TOO_HIGH}", "SELECT current_user", "seller", "member"),
-    "what a policy reads": (DOCUMENTS.format("VOLATILE"), f"SELECT login_as(7), {TOO_HIGH}", "SELECT body FROM doc",
+    "a role, in a write": (ENTRY, f"INSERT INTO entry {ROLE} || {TOO_DEEP}", "SELECT current_user", "seller", "member"),
+    "what a policy reads": (DOCUMENTS.format("VOLATILE"), f"SELECT login_as(7), {TOO_DEEP}", "SELECT body FROM doc",
                             "of seven", ""),
-    "an advisory lock": ("", f"SELECT pg_advisory_lock(1), {TOO_HIGH}", "SELECT pg_try_advisory_xact_lock(1)", "t",
+    "an advisory lock": ("", f"SELECT pg_advisory_lock(1), {TOO_DEEP}", "SELECT pg_try_advisory_xact_lock(1)", "t",
                          "f"),
-    "a temporary table": ("", f"SELECT {TOO_HIGH} AS n INTO TEMP tt", "SELECT * FROM tt", "600", "42P01"),
+    "a temporary table": ("", f"SELECT {TOO_DEEP} AS n INTO TEMP tt", "SELECT * FROM tt", "600", "42P01"),
 }
 
 
 def test_an_unparsed_statement_leaks_no_state(cluster):
-    play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, variants=UNPARSED)
+    play(cluster, state_is_private, DIRECT | TRANSACTIONS, variants=UNPARSED)
 
 
 def test_an_unparsed_statement_leaks_no_role_with_the_cache_or_pinning(cluster):
-    play(cluster, state_is_its_own, DIRECT | CACHED | PINNING, {"a role": UNPARSED["a role"]})
+    play(cluster, state_is_private, DIRECT | CACHED | PINNING, {"a role": UNPARSED["a role"]})
 
 
 def test_a_hidden_reset_stays_in_effect(cluster):
     play(cluster, reset_holds, DIRECT | TRANSACTIONS, variants={
-        "RESET ALL": (f"SELECT {TOO_HIGH}; RESET ALL",),
-        "by their names": (f"SELECT {TOO_HIGH}; RESET app.u; RESET search_path",),
+        "RESET ALL": (f"SELECT {TOO_DEEP}; RESET ALL",),
+        "by their names": (f"SELECT {TOO_DEEP}; RESET app.u; RESET search_path",),
         "by a procedure": ("CALL public.forget()", "CREATE PROCEDURE forget() LANGUAGE plpgsql AS "
                                                    "'BEGIN RESET ALL; END'"),
     })
@@ -385,7 +385,7 @@ def test_settings_left_by_a_replaced_function_are_reset_when_the_change_is_notic
             for other in others:
                 run(other, "ROLLBACK")
             return answers == {default}
-        harness.wait_until(have_defaults, "other sessions have their own settings", seconds=SOON)
+        harness.wait_until(have_defaults, "other sessions have their own settings", seconds=DETECTION_LIMIT)
     play(cluster, run_case, DIRECT | TRANSACTIONS, {
         "the path": ("STABLE", "'search_path', 's1'", READ, "public"),
         "the role": ("VOLATILE", "'role', 'seller'", "SELECT current_user FROM t", "member"),

@@ -81,7 +81,7 @@ def test_statements_up_to_a_large_analyze_bytes_max_are_analyzed(cluster):
         client = stage.client()
         expect(client, select(LONGER, "inet_server_port()"), str(cluster.standbys[0].port))
         run(client, insert(0))
-        stage.caches(client, READ)
+        stage.warm_up(client, READ)
         run(client, insert(LONGER), "INSERT INTO notes VALUES ('x')" + ",('xxxxx')" * (LONGER // 10))
         assert stage.is_hit(client, READ), "the cached result has ended"
 
@@ -108,11 +108,11 @@ def test_a_streamed_statement_repeats_no_lookup(cluster):
 def test_cached_results_survive_long_statements(cluster):
     def run_case(stage, database, request):
         stage.define(TABLES)
-        run(stage.direct(database="other"), stages.EMPTYING + TABLES)
+        run(stage.direct(database="other"), stages.DROP_ALL + TABLES)
         reader, client = stage.client(), stage.client(database=database)
         run(client, select(0), insert(0))
         stages.wait_for_catalog(client)
-        stage.caches(reader, READ)
+        stage.warm_up(reader, READ)
         run(client, request)
         assert stage.is_hit(reader, READ), "the cached result has ended"
 
@@ -132,7 +132,7 @@ def test_effects_at_the_end_of_a_long_statement_are_noticed(cluster):
         start = f"SELECT '{'x' * size}' IS NULL"
         play(cluster, stages.write_is_seen, CACHED_TRANSACTIONS,
              {f"a write after {size} bytes": ("", f"{start}; UPDATE t SET v = v + 1")}, **NO_CATALOG_CHECKS)
-        play(cluster, stages.tenants_keep_apart, CACHED_TRANSACTIONS,
+        play(cluster, stages.tenants_are_isolated, CACHED_TRANSACTIONS,
              {f"a setting after {size} bytes": ("", f"{start}, set_config('search_path', 'TENANT', false)")},
              **NO_CATALOG_CHECKS)
 

@@ -29,7 +29,7 @@ def test_preparing_again_keeps_the_parameter_types(cluster):
         run(client, preparation)
         run(other, f"ALTER TABLE p ALTER v TYPE {new}", "TRUNCATE p", "DEALLOCATE ALL")
         run(client, execution(name, BINARY[old]))
-        assert stage.truth("TABLE p") == "1999"
+        assert stage.oracle("TABLE p") == "1999"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION, {
         "described": ("s", described(INSERT, "s")),
@@ -82,7 +82,7 @@ def test_equal_texts_with_different_types_stay_apart(cluster):
         for _ in range(2):
             run(old, execution(name, BINARY["int"]))
             run(new, execution(name, BINARY["real"]))
-        assert stage.truth("SELECT v, count(*) FROM p GROUP BY v") == "1999,6"
+        assert stage.oracle("SELECT v, count(*) FROM p GROUP BY v") == "1999,6"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION, {"named": ("s",), "unnamed": ("",)}, catalog_check_interval="1h")
 
@@ -108,7 +108,7 @@ def test_a_binary_value_after_a_replay_for_text_has_the_original_type(cluster):
         run(client, preparation)
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
         run(client, execution("s", "1999", ""), execution("s", BINARY["int"], padding))
-        assert stage.truth("SELECT v, count(*) FROM p GROUP BY v") == "1999,2"
+        assert stage.oracle("SELECT v, count(*) FROM p GROUP BY v") == "1999,2"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION,
          {"buffered": ("",), "streamed": ("x" * 2_000_000,), "PREPARE": ("", f"PREPARE s AS {insert}")})
@@ -142,7 +142,7 @@ def test_the_cache_distinguishes_equal_bytes_of_different_types(cluster):
         expect(old, first, "1")
         run(new, "ALTER TABLE p ALTER v TYPE real")
         expect(new, first, "0")
-        stage.caches(new, read)
+        stage.warm_up(new, read)
         reads(old, read, "1")
         reads(new, read, "0")
 
@@ -156,7 +156,7 @@ def test_a_parse_that_the_cache_has_answered_keeps_the_types(cluster):
         client, other = stage.client(), stage.client()
         read = wire.bind(BINARY["int"]) + describing + wire.execute() + wire.SYNC
         first = wire.parse("SELECT count(*) FROM p WHERE v = $1") + read
-        stage.caches(client, first)
+        stage.warm_up(client, first)
         assert ask(client, first).kinds == replies
         run(other, "ALTER TABLE p ALTER v TYPE real")
         expect(client, read, "1")

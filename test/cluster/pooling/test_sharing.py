@@ -9,7 +9,7 @@ import threading
 import harness
 import replies
 import wire
-from application_forms import converse, shown
+from application_forms import round_trip, shown
 from gate import NEVER, Gate, keeps_link
 from sharing_requests import Requests
 from wire import FLUSH, SYNC, bind, close_statement, execute, parse, query
@@ -97,7 +97,7 @@ def groups(seed: int, is_application: bool) -> list[bytes]:
 
 
 def answer_to(client: wire.Wire, part: bytes) -> list[wire.Message]:
-    messages = converse(client, part).messages
+    messages = round_trip(client, part).messages
     return replies.without_repeated_reports([replies.comparable(each) for each in messages],
                                             vars(client).setdefault("reported", {}))
 

@@ -4,8 +4,8 @@ import harness
 import postgres_versions
 import stage as stages
 from stage import (CACHED, COUNTER, DIRECT, ON_PRIMARY, PINNING, READ, READS, TENANTS,
-                   TOO_HIGH, TRANSACTIONS, UNCACHED, Stage, ask, expect, outcome, play, reads, reset_holds,
-                   right_is_taken, run, state_is_its_own, tenant_function, tenants_keep_apart, write_is_seen)
+                   TOO_DEEP, TRANSACTIONS, UNCACHED, Stage, ask, expect, outcome, play, reads, reset_holds,
+                   revoke_is_seen, run, state_is_private, tenant_function, tenants_are_isolated, write_is_seen)
 
 prepare = stages.prepare
 
@@ -37,11 +37,11 @@ STATEFUL = {
 
 
 def test_a_statement_in_new_syntax_leaks_no_state(cluster):
-    play(cluster, state_is_its_own, DIRECT | UNCACHED | PINNING, STATEFUL)
+    play(cluster, state_is_private, DIRECT | UNCACHED | PINNING, STATEFUL)
 
 
 def test_set_config_in_new_syntax_does_not_leak(cluster):
-    play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, variants={
+    play(cluster, state_is_private, DIRECT | TRANSACTIONS, variants={
         "by the extended protocol": ("", (f"SELECT {ROLE} WHERE $1::text IS JSON", "1"), *SELLER),
         "within SQL/JSON": ("", f"SELECT json_array({ROLE})", *SELLER),
         "in words of version 18": (ROWS, f"UPDATE t SET id = 1 RETURNING WITH (OLD AS o) {ROLE}", *SELLER),
@@ -63,7 +63,7 @@ def test_a_builtin_function_runs_the_code_of_the_domain_or_view_that_its_argumen
     domain = tenant_function("STABLE") + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NULL);"
     views = domain + "".join(f"CREATE VIEW {each}.enter AS SELECT tenant('{each}');" for each in ("s1", "s2"))
     function = domain + "CREATE FUNCTION valid(s text) RETURNS bool STABLE LANGUAGE sql "
-    play(cluster, tenants_keep_apart, DIRECT | TRANSACTIONS, {
+    play(cluster, tenants_are_isolated, DIRECT | TRANSACTIONS, {
         "pg_input_is_valid": (domain, "SELECT pg_input_is_valid('TENANT', 'entering')"),
         "pg_input_error_info": (domain, "SELECT pg_catalog.pg_input_error_info('TENANT', 'entering')"),
         "in a source": (function + "AS $$SELECT pg_input_is_valid(s, 'entering')$$", "SELECT valid('TENANT')"),
@@ -75,7 +75,7 @@ def test_a_builtin_function_runs_the_code_of_the_domain_or_view_that_its_argumen
 
 def test_a_domain_in_the_returning_of_json_runs_its_check(cluster):
     domain = tenant_function("STABLE") + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NULL)"
-    play(cluster, tenants_keep_apart, DIRECT | CACHED, {
+    play(cluster, tenants_are_isolated, DIRECT | CACHED, {
         "json_value": (domain, """SELECT json_value('"TENANT"', '$' RETURNING entering)"""),
     }, variants={
         "json_table": (domain, """SELECT * FROM json_table('"TENANT"', '$' COLUMNS (s entering PATH '$'))"""),
@@ -109,7 +109,7 @@ def test_reads_are_balanced_after_an_explain_in_new_syntax(cluster):
 
     play(cluster, run_case, UNCACHED, {
         "IS JSON": ("EXPLAIN SELECT '1' IS JSON",),
-        "a text that is not parsed": (f"EXPLAIN SELECT {TOO_HIGH}",),
+        "a text that is not parsed": (f"EXPLAIN SELECT {TOO_DEEP}",),
     })
 
 
@@ -127,7 +127,7 @@ def test_newer_built_in_functions_invalidate_no_results_of_other_tables(cluster)
             for _ in range(2):
                 run(other, sql)
                 stages.wait_for_catalog(other)
-            stage.caches(reader, READ)
+            stage.warm_up(reader, READ)
             hits = 0
             for _ in range(10):
                 run(other, sql)
@@ -147,7 +147,7 @@ def test_system_user_is_not_cached(cluster):
         stage.define(COUNTER)
         client = stage.client()
         assert verdict("SELECT system_user") != verdict("SELECT 1"), verdict("SELECT system_user")
-        stage.caches(client, READ)
+        stage.warm_up(client, READ)
         assert not any(stage.is_hit(client, "SELECT system_user, v FROM t") for _ in range(2 * READS))
 
     play(cluster, run_case, CACHED)
@@ -157,7 +157,7 @@ def test_system_user_is_not_cached(cluster):
 
 def test_revoking_inherit_in_another_database_invalidates_results(cluster):
     revoke = "REVOKE INHERIT OPTION FOR readers FROM app"
-    play(cluster, right_is_taken, DIRECT | CACHED, {
+    play(cluster, revoke_is_seen, DIRECT | CACHED, {
         "by REVOKE": ("", revoke),
     }, variants={
         "by GRANT": ("", "GRANT readers TO app WITH INHERIT FALSE"),
@@ -171,7 +171,7 @@ AN_HOUR = ("SELECT current_setting('transaction_timeout')", "1h", "0")
 
 
 def test_transaction_timeout_is_a_setting_of_its_session(cluster):
-    play(cluster, state_is_its_own, DIRECT | UNCACHED, {
+    play(cluster, state_is_private, DIRECT | UNCACHED, {
         "SET": ("", "SET transaction_timeout = '1h'", *AN_HOUR),
         "in DO": ("", "DO $$ BEGIN SET transaction_timeout = '1h'; END $$", *AN_HOUR),
     }, variants={

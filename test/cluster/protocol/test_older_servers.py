@@ -4,7 +4,7 @@ import harness
 import postgres_versions
 import stage as stages
 from stage import (CACHED, COUNTER, DIRECT, READS, TRANSACTIONS, UNCACHED, Stage, expect, play, read_is_fresh, reads,
-                   run, state_is_its_own, write_is_seen)
+                   run, state_is_private, write_is_seen)
 
 prepare = stages.prepare
 
@@ -26,14 +26,14 @@ def test_a_keyword_may_follow_a_number_in_a_read(cluster):
 
 def test_a_keyword_may_follow_a_number_in_other_statements(cluster):
     play(cluster, write_is_seen, CACHED, {"UPDATE": ("", "UPDATE t SET v = v + 1where true")})
-    play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, {
+    play(cluster, state_is_private, DIRECT | TRANSACTIONS, {
         "INTO": ("", "SELECT 4into TEMP tt", "SELECT * FROM tt", "4", "42P01"),
     })
 
 
 def test_postfix_operators_cause_no_stale_rows_or_leaked_state(cluster):
     play(cluster, read_is_fresh, CACHED, {"a read": ("", "SELECT (v + 1) ! FROM t")})
-    play(cluster, state_is_its_own, DIRECT | TRANSACTIONS, {
+    play(cluster, state_is_private, DIRECT | TRANSACTIONS, {
         "a role": ("", "SELECT set_config('role', 'seller', false), 3 !", "SELECT current_user", "seller", "member"),
     })
 
@@ -60,9 +60,9 @@ def test_reading_functions_named_like_new_keywords_return_no_stale_rows(cluster)
         reader, writer = stage.client(), stage.client()
         for name, (_, values) in CALLS.items():
             sql = f"SELECT {name}({values})"
-            reads(reader, sql, stage.truth(sql))
+            reads(reader, sql, stage.oracle(sql))
             run(writer, "UPDATE t SET v = v + 1")
-            expect(reader, sql, stage.truth(sql))
+            expect(reader, sql, stage.oracle(sql))
 
     play(cluster, run_case, CACHED)
 
@@ -96,7 +96,7 @@ def test_an_unlogged_table_named_system_user_is_not_cached(cluster):
     def run_case(stage: Stage):
         stage.define(COUNTER + "CREATE UNLOGGED TABLE system_user AS SELECT 1 AS v")
         client = stage.client()
-        stage.caches(client, stages.READ)
+        stage.warm_up(client, stages.READ)
         assert not any(stage.is_hit(client, "SELECT * FROM system_user") for _ in range(2 * READS))
 
     play(cluster, run_case, CACHED)

@@ -63,7 +63,7 @@ class HoldingRelay(Relay):
             if MARK.encode() in sent:
                 near.shutdown(socket.SHUT_RDWR)
 
-    def _hand_on(self, one, other, _observer) -> None:
+    def _forward(self, one, other, _observer) -> None:
         with contextlib.suppress(OSError):
             while data := one.recv(CHUNK):
                 if one.getsockname()[1] == self.port:

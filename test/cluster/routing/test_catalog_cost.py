@@ -273,12 +273,12 @@ def test_tables_in_use_are_read_again_in_batches_after_ddl(cluster):
 def test_cached_results_survive_changes_of_other_objects(cluster):
     def run_case(stage, database):
         stage.define(COUNTER + OTHERS)
-        run(stage.direct(database="other"), stages.EMPTYING + OTHERS)
+        run(stage.direct(database="other"), stages.DROP_ALL + OTHERS)
         reader, changer = stage.client(), stage.client(database=database)
         run(changer, "TABLE staging", "TABLE summary")
         invalidated_by = []
         for name, (request, wanted) in (NO_DDL | DDL).items():
-            stage.caches(reader, READ)
+            stage.warm_up(reader, READ)
             expect(changer, request, wanted)
             run(changer, "SHOW POOL_PINS")  # until its state check ends, it holds the only connections
             if not stage.is_hit(reader, READ):

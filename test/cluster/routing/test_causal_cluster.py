@@ -10,7 +10,7 @@ import wire
 from gate import Gate
 from name_server import name_server
 from relay import Relay
-from scenario import PORT, Operated, prepared
+from scenario import PORT, AdminGate, prepared
 from stage import Memcached
 from test_atomicity import meanwhile
 from test_causal import READS, is_seen, marks_of, paused, resume, served
@@ -232,7 +232,7 @@ def test_reloads_apply_to_open_sessions(cluster):
 
 def test_concurrent_reads_share_lsn_samples(cluster):
     """Prints how many samples the primary runs for each read. Polls are too rare to contribute."""
-    with Operated(cluster, causal_reads_poll="10s", num_init_children=34, max_pool=1, **LONG_WAIT) as gate:
+    with AdminGate(cluster, causal_reads_poll="10s", num_init_children=34, max_pool=1, **LONG_WAIT) as gate:
         gate.write_files({"read.sql": is_seen(0)})
         gate.one(is_seen(0))
         ratios = {}
@@ -363,9 +363,9 @@ def test_the_sampler_follows_the_address_of_the_primary():
     with harness.Cluster(2) as cluster, Relay(target=cluster.primary.port) as service:
         prepare(cluster)
         old, standby, new = cluster.servers
-        with Operated(cluster, backend_port0=service.port, backend_flag0="ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER",
-                      auto_promote=None, backend_hostname2=None, backend_port2=None, backend_weight2=None,
-                      backend_application_name2=None, causal_reads="cluster", waits=False) as gate, \
+        with AdminGate(cluster, backend_port0=service.port, backend_flag0="ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER",
+                       auto_promote=None, backend_hostname2=None, backend_port2=None, backend_weight2=None,
+                       backend_application_name2=None, causal_reads="cluster", waits=False) as gate, \
                 gate.session() as reader:
             gate.until(lambda: port_that_shows(reader, insert(cluster)) == standby.port, "the standby serves")
             new.promote()

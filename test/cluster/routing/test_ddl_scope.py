@@ -98,7 +98,7 @@ def test_effects_after_ddl_match_those_after_a_full_invalidation(cluster):
 
         before = effects()
         for step in STEPS:
-            run(changer, step if int(stage.truth("SHOW server_version_num")) >= 140000
+            run(changer, step if int(stage.oracle("SHOW server_version_num")) >= 140000
                 else step.removesuffix(" CONCURRENTLY"))
             after = effects()
             run(changer, INVALIDATE_ALL)
@@ -115,7 +115,7 @@ def test_a_changed_type_invalidates_results(cluster):
     def run_case(stage, definitions, change, wanted):
         stage.define(definitions)
         reader = stage.client()
-        stage.caches(reader, READ)
+        stage.warm_up(reader, READ)
         run(stage.client(), change)
         expect(reader, READ, wanted)
 
@@ -159,7 +159,7 @@ def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster
         stage.define(COUNTER + "CREATE TABLE u AS SELECT 2 AS v; CREATE VIEW shown AS TABLE t;"
                      f"CREATE PROCEDURE replace_view() LANGUAGE plpgsql AS 'BEGIN {replace}; COMMIT; END'")
         reader, changer = stage.client(), stage.client()
-        stage.caches(reader, "TABLE shown")
+        stage.warm_up(reader, "TABLE shown")
         for each in requests:
             outcome(changer, each)
         assert "public.u" in outcome(reader, "EXPLAIN (ROUTE) TABLE shown")
@@ -220,7 +220,7 @@ def test_a_revoked_privilege_invalidates_results(cluster):
                                " AS 'BEGIN RETURN $1; END'; GRANT ALL ON FUNCTION abs(int) TO PUBLIC")
         reader = stage.client(user="app")
         read = "SELECT same(abs(v)) FROM t"
-        stage.caches(reader, read)
+        stage.warm_up(reader, read)
         run(stage.client(), f"REVOKE ALL ON {privilege} FROM PUBLIC, app")
         expect(reader, read, "42501")
 
@@ -257,7 +257,7 @@ def test_a_write_to_many_partitions_invalidates_only_their_results(cluster):
         write = "UPDATE big SET v = v + 1 WHERE k = 1009"
         follow_writes(stage, reader, writer, "TABLE part1009", [write])
         for read in (READ, "TABLE small"):
-            stage.caches(reader, read)
+            stage.warm_up(reader, read)
             run(writer, write)
             assert stage.is_hit(reader, read), read
 
@@ -289,7 +289,7 @@ def test_frequent_ddl_elsewhere_does_not_read_many_partitions_each_time(cluster)
         meter = Meter(stage)
         client, reader = stage.client(), stage.client()
         write = "UPDATE big SET v = v + 1 WHERE k = 1"
-        parameter = "$1 = '{%s}'" % stage.truth("SELECT 'big'::regclass::oid")
+        parameter = "$1 = '{%s}'" % stage.oracle("SELECT 'big'::regclass::oid")
         for requests in (["CREATE TABLE other ()", "DROP TABLE other CASCADE"],
                          ["SELECT dynamic('CREATE TEMP TABLE staged (v text) ON COMMIT DROP')"]):
             mark = cluster.primary.log.mark()
@@ -315,14 +315,14 @@ def test_cached_plans_do_not_keep_an_object_that_a_new_one_hides(cluster):
         run(first, wire.parse(request, "s") + wire.SYNC, *[execution] * 8)
         run(changer, hiding)
         cluster.wait_for_replay()
-        before = stage.truth("TABLE b.t")
+        before = stage.oracle("TABLE b.t")
         for _ in range(stages.READS):
             assert int(outcome(first, execution)) >= 100
         first.close()
         second = stage.client(options=path)
         for _ in range(stages.READS):
             assert int(outcome(second, (request,))) >= 100
-        assert stage.truth("TABLE b.t") == before
+        assert stage.oracle("TABLE b.t") == before
 
     path = "-c search_path=a,b"
     moved = "ALTER TABLE c.t SET SCHEMA a"

@@ -9,7 +9,7 @@ import time
 import harness
 import stage as stages
 import wire
-from application_forms import converse
+from application_forms import round_trip
 from gate import NEVER, Gate
 from relay import Relay
 from scenario import DONE, scenario
@@ -112,7 +112,7 @@ def test_a_deferred_transaction_sees_no_custom_setting_of_another_session(cluste
             read_only(client)
             run(other, "BEGIN", "SET LOCAL app.other = 1", READ, "COMMIT")
             run(client, "BEGIN", (SET_TENANT, "seller", "1"))
-            assert converse(client, request).rows == [(None, "0")]
+            assert round_trip(client, request).rows == [(None, "0")]
             run(client, "COMMIT")
 
     described = wire.parse(read) + wire.describe_statement() + wire.FLUSH + wire.bind() + wire.execute() + wire.SYNC
@@ -196,7 +196,7 @@ def test_a_long_read_starts_the_transaction_on_the_primary(cluster):
         for request in (READ, *rest):
             assert bool(client.answer().error) == ("/ 0" in request), request
         assert count_open() == 0
-        assert stage.truth("SELECT concat(max(v)) FROM t") == written
+        assert stage.oracle("SELECT concat(max(v)) FROM t") == written
 
     play(cluster, run_case, UNCACHED, {"commit": (("COMMIT",), ""), "write": ((WRITE, "COMMIT"), "seller7"),
                                        "rollback": ((WRITE, "ROLLBACK"), ""),
@@ -254,7 +254,7 @@ def test_no_statement_runs_if_its_begin_fails(cluster):
             refused = send_with_begin(client, encode("INSERT INTO t VALUES ('lost')")).answer()
             assert (refused.error["C"], refused.status) == ("40001", "E")
             assert ask(client, "COMMIT").tags == ["ROLLBACK"]
-        assert stage.truth("SELECT count(*) FROM t") == "0"
+        assert stage.oracle("SELECT count(*) FROM t") == "0"
 
 
 def test_transactions_survive_a_switchover_and_begin_on_the_next_primary_after_a_failure():

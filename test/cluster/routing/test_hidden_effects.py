@@ -88,7 +88,7 @@ def test_a_function_that_is_never_called_pins_no_session(cluster):
 
 
 def test_a_setting_is_noticed_however_the_call_is_spelled(cluster):
-    play(cluster, stages.tenants_keep_apart, DIRECT | CACHED, variants={
+    play(cluster, stages.tenants_are_isolated, DIRECT | CACHED, variants={
         kind: (function(f"{name}(s text) RETURNS text", "RETURN set_config('search_path', s, false)")
                + function("enter(s text) RETURNS text", f"RETURN {call}(s)", "STABLE"), "SELECT enter('TENANT')")
         for kind, (name, call) in SPELLINGS.items()}, **NO_CATALOG_CHECKS)
@@ -108,7 +108,7 @@ def test_a_write_in_another_encoding_invalidates_cached_results(cluster):
         read = wire.query(f"SELECT v FROM {table}".encode(reading))
         for value in "123":
             stages.wait_for_catalog(writer)
-            stage.caches(reader, read)
+            stage.warm_up(reader, read)
             run(writer, wire.query(f"UPDATE {table} SET v = v + 1".encode(writing)))
             expect(reader, read, value)
 
@@ -173,7 +173,7 @@ def test_a_name_that_is_too_long_only_in_utf8_hides_no_write(cluster):
         run(client, f"CREATE TABLE {name} AS SELECT 1 AS v; CREATE VIEW w AS TABLE {name}; CREATE TABLE {other} ();"
             + function("f() RETURNS void", f"UPDATE {name} SET v = v + 1"))
         for value, write in enumerate(["SELECT f()", f"UPDATE {name} SET v = v + 1"] * 2, 2):
-            stage.caches(client, "TABLE w")
+            stage.warm_up(client, "TABLE w")
             run(client, write)
             expect(client, "TABLE w", str(value))
 
@@ -189,12 +189,12 @@ def test_ddl_around_a_write_leaves_no_stale_result(cluster):
                      "INSERT INTO k VALUES (1, 1);" + definitions)
         reader, writer = stage.client(), stage.client()
         run(writer, insert, insert)
-        stage.caches(reader, read)
-        before = stage.truth(read)
+        stage.warm_up(reader, read)
+        before = stage.oracle(read)
         for step in steps:
             step(stage, writer) if callable(step) else run(writer, step)
-        assert stage.truth(read) != before
-        expect(reader, read, stage.truth(read))
+        assert stage.oracle(read) != before
+        expect(reader, read, stage.oracle(read))
 
     def write_before_the_commit_is_reported(stage, writer):
         changer, holder = stage.client(), stage.direct()
@@ -225,7 +225,7 @@ def test_a_setting_with_a_constant_name_pins_nothing(cluster):
         client, other = stage.client(), stage.client()
         run(client, request)
         expect(client, "SHOW work_mem", "9MB")
-        expect(other, "SHOW work_mem", stage.truth("SHOW work_mem"))
+        expect(other, "SHOW work_mem", stage.oracle("SHOW work_mem"))
         assert not other.query("SHOW POOL_PINS").rows
 
     play(cluster, run_case, TRANSACTIONS, {
@@ -251,9 +251,9 @@ def test_code_that_ddl_runs_implicitly_invalidates_cached_results(cluster):
         stage.define(COUNTER + "CREATE TABLE other (k int PRIMARY KEY); INSERT INTO other VALUES (1);" + definitions)
         reader, changer = stage.client(), stage.client()
         for each in requests:
-            stage.caches(reader, READ)
+            stage.warm_up(reader, READ)
             run(changer, each)
-            expect(reader, READ, stage.truth(READ))
+            expect(reader, READ, stage.oracle(READ))
 
     play(cluster, run_case, CACHED, variants={
         "the default of a domain": (

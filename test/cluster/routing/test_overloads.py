@@ -27,7 +27,7 @@ def domain(base: str) -> str:
 def test_an_overload_for_other_types_leaves_reads_cached(cluster):
     def run_case(stage, definitions):
         stage.define(COUNTER + definitions)
-        stage.caches(stage.client(), "SELECT other.counted FROM other WHERE other.counted = 1")
+        stage.warm_up(stage.client(), "SELECT other.counted FROM other WHERE other.counted = 1")
 
     play(cluster, run_case, CACHED, variants={
         "a domain": (domain("text"),),
@@ -121,7 +121,7 @@ def test_domain_constraints_leave_reads_balanced_and_cached(cluster):
                      "CREATE DOMAIN valid int CHECK (is_valid(VALUE)); CREATE TABLE t AS SELECT 1::valid AS v")
         meter = Meter(stage)
         client, read = stage.client(user="app"), "SELECT inet_server_port() FROM t"
-        stage.caches(client, READ)
+        stage.warm_up(client, READ)
         cost = meter.steady_cost(lambda: meter.run(client, read))
         assert not cost.statements, cost
         expect(client, read, str(cluster.standbys[0].port))
@@ -140,7 +140,7 @@ def test_casts_of_an_extension_do_not_affect_comparisons_of_other_types(cluster)
             CREATE CAST ({source} AS {target}) WITH FUNCTION convert({source}) {clause}""")
         meter = Meter(stage)
         client = stage.client(user="app")
-        stage.caches(client, read)
+        stage.warm_up(client, read)
         cost = meter.steady_cost(lambda: meter.run(client, ON_PRIMARY + read))
         assert not cost.statements, cost
 

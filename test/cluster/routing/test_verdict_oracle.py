@@ -14,7 +14,7 @@ import harness
 from verdict_forms import CUSTOM_SETTING, DEFINER, PATH
 from verdict_observer import SESSION_STATE, Observation, Observer
 from verdict_schemas import Chain, Generator, script_of
-from verdicts import Verdict, judging_gate, unknown_shares, verdict_of
+from verdicts import Verdict, effects_gate, unknown_shares, verdict_of
 
 STANDBYS = 0
 COUNT = int(os.environ.get("PGTORII_SCHEMAS", 300))
@@ -77,7 +77,7 @@ def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
 
 def test_verdicts_cover_observed_effects(cluster):
     seeds = range(FIRST_SEED, FIRST_SEED + COUNT)
-    with judging_gate(cluster) as gate:
+    with effects_gate(cluster) as gate:
         results = [each for i in range(0, COUNT, BATCH) for each in run_batch(cluster, gate, seeds[i:i + BATCH])]
     print("all statements:", unknown_shares([verdict for verdict, _ in results]))
     print("those that left no session state:",

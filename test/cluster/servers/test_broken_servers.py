@@ -8,7 +8,7 @@ import signal
 import harness
 import wire
 from mounts import mounted
-from scenario import PROMOTES, Operated, is_standby, prepared, scenario
+from scenario import PROMOTES, AdminGate, is_standby, prepared, scenario
 from test_watchdog import writes
 from test_watchdog_record import OperatedTrio
 
@@ -66,7 +66,7 @@ def fill(ballast) -> None:
         ballast.write_bytes(bytes(40 << 20))
 
 
-def write_failure(gate: Operated) -> str:
+def write_failure(gate: AdminGate) -> str:
     return "".join(str(each) for each in gate.events() if (each["kind"], each["outcome"]) == ("writes fail", "blocked"))
 
 
@@ -127,7 +127,7 @@ def test_a_full_disk_fails_the_test_write_but_a_missing_standby_does_not():
     with small_data_disk() as (cluster, ballast):
         cluster.primary.set("synchronous_standby_names", "absent")
         cluster.primary.set("default_transaction_read_only", "on")
-        with Operated(cluster, auto_promote="off", health_check_write="on", health_check_user="plain") as gate:
+        with AdminGate(cluster, auto_promote="off", health_check_write="on", health_check_user="plain") as gate:
             fill(ballast)
             gate.until_down(0)
             assert "No space left on device" in gate.log.since()
@@ -147,7 +147,7 @@ def test_hanging_wal_writes_raise_an_event_by_default():
 
 
 def test_a_full_disk_raises_an_event_by_default():
-    with small_data_disk() as (cluster, ballast), Operated(cluster) as gate, gate.session() as conn:
+    with small_data_disk() as (cluster, ballast), AdminGate(cluster) as gate, gate.session() as conn:
         conn.fails("53100", "DO $$ BEGIN RAISE disk_full; END $$")
         gate.until_probed(cluster.primary, 2)
         assert not gate.events()

@@ -13,9 +13,9 @@ import psycopg2
 import harness
 from certificates import Authority
 from name_server import name_server
-from patroni import Team
+from patroni import PatroniCluster
 from relay import Relay
-from scenario import DONE, PORT, Operated, kill, point, prepared
+from scenario import DONE, PORT, AdminGate, kill, point, prepared
 from web import Web
 from wire import SYNC, bind, execute, parse
 
@@ -29,7 +29,7 @@ BY_DNS = {**WRITER, "backend_discovery": "dns", "backend_discovery_hostname": NA
 READ = "SELECT count(*), inet_server_port() FROM t"
 
 
-class Discovering(Operated):
+class Discovering(AdminGate):
     """A pgtorii that has only the backends which the test names."""
 
     def __init__(self, cluster, **settings):
@@ -430,7 +430,7 @@ def test_the_shipped_aurora_query_discovers_readers_and_their_lag():
 
 
 def test_patroni_discovery_needs_no_configured_backend():
-    with Team() as team, Discovering(
+    with PatroniCluster() as team, Discovering(
             team, cluster_manager="patroni", backend_discovery="patroni", patroni_user="admin",
             patroni_password="secret", patroni_urls=",".join(f"127.0.0.1:{each.api_port}" for each in team.servers)
     ) as gate:
@@ -481,7 +481,7 @@ def test_patroni_discovery_needs_no_configured_backend():
 
 
 def test_a_url_that_leads_to_the_patroni_of_another_cluster_is_reported():
-    with Team() as team, Team() as other:
+    with PatroniCluster() as team, PatroniCluster() as other:
         ours, theirs = (each.servers[each.leader()] for each in (team, other))
         replica = team.servers[1 - team.leader()]
         own_url, other_url = (f"127.0.0.1:{each.api_port}" for each in (replica, theirs))

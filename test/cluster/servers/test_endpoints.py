@@ -9,7 +9,7 @@ from pathlib import Path
 import harness
 import wire
 from relay import Relay
-from scenario import PORT, Operated, kill, prepared, row_count
+from scenario import PORT, AdminGate, kill, prepared, row_count
 from test_names import hanging_names
 from web import Web
 
@@ -40,7 +40,7 @@ def named(cluster: harness.Cluster, **settings):
     with contextlib.ExitStack() as stack:
         for node, server in enumerate(cluster.servers):
             stack.enter_context(Relay(f"127.0.0.1{node}", port, server.port))
-        yield stack.enter_context(Operated(
+        yield stack.enter_context(AdminGate(
             cluster, preloads=hanging_names(), environment={"PGTORII_NAMES": str(cluster.directory)},
             backend_hostname0="rw.moves", backend_port0=port, backend_hostname1="ro.moves", backend_port1=port,
             **settings)), move
@@ -127,7 +127,7 @@ def test_a_session_that_is_busy_when_the_name_of_its_standby_moves_follows_after
 def test_a_service_moves_while_the_old_primary_shuts_down_slowly():
     """As CloudNativePG does it: the address stays, and connections to the old pod stay open."""
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.primary.port) as service, \
-            Operated(cluster, backend_port0=service.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
+            AdminGate(cluster, backend_port0=service.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
         old, new = cluster.servers
         conn.run("INSERT INTO t VALUES (1)")
         old.process.terminate()
@@ -139,8 +139,8 @@ def test_a_service_moves_while_the_old_primary_shuts_down_slowly():
 
 def test_a_transaction_that_reaches_the_new_primary_before_a_probe_goes_on():
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.primary.port) as service, \
-            Operated(cluster, backend_port0=service.port, health_check_max_retries=100, health_check_retry_delay=1,
-                     sr_check_user="monitor", **shipped(KUBERNETES)) as gate, gate.session() as conn:
+            AdminGate(cluster, backend_port0=service.port, health_check_max_retries=100, health_check_retry_delay=1,
+                      sr_check_user="monitor", **shipped(KUBERNETES)) as gate, gate.session() as conn:
         old, new = cluster.servers
         new.write_hba("host all monitor 127.0.0.0/8 reject")
         kill(old)
@@ -161,8 +161,8 @@ def test_a_reader_endpoint_serves_neither_causal_reads_nor_the_cache():
         late.run("SELECT pg_wal_replay_pause()")
         for order in itertools.permutations(server.port for server in cluster.standbys):
             with Service(target=order) as readers, \
-                    Operated(cluster, backend_port1=readers.port, causal_reads="session", connection_cache="off",
-                             memory_cache_enabled="on", **shipped(KUBERNETES)) as gate:
+                    AdminGate(cluster, backend_port1=readers.port, causal_reads="session", connection_cache="off",
+                              memory_cache_enabled="on", **shipped(KUBERNETES)) as gate:
                 for _ in range(8):
                     with gate.session() as conn:
                         conn.run("INSERT INTO t VALUES (1)")
@@ -178,8 +178,8 @@ def test_servers_without_wal_functions_are_rarely_queried_for_an_lsn():
         for name in ("current_wal_lsn", "current_wal_insert_lsn", "last_wal_replay_lsn", "last_wal_receive_lsn",
                      "stat_get_wal_receiver"):
             cluster.run(f"REVOKE EXECUTE ON FUNCTION pg_{name} FROM PUBLIC")
-        with Operated(cluster, sr_check_user="monitor", causal_reads="session", memory_cache_enabled="on",
-                      **shipped(AURORA)) as gate, gate.session() as conn:
+        with AdminGate(cluster, sr_check_user="monitor", causal_reads="session", memory_cache_enabled="on",
+                       **shipped(AURORA)) as gate, gate.session() as conn:
             while len(cluster.primary.statements(0, "pg_stat_replication")) < 5 and row_count(cluster.primary) < 3000:
                 conn.run("INSERT INTO t VALUES (1)")
                 assert conn.one("SELECT count(*) FROM t") == row_count(cluster.primary)
@@ -191,7 +191,7 @@ def test_servers_without_wal_functions_are_rarely_queried_for_an_lsn():
 
 def test_an_endpoint_that_fails_its_checks_is_not_used():
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.servers[1].port) as readers, \
-            Operated(cluster, backend_port1=readers.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
+            AdminGate(cluster, backend_port1=readers.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
         gate.until(lambda: conn.one(PORT) == cluster.servers[1].port, "the reader serves")
         readers.cut()
         gate.until(lambda: 'pgtorii_server_up{server="1"} 0' in Web(gate).get("/metrics").text, "it counts as down")
@@ -206,7 +206,7 @@ def test_an_endpoint_that_fails_its_checks_is_not_used():
 def test_reads_leave_a_server_that_the_reader_service_no_longer_leads_to():
     with prepared(harness.Cluster(2)) as cluster, Relay(target=cluster.primary.port) as writer, \
             Relay(target=cluster.servers[1].port) as reader, \
-            Operated(cluster, backend_port0=writer.port, backend_port1=reader.port, **shipped(KUBERNETES)) as gate, \
+            AdminGate(cluster, backend_port0=writer.port, backend_port1=reader.port, **shipped(KUBERNETES)) as gate, \
             gate.session() as conn:
         old, new, other = cluster.servers
         gate.until(lambda: conn.one(PORT) == new.port, "the reader serves")

@@ -9,7 +9,7 @@ import harness
 import pcp
 from breakages import without_problems
 from gate import Gate
-from scenario import Operated
+from scenario import AdminGate
 
 PORT = "SELECT inet_server_port()"
 STANDBYS = 1
@@ -169,7 +169,7 @@ def test_the_reason_in_the_status_file_decides_whether_a_node_stays_down(cluster
 
 
 def test_a_standby_that_pgpool_has_marked_down_stays_down(cluster):
-    with Operated(cluster, files={"pcp.conf": pcp.CONF, "pgpool_status": "up\ndown\n"}) as gate:
+    with AdminGate(cluster, files={"pcp.conf": pcp.CONF, "pgpool_status": "up\ndown\n"}) as gate:
         def stays_down() -> bool:
             gate.until_probed(cluster.standbys[0])
             return gate.is_down(1) and gate.one(PORT) == cluster.primary.port

@@ -41,9 +41,9 @@ def test_a_peer_learns_the_new_holder_of_the_virtual_ip():
                                              "if_down_cmd": "ip -6 addr del $_IP_$/64 dev eth0"})):
         here, peer = two_hosts()
         peer.ip("neighbour", "replace", address, "lladdr", OLD_MAC, "dev", "eth0", "nud", "stale")
-        assert peer.believes_in(address) == OLD_MAC
+        assert peer.cached_mac(address) == OLD_MAC
         leader = Leader(here, delegate_ip=address, **settings)
-        harness.wait_until(lambda: peer.believes_in(address) == here.hardware(), "the peer has the new MAC address",
+        harness.wait_until(lambda: peer.cached_mac(address) == here.mac(), "the peer has the new MAC address",
                            alive=leader.process)
         leader.log.wait_for(f'successfully acquired the delegate IP:"{address}"')
         assert here.has(address)

@@ -248,8 +248,8 @@ def test_a_rolling_restart_refuses_no_client(cluster):
         leader = trio.wait_for_leader()
         with leader.entered():
             web = Web(leader)
-        web.line.close()
-        web.line.host = ADDRESS
+        web.connection.close()
+        web.connection.host = ADDRESS
         with cluster.lan["client"].entered():
             assert web.post(HANDOVER).status == 200
 

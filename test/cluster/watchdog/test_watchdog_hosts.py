@@ -106,7 +106,7 @@ def test_the_address_watch_detects_two_holders_of_the_virtual_ip():
     with Lan("one", "other") as lan:
         lan["one"].ip("address", "add", ADDRESS, "dev", "eth0")
         with AddressWatch(lan.switch, "lan", ADDRESS) as watch:
-            harness.wait_until(lambda: watch.holders == {lan["one"].hardware()}, "one host has it")
+            harness.wait_until(lambda: watch.holders == {lan["one"].mac()}, "one host has it")
             lan.cut(lan["one"], lan["other"])
             lan["other"].ip("address", "add", ADDRESS, "dev", "eth0")
             harness.wait_until(lambda: watch.shared, "both answer")

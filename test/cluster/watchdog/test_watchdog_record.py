@@ -7,7 +7,7 @@ from pathlib import Path
 import harness
 import wire
 from gate import Gate
-from scenario import DONE, PROMOTES, Operated, cut, is_standby, kill, point, prepared, scenario
+from scenario import DONE, PROMOTES, AdminGate, cut, is_standby, kill, point, prepared, scenario
 from test_load_balancers import make_tls
 from test_peer_cancel import PATIENT, cancel, watchdog_nodes
 from test_watchdog import Trio, writes
@@ -17,8 +17,8 @@ EARLIER_FILES = Path(__file__).with_name("earlier_files")
 
 
 class OperatedTrio(Trio):
-    def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> Operated:
-        return Operated(cluster, **settings)
+    def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> AdminGate:
+        return AdminGate(cluster, **settings)
 
 
 def test_every_node_shows_a_failover_that_is_blocked_after_a_power_cut():
@@ -108,14 +108,14 @@ def test_a_watchdog_is_upgraded_one_node_after_the_other():
     if "PGTORII_PREVIOUS" not in os.environ:
         raise harness.NotApplicable("PGTORII_PREVIOUS does not name the program of the previous release")
 
-    class Previous(Operated):
+    class Previous(AdminGate):
         program = Path(os.environ["PGTORII_PREVIOUS"])
 
     class PreviousTrio(Trio):
-        def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> Operated:
+        def make_gate(self, number: int, cluster: harness.Cluster, **settings) -> AdminGate:
             return Previous(cluster, **settings)
 
-    def upgrade(gate: Operated) -> None:
+    def upgrade(gate: AdminGate) -> None:
         gate.stop()
         gate.program = Gate.program
         gate.write_conf(wd_priority=9)

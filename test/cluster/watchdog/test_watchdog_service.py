@@ -83,7 +83,7 @@ def test_the_service_sets_and_announces_the_virtual_ip_and_can_ping(cluster):
                     **commands) as gate:
             gate.log.wait_for("successfully acquired the delegate IP")
             assert "watchdog escalation successful" in gate.log.since()
-            harness.wait_until(lambda: client.believes_in(ADDRESS) == gate.host.hardware(), "the client has the MAC")
+            harness.wait_until(lambda: client.cached_mac(ADDRESS) == gate.host.mac(), "the client has the MAC")
             assert ": 0 errors" in gate.check(), gate.check()
 
 
