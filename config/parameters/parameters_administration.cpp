@@ -52,7 +52,8 @@ constexpr parameter administration_rows[] = {
         .ours(),
     row<&settings::admin_users>("admin_users", "",
                                 "Comma-separated users that may run all commands in the admin "
-                                "console and see the statements of other users.")
+                                "console and see the statements of other users. They can connect "
+                                "to the console even when max_client_connections is reached.")
         .at_reload()
         .ours(),
     row<&settings::stats_users>(

@@ -193,9 +193,12 @@ constexpr parameter failover_rows[] = {
         "failover placeholders. No standby is promoted until it exits with status 0.")
         .at_reload()
         .ours(),
-    row<&settings::failover_hold_timeout>("failover_hold_timeout", "30s",
-                                          "Maximum time that a client waits for a primary, while "
-                                          "there is none or a switchover is in progress.")
+    row<&settings::failover_hold_timeout>(
+        "failover_hold_timeout", "30s",
+        "Maximum time that a client waits for a primary, while "
+        "there is none or a switchover is in progress. Clients fail at once when a blocked "
+        "failover, a rejected primary or a lost quorum has lasted for 5 seconds, or when pgtorii "
+        "has had no standby to promote for this long.")
         .range(1, 3600)
         .at_reload()
         .ours(),

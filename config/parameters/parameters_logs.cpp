@@ -43,13 +43,14 @@ constexpr parameter logs_rows[] = {
     row<&settings::log_filename>("log_filename", "pgpool-%Y-%m-%d_%H%M%S.log",
                                  "strftime pattern for log collector file names.")
         .at_reload(),
-    row<&settings::log_hostname>(
-        "log_hostname", "off",
-        "Shows host names instead of client addresses, in the log and in SHOW.")
+    row<&settings::log_hostname>("log_hostname", "off",
+                                 "Shows host names instead of client addresses, in the log and in "
+                                 "SHOW. A login waits at most one second for the lookup.")
         .at_reload(),
     row<&settings::log_line_prefix>("log_line_prefix", "%m: %a pid %p: ",
                                     "Prefix of every log line; supports %a %p %P %t %m %d %u %l "
-                                    "%%, and PostgreSQL's %c %h %r, with optional padding digits.")
+                                    "%%, and PostgreSQL's %c %h %r, with optional padding digits. "
+                                    "%c is the session ID, which clients see as the process ID.")
         .at_reload(),
     row<&settings::log_min_messages>(
         "log_min_messages", "warning",
@@ -93,13 +94,15 @@ constexpr parameter logs_rows[] = {
         .at_reload(),
     row<&settings::log_format>("log_format", "text",
                                "Format of log entries. text: lines in Pgpool-II's format. json: "
-                               "one JSON object per line, with the keys of PostgreSQL's jsonlog.")
+                               "one JSON object per line, with the keys of PostgreSQL's jsonlog. "
+                               "Startup diagnostics about pgpool.conf are always text.")
         .at_reload()
         .ours(),
     row<&settings::log_min_duration_statement>(
         "log_min_duration_statement", "-1",
         "Logs each completed statement that took at least this long, including the wait for a "
-        "server connection. 0 logs all statements; -1 disables.")
+        "server connection. 0 logs all statements; -1 disables. Only superusers and admin_users "
+        "may change it in a session.")
         .range(-1, int_max)
         .in_session()
         .ours(),

@@ -64,7 +64,8 @@ constexpr parameter managed_servers_rows[] = {
         .ours(),
     row<&settings::backend_discovery_ssl_name>(
         "backend_discovery_ssl_name", "",
-        "Name that verify-full requires in the certificates of discovered servers.")
+        "Name that verify-full requires in the certificates of discovered servers. If empty, "
+        "backend_discovery_hostname for dns, and otherwise the listed host.")
         .at_reload()
         .ours(),
     row<&settings::server_password_command>(
