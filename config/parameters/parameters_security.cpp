@@ -19,9 +19,11 @@ constexpr parameter authentication_rows[] = {
                                 "Path of the password file (relative to the directory of "
                                 "pgpool.conf); an empty string disables it.")
         .password(),
-    row<&settings::allowed_database_list>("allowed_database_list", "",
-                                          "Comma-separated database names, including aliases, that "
-                                          "clients may connect to. If empty, all are allowed.")
+    row<&settings::allowed_database_list>(
+        "allowed_database_list", "",
+        "Comma-separated database names, including aliases, that "
+        "clients may connect to. If empty, all are allowed. A replication connection that names no "
+        "database counts as replication.")
         .at_reload()
         .ours(),
     row<&settings::denied_database_list>(
@@ -39,7 +41,8 @@ constexpr parameter authentication_rows[] = {
     row<&settings::server_user_list>(
         "server_user_list", "",
         "User as which all clients of a database name connect to the servers, as name:user. * on "
-        "the left matches every other name; * on the right means the client's own user.")
+        "the left matches every other name; * on the right means the client's own user. Its "
+        "password is the pool_passwd entry server_user/USER, or else USER.")
         .pairs()
         .at_reload()
         .ours(),
@@ -54,15 +57,18 @@ constexpr parameter authentication_rows[] = {
                               "pool_hba.conf. If empty, the user that checks node 0 is used.")
         .at_reload()
         .ours(),
-    row<&settings::auth_password>("auth_password", "", "Password of auth_user.")
+    row<&settings::auth_password>("auth_password", "",
+                                  "Password of auth_user; empty means look it up in pool_passwd.")
         .password()
         .at_reload()
         .ours(),
     row<&settings::auth_dbname>("auth_dbname", "postgres", "Database that auth_user connects to.")
         .at_reload()
         .ours(),
-    row<&settings::auth_query_node>("auth_query_node", "-1",
-                                    "Node that auth_query runs on; -1 means the primary.")
+    row<&settings::auth_query_node>(
+        "auth_query_node", "-1",
+        "Node that auth_query runs on; -1 means the primary. On a standby, a new password works "
+        "only after it has been replayed.")
         .range(-1, 127)
         .at_reload()
         .ours(),
@@ -74,7 +80,9 @@ constexpr parameter authentication_rows[] = {
         .ours(),
     row<&settings::role_check_period>(
         "role_check_period", "1s",
-        "Interval between the checks that end the sessions of locked-out users; 0 disables them.")
+        "Interval between the checks that end the sessions of locked-out users; 0 disables them. "
+        "They keep a connection to the primary open, as auth_user, so auth_dbname cannot be "
+        "dropped or copied meanwhile.")
         .at_reload()
         .ours(),
     row<&settings::clear_text_requires_ssl>(
@@ -105,7 +113,8 @@ constexpr parameter authentication_rows[] = {
     row<&settings::secret_refresh_command>(
         "secret_refresh_command", "",
         "Command that updates certificates and password files. It runs before each reload, and "
-        "before each check for changes.")
+        "before each check for changes, for up to 30 seconds, but not at startup. If it fails, a "
+        "reload is rejected, and a check reads the files as they are.")
         .at_reload()
         .ours(),
 };
