@@ -6,7 +6,8 @@ namespace {
 
 constexpr parameter health_check_rows[] = {
     row<&settings::health_check_period>("health_check_period", "0",
-                                        "Interval between health checks; 0 disables them.")
+                                        "Interval between health checks; 0 disables them. Without "
+                                        "them, replication checks mark servers down.")
         .at_reload()
         .plain_number(),
     slot<&settings::backends, &backend::health_check_period>(
@@ -14,13 +15,16 @@ constexpr parameter health_check_rows[] = {
         "Per-node override of health_check_period for the backend with this node ID."),
     row<&settings::health_check_timeout>(
         "health_check_timeout", "20",
-        "Time after which a health-check connection attempt is given up; 0 disables the timeout.")
+        "Time after which a health-check connection attempt is given up; 0 disables the timeout. "
+        "Also applies to replication checks.")
         .at_reload()
         .plain_number(),
     slot<&settings::backends, &backend::health_check_timeout>(
         "health_check_timeout", "20",
         "Per-node override of health_check_timeout for the backend with this node ID."),
-    row<&settings::health_check_user>("health_check_user", "", "User for health-check connections.")
+    row<&settings::health_check_user>("health_check_user", "",
+                                      "User for health-check connections. If only one of this and "
+                                      "sr_check_user is set, both checks use it.")
         .at_reload(),
     slot<&settings::backends, &backend::health_check_user>(
         "health_check_user", "",
@@ -63,13 +67,16 @@ constexpr parameter health_check_rows[] = {
     slot<&settings::backends, &backend::connect_timeout>(
         "connect_timeout", "10000",
         "Per-node override of connect_timeout for the backend with this node ID."),
-    row<&settings::health_check_test>("health_check_test", "off",
-                                      "Testing aid: lets a backend_down_request file in the work "
-                                      "directory fake backend failures for the health check.")
+    row<&settings::health_check_test>(
+        "health_check_test", "off",
+        "Testing aid: lets a backend_down_request file in the work directory fake backend failures "
+        "for the health check. Each line has a node ID, a tab and the word down.")
         .from("4.3.1"),
-    row<&settings::health_check_write>("health_check_write", "off",
-                                       "Tests the primary with a write that commits locally. An "
-                                       "error or a timeout counts as a failed health check.")
+    row<&settings::health_check_write>(
+        "health_check_write", "off",
+        "Tests the primary with a write that commits locally. An error or a timeout counts as a "
+        "failed health check. It needs no privileges, tests only the tablespace of "
+        "health_check_database, and also runs if health_check_period is 0.")
         .at_reload()
         .ours(),
 };
@@ -79,8 +86,10 @@ constexpr parameter failover_rows[] = {
                                   "Re-attaches a failed standby automatically once the primary "
                                   "reports it as streaming again.")
         .at_reload(),
-    row<&settings::auto_failback_interval>("auto_failback_interval", "1min",
-                                           "Minimum time between two automatic failbacks.")
+    row<&settings::auto_failback_interval>(
+        "auto_failback_interval", "1min",
+        "Minimum time between two automatic failbacks. A standby that fails again sooner must "
+        "first stream for this long.")
         .at_reload(),
     row<&settings::detach_false_primary>(
         "detach_false_primary", "off",
@@ -133,13 +142,14 @@ constexpr parameter failover_rows[] = {
     row<&settings::failover_candidate>(
         "failover_candidate", "lsn",
         "Which standby is promoted: lsn chooses the one with the most WAL; main chooses the lowest "
-        "node ID, as Pgpool-II does.")
+        "node ID, as Pgpool-II does. With main, backend_failover_priority takes precedence.")
         .at_reload()
         .ours(),
     row<&settings::failover_max_lag>(
         "failover_max_lag", "-1",
         "Maximum known replication lag of a standby that is promoted automatically. -1 means 1MB "
-        "with auto_promote, and no limit with a failover_command.")
+        "with auto_promote, and no limit with a failover_command. For a standby that waits to be "
+        "attached, -1 always means 1MB. WAL written under synchronous replication does not count.")
         .in(unit::bytes)
         .range(-1, int64_max)
         .at_reload()
@@ -166,12 +176,15 @@ constexpr parameter failover_rows[] = {
     row<&settings::synchronize_slots>(
         "synchronize_slots", "on",
         "Keeps copies of the standbys' physical replication slots on the other standbys, so that a "
-        "promoted server has the WAL that they need.")
+        "promoted server has the WAL that they need. A copy retains at most max_slot_wal_keep_size "
+        "or, if that is not set, the larger of max_wal_size and 1GB. None is created with "
+        "follow_primary_command, or unless two slots remain free.")
         .at_reload()
         .ours(),
-    row<&settings::failover_startup_grace>("failover_startup_grace", "30s",
-                                           "Time after startup during which auto_promote does not "
-                                           "replace a primary that has not responded yet.")
+    row<&settings::failover_startup_grace>(
+        "failover_startup_grace", "30s",
+        "Time after startup during which auto_promote does not replace a primary that has not "
+        "responded yet. Without a state file, all other servers must also respond.")
         .range(0, 86400)
         .at_reload()
         .ours(),
@@ -220,7 +233,9 @@ constexpr parameter online_recovery_rows[] = {
     row<&settings::recovery_1st_stage_command>(
         "recovery_1st_stage_command", "",
         "Script file name, inside the data directory of the main or primary node, run for the "
-        "first recovery stage.")
+        "first recovery stage. Its arguments are the primary's data directory, the target's host "
+        "and data directory, the primary's port, the target's node ID and port, and the primary's "
+        "host.")
         .at_reload(),
     row<&settings::recovery_2nd_stage_command>(
         "recovery_2nd_stage_command", "",

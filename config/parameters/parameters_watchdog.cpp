@@ -209,7 +209,8 @@ constexpr parameter watchdog_rows[] = {
         .ours(),
     row<&settings::wd_terminate_lost_connections>(
         "wd_terminate_lost_connections", "off",
-        "Terminate all server sessions from the host of a watchdog node when that host is lost.")
+        "Terminate all server sessions from the host of a watchdog node when that host is lost. "
+        "sr_check_user must be a superuser, or have pg_monitor and pg_signal_backend.")
         .at_reload()
         .ours(),
 };
