@@ -67,7 +67,7 @@ std::string program_page()
     std::string text =
         title("PGTORII", 1) +
         ".SH NAME\npgtorii \\- pooler, router and failover for PostgreSQL\n.SH SYNOPSIS\n.nf\n";
-    for (const auto& each : core::call_forms()) {
+    for (const auto& each : core::usage_forms()) {
         text += "\\fBpgtorii\\fR";
         if (!each.options.empty()) text += fmt::format(" {}", roff(each.options));
         if (!each.verb.empty()) text += fmt::format(" \\fB{}\\fR", roff(each.verb));
@@ -79,7 +79,7 @@ std::string program_page()
             "a single server. It sends writes to the primary and reads to standbys, pools "
             "connections, and performs or follows failovers. It accepts the command line, the "
             "configuration files and the PCP commands of Pgpool\\-II.\n";
-    for (const auto& each : core::call_forms()) {
+    for (const auto& each : core::usage_forms()) {
         if (each.verb.empty()) continue;
         text += fmt::format(".TP\n\\fB{}\\fR\n{}\n", roff(each.verb), roff(each.meaning));
     }
@@ -182,7 +182,7 @@ std::string completion()
     std::string words;
     std::string with_file;
     std::string commands;
-    for (const auto& each : core::call_forms()) {
+    for (const auto& each : core::usage_forms()) {
         if (!each.verb.empty()) words += fmt::format("{} ", each.verb);
         if (!each.is_control) continue;
         const bool takes_server = each.rest.find("NAME") != std::string_view::npos;

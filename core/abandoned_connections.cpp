@@ -67,7 +67,7 @@ private:
                    each.hostname == member.hostname;
         });
         if (servers.empty()) co_return;
-        const auto addresses = co_await addresses_if_silent(member);
+        const auto addresses = co_await addresses_if_unreachable(member);
         if (addresses.empty()) co_return;
         const auto sql = fmt::format(terminate_by_address_sql, fmt::join(addresses, ","));
         std::ranges::partition(servers, [&](const auto& each) { return each.id == view->primary; });
@@ -90,7 +90,7 @@ private:
     /// responds: that kernel closes the connections of a dead process, and other programs may still
     /// use theirs.
     runtime::awaitable<std::vector<std::string>>
-    addresses_if_silent(const ha::watchdog_member& member)
+    addresses_if_unreachable(const ha::watchdog_member& member)
     {
         ha::address_source name{home_, member.hostname, member.wd_port};
         const auto addresses = co_await name.resolve(clock::now() + server_limit);

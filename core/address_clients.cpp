@@ -97,13 +97,13 @@ runtime::descriptor capture_requests(const config::ip_address& address, std::uin
 /// Sends a packet with its own IP header. The client repeats one that is lost.
 void send_packet(int socket, std::span<const std::uint8_t> packet, const config::ip_address& to)
 {
-    sockaddr_storage place{};
-    place.ss_family = to.is_ipv4() ? AF_INET : AF_INET6;
+    sockaddr_storage target{};
+    target.ss_family = to.is_ipv4() ? AF_INET : AF_INET6;
     const auto offset =
         to.is_ipv4() ? offsetof(sockaddr_in, sin_addr) : offsetof(sockaddr_in6, sin6_addr);
-    std::ranges::copy(to.bytes(), reinterpret_cast<std::uint8_t*>(&place) + offset);
+    std::ranges::copy(to.bytes(), reinterpret_cast<std::uint8_t*>(&target) + offset);
     ::sendto(socket, packet.data(), packet.size(), MSG_DONTWAIT,
-             reinterpret_cast<const sockaddr*>(&place), sizeof place);
+             reinterpret_cast<const sockaddr*>(&target), sizeof target);
 }
 
 }  // namespace

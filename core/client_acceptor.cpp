@@ -33,11 +33,11 @@ void refuse(int socket)
     // The kernel resets a connection that is closed with unread data.
     std::array<std::byte, 1024> unread;
     [[maybe_unused]] const auto taken = runtime::receive_some(socket, unread);
-    protocol::message_buffer words;
-    words.error_response(
+    protocol::message_buffer response;
+    response.error_response(
         {.severity = "FATAL", .sqlstate = "53300", .message = "sorry, too many clients already"});
     [[maybe_unused]] const auto sent =
-        ::send(socket, words.bytes().data(), words.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
+        ::send(socket, response.bytes().data(), response.size(), MSG_NOSIGNAL | MSG_DONTWAIT);
 }
 
 /// How long the acceptor waits before it checks again for a free client slot.
@@ -80,7 +80,7 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
             return;
         }
         // A new connection waits in the listen backlog if a login will end or be closed soon.
-        const bool is_full = !has_room();
+        const bool is_full = !has_capacity();
         if (is_full && !home_.services.pressure.is_empty()) {
             listener.is_readable = runtime::has_input(listener.fd());
             if (!listener.is_readable) return;
@@ -103,7 +103,7 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
     }
 }
 
-bool client_acceptor::has_room() const
+bool client_acceptor::has_capacity() const
 {
     std::size_t count = 0;
     for (const auto* const each : all_)
@@ -126,8 +126,8 @@ void client_acceptor::hand_over(arrival client)
         home_.adopt(std::move(client.socket), std::move(client.from.host), client.from.port);
         return;
     }
-    least->loop.post([least, who = std::move(client)]() mutable {
-        least->adopt(std::move(who.socket), std::move(who.from.host), who.from.port);
+    least->loop.post([least, accepted = std::move(client)]() mutable {
+        least->adopt(std::move(accepted.socket), std::move(accepted.from.host), accepted.from.port);
     });
 }
 

@@ -29,7 +29,7 @@ public:
 private:
     runtime::task<> accept_clients();
     void accept_pending(runtime::watched_descriptor& listener);
-    bool has_room() const;
+    bool has_capacity() const;
     void hand_over(arrival client);
 
     session_home& home_;

@@ -52,7 +52,7 @@ stop_mode stop_mode_of(const std::string& text)
 
 bool is_control_command(std::string_view word)
 {
-    return std::ranges::any_of(call_forms(), [word](const call_form& each) {
+    return std::ranges::any_of(usage_forms(), [word](const usage_form& each) {
         return each.is_control && each.verb == word;
     });
 }

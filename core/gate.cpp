@@ -108,7 +108,7 @@ gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watc
                 .worker_count = runtime::worker_count_of(*settings_),
                 .descriptor_count_max = raise_descriptor_limit(),
                 .ask_console =
-                    [this](console_question asked, std::function<void(std::string)> deliver) {
+                    [this](console_request asked, std::function<void(std::string)> deliver) {
                         asio::post(control_,
                                    [this, asked = std::move(asked), deliver = std::move(deliver)] {
                                        admin_tasks_.spawn([this, asked, deliver] {
@@ -152,7 +152,7 @@ gate::~gate() = default;
 void gate::open_listeners()
 {
     const int backlog = backlog_of(*settings_);
-    for (auto& given : take_given_sockets()) {
+    for (auto& given : take_inherited_sockets()) {
         if (auto made = listening_socket::adopt(std::move(given), settings_->port))
             listeners_.push_back(std::move(*made));
     }
@@ -214,16 +214,16 @@ awaitable<std::size_t> gate::count_sessions(leader_handover::session_test test)
 void gate::join_watchdog(const ha::watchdog_config& config)
 {
     watchdog_ = std::make_unique<ha::watchdog>(control_, settings_, config, watchdogs_, [this] {
-        if (cluster_ && cluster_->cache()) cluster_->cache()->forget_all();
+        if (cluster_ && cluster_->cache()) cluster_->cache()->invalidate_all();
     });
     watchdog_->use_tls(tls_);
     watchdog_->serve(
-        {.look = [this] { return cluster_->evidence(); },
+        {.get_evidence = [this] { return cluster_->evidence(); },
          .on_permission = [this] { cluster_->publish_view(); },
          .on_agreed = [this](const ha::agreed_state& agreed) { cluster_->adopt(agreed); },
          .decide = [this](ha::proposal wanted) { return cluster_->decide_here(wanted); },
-         .obey = [this](ha::member_order what,
-                        const auto& done) { run_watchdog_command(*this, what, done); }});
+         .execute = [this](ha::cluster_command what,
+                           const auto& done) { run_watchdog_command(*this, what, done); }});
     watchdog_acceptor_ =
         std::make_unique<watchdog_acceptor>(control_.get_executor(), config, *watchdog_);
     handover_ = std::make_unique<leader_handover>(
@@ -352,7 +352,7 @@ void gate::on_signal(signal_request request, int signal_number)
 void gate::stop(stop_mode mode)
 {
     const bool is_first = !stopping_;
-    if (is_first) tell_service_manager("STOPPING=1");
+    if (is_first) notify_service_manager("STOPPING=1");
     if (is_first) cluster_->resume_all();  // the console cannot resume them any more
     // A harder mode overtakes a softer one that is under way; never the other way round.
     if (is_first || mode > *stopping_) {
@@ -489,7 +489,7 @@ awaitable<> gate::sweep()
     }
 }
 
-awaitable<> gate::answer_console(console_question asked, std::function<void(std::string)> deliver)
+awaitable<> gate::answer_console(console_request asked, std::function<void(std::string)> deliver)
 {
     deliver(co_await console_(std::move(asked)));
 }
@@ -499,10 +499,10 @@ ha::outcome gate::rotate_log()
     return rotate_log_of(*settings_);
 }
 
-awaitable<ha::outcome> gate::tell_members(ha::member_order what)
+awaitable<ha::outcome> gate::broadcast_command(ha::cluster_command what)
 {
     if (!watchdog_) co_return std::nullopt;
-    co_return co_await watchdog_->tell_members(what);
+    co_return co_await watchdog_->broadcast_command(what);
 }
 
 }  // namespace pgtorii::core

@@ -47,7 +47,7 @@ public:
     ~gate() override;
 
     /// Who answers PgBouncer's console, on the control thread. To be called before run().
-    using console = std::function<runtime::awaitable<std::string>(console_question)>;
+    using console = std::function<runtime::awaitable<std::string>(console_request)>;
     void serve_console_by(console who) { console_ = std::move(who); }
 
     /// Serves until a signal ends it. `ready` runs once clients can connect.
@@ -70,7 +70,7 @@ public:
     config::load_outcome preview_reload() const override { return reloader_.preview(); }
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
-    runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override;
+    runtime::awaitable<ha::outcome> broadcast_command(ha::cluster_command what) override;
     std::vector<std::string> unresolved_peers() const override;
     ha::availability availability() const override;
     void set_draining(bool is_draining) override;
@@ -107,7 +107,7 @@ private:
     void publish_configuration();
     void join_watchdog(const ha::watchdog_config& config);
     runtime::awaitable<> synchronize_workers();
-    runtime::awaitable<> answer_console(console_question asked,
+    runtime::awaitable<> answer_console(console_request asked,
                                         std::function<void(std::string)> deliver);
     std::size_t session_count() const;
     runtime::awaitable<std::size_t> count_sessions(leader_handover::session_test test);
@@ -128,7 +128,7 @@ private:
     signal_watch signals_;
     runtime::task_group tasks_;
     runtime::task_group admin_tasks_;
-    figures_board figures_;
+    session_stats figures_;
     cancel_registry cancels_;
     gate_services services_;
     ha::watchdog_board& watchdogs_;

@@ -16,15 +16,15 @@ namespace {
 
 /// Returns true if the TLS settings for servers have changed. Existing connections might then lack
 /// the encryption or verification that is required.
-bool has_other_tls_to_servers(const config::settings& before, const config::settings& after)
+bool has_server_tls_changed(const config::settings& before, const config::settings& after)
 {
-    const auto wishes = [](const config::settings& of) {
+    const auto tls_settings = [](const config::settings& of) {
         return std::tie(of.ssl, of.backend_ssl_mode, of.backend_ssl_ca_cert,
                         of.backend_ssl_crl_file, of.backend_ssl_cert, of.backend_ssl_key,
                         of.ssl_ca_cert, of.ssl_ca_cert_dir, of.ssl_min_protocol_version,
                         of.backend_discovery_ssl_name);
     };
-    return wishes(before) != wishes(after);
+    return tls_settings(before) != tls_settings(after);
 }
 
 }  // namespace
@@ -33,7 +33,7 @@ bool has_other_tls_to_servers(const config::settings& before, const config::sett
 awaitable<ha::outcome> gate::install(settings_ptr settings, login_rules_ptr login,
                                      std::optional<runtime::tls_contexts> tls)
 {
-    const bool needs_new_connections = has_other_tls_to_servers(*settings_, *settings);
+    const bool needs_new_connections = has_server_tls_changed(*settings_, *settings);
     const std::function<void()> commit = [&] {
         settings_ = settings;
         login_ = login;

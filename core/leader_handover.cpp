@@ -102,7 +102,7 @@ awaitable<> leader_handover::prepare_stop()
     const auto& watchdog = process_.watchdog;
     const auto limit = clock::now() + successor_wait_limit;
     while (process_.stopping != stop_mode::immediate) {
-        if (!is_running_ && (!watchdog.can_decide() || watchdog.is_common_stop())) break;
+        if (!is_running_ && (!watchdog.can_decide() || watchdog.is_cluster_shutdown())) break;
         if (const auto refused = co_await request(false);
             refused && (!has_address() || clock::now() >= limit)) {
             log_handover("shutting down without a handover", refused->detail);
@@ -139,7 +139,7 @@ ha::outcome leader_handover::obstacle() const
         return refuse(fmt::format("This node is not the leader. Send the command to node {} ({}).",
                                   leader->id, leader->hostname));
     }
-    if (watchdog.is_common_stop()) return refuse("All watchdog nodes are shutting down.");
+    if (watchdog.is_cluster_shutdown()) return refuse("All watchdog nodes are shutting down.");
     if (!interrupts_failover_ && process_.is_failing_over())
         return refuse("A failover, a switchover or one of their commands is in progress.");
     if (!watchdog.has_successor()) return refuse("No other watchdog node can take over.");
@@ -168,7 +168,7 @@ awaitable<ha::outcome> leader_handover::hand_over()
         hold.emplace(process_.listeners, *address_, settings->port);
         co_await disconnect_clients();
     }
-    if (co_await process_.watchdog.step_aside(why)) {
+    if (co_await process_.watchdog.transfer_leadership(why)) {
         // Requests keep arriving here until the other hosts have received the gratuitous ARP.
         for (int i = 0; hold && i < forwarding_rounds && !has_address(); ++i) {
             co_await pause();
@@ -185,7 +185,8 @@ awaitable<ha::outcome> leader_handover::hand_over()
 awaitable<> leader_handover::wait_for_transactions(std::optional<config::ip_address> address)
 {
     const auto begun = clock::now();
-    while (!is_hurried() && clock::now() < begun + process_.gate.settings()->shutdown_timeout) {
+    while (!is_fast_shutdown() &&
+           clock::now() < begun + process_.gate.settings()->shutdown_timeout) {
         const auto since = std::max(begun, clock::now() - short_transaction_age);
         const session_test is_awaited = [address, since](hosted_session& session) {
             return session.is_busy_since(since) &&
@@ -208,7 +209,8 @@ awaitable<> leader_handover::disconnect_clients()
     auto limit = clock::now() + (old_count > 0 ? grace_period : steady_load_grace);
     do {
         co_await pause();  // a client may be on its way from the listen backlog to a worker
-    } while (!is_hurried() && clock::now() < limit && co_await signal_clients(event_finish) > 0);
+    } while (!is_fast_shutdown() && clock::now() < limit &&
+             co_await signal_clients(event_finish) > 0);
     auto left = co_await signal_clients(event_end | event_stop);
     if (left > 0)
         log_handover(fmt::format("terminating {} at the virtual IP", counted(left, "session")));
@@ -246,7 +248,7 @@ bool leader_handover::has_address() const
 {
     if (!address_) return false;
     const auto held = ha::list_addresses();
-    return held && std::ranges::any_of(*held, [this](const ha::held_address& each) {
+    return held && std::ranges::any_of(*held, [this](const ha::assigned_address& each) {
                return each.address == address_;
            });
 }

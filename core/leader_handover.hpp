@@ -63,7 +63,7 @@ private:
     runtime::awaitable<std::size_t> signal_clients(std::uint32_t events);
     runtime::awaitable<> end_stranded_sessions();
     bool has_address() const;
-    bool is_hurried() const { return process_.stopping >= stop_mode::fast; }
+    bool is_fast_shutdown() const { return process_.stopping >= stop_mode::fast; }
     runtime::awaitable<> pause() const;
 
     process_parts process_;

@@ -21,7 +21,7 @@ bool is_same_file(const fs::path& one, const fs::path& other)
 }
 
 /// Packages ship a file that trusts localhost, and leave it turned off.
-bool asks_for_proof(const fs::path& hba_file)
+bool requires_authentication(const fs::path& hba_file)
 {
     const auto read = config::load_pool_hba(hba_file, true);
     return std::ranges::any_of(read.rules.records(), [](const config::hba_record& each) {
@@ -31,43 +31,43 @@ bool asks_for_proof(const fs::path& hba_file)
 
 }  // namespace
 
-std::vector<std::string> login_files_in_use(const command_line& call,
+std::vector<std::string> login_files_in_use(const command_line& invocation,
                                             const config::settings& values)
 {
-    const auto directory = call.config_file.parent_path();
+    const auto directory = invocation.config_file.parent_path();
     std::vector<std::string> found;
     const auto add = [&found](const fs::path& path) {
         if (!is_absent_file(path)) found.push_back(path);
     };
     if (values.enable_pool_hba) {
-        add(call.hba_file);
+        add(invocation.hba_file);
         add(directory / ident_file_name);
     }
     if (!values.pool_passwd.empty()) add(directory / values.pool_passwd);
-    add(call.pcp_file);
+    add(invocation.pcp_file);
     return found;
 }
 
-std::vector<config::diagnostic> find_unused_login_files(const command_line& call,
+std::vector<config::diagnostic> find_unused_login_files(const command_line& invocation,
                                                         const config::settings& values)
 {
     using config::severity;
-    const auto directory = call.config_file.parent_path();
+    const auto directory = invocation.config_file.parent_path();
     std::vector<config::diagnostic> found;
-    const auto look_beside = [&](const char* name, const fs::path& used, char option) {
+    const auto check_overridden = [&](const char* name, const fs::path& used, char option) {
         if (is_absent_file(directory / name) || is_same_file(directory / name, used)) return;
         found.push_back(
             {severity::warning, directory / name, 0,
              fmt::format("file is not used, because -{} specifies {}", option, used.string()),
              fmt::format("Omit -{} to use the file, or remove the file.", option)});
     };
-    look_beside(pcp_file_name, call.pcp_file, 'F');
+    check_overridden(pcp_file_name, invocation.pcp_file, 'F');
     if (values.enable_pool_hba) {
-        look_beside(hba_file_name, call.hba_file, 'a');
-    } else if (!is_absent_file(call.hba_file)) {
-        const bool matters =
-            is_same_file(call.hba_file.parent_path(), directory) && asks_for_proof(call.hba_file);
-        found.push_back({matters ? severity::warning : severity::notice, call.hba_file, 0,
+        check_overridden(hba_file_name, invocation.hba_file, 'a');
+    } else if (!is_absent_file(invocation.hba_file)) {
+        const bool matters = is_same_file(invocation.hba_file.parent_path(), directory) &&
+                             requires_authentication(invocation.hba_file);
+        found.push_back({matters ? severity::warning : severity::notice, invocation.hba_file, 0,
                          "enable_pool_hba is off, so the file is not used",
                          matters ? "Set enable_pool_hba = on, or remove the file." : ""});
     }

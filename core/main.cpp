@@ -25,7 +25,7 @@
 #include "core/daemon.hpp"
 #include "core/gate.hpp"
 #include "core/login_files.hpp"
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/pid_file.hpp"
 #include "core/runtime/tls_loading.hpp"
@@ -119,7 +119,7 @@ void tell_start(const config::settings& values, std::optional<core::detachment>&
 {
     say(message_level::log, fmt::format("pgpool-II successfully started. version {} (pgtorii {})",
                                         core::pgpool_version, core::pgtorii_version));
-    core::tell_service_manager("READY=1");
+    core::notify_service_manager("READY=1");
     if (detached) detached->ready(values.logging_collector);
 }
 
@@ -128,8 +128,9 @@ int bear_witness(const core::command_line& call, core::startup_files files,
                  const core::settings_ptr& values, std::optional<core::detachment>& detached)
 {
     if (!values->use_watchdog) {
-        throw pgtorii::ha::watchdog_refusal{"cannot run as a witness: use_watchdog is off",
-                                            "Use the pgpool.conf of the other watchdog nodes."};
+        throw pgtorii::ha::watchdog_config_error{
+            "cannot run as a witness: use_watchdog is off",
+            "Use the pgpool.conf of the other watchdog nodes."};
     }
     const auto config = pgtorii::ha::read_watchdog_config(*values, call.config_file.string());
     const auto pid_file = take_place(call, *values);
@@ -186,7 +187,7 @@ int serve(const core::command_line& call)
     pgtorii::admin::web_server web{*gate, call};
     pgtorii::admin::console console{*gate};
     gate->serve_console_by(
-        [&console](core::console_question asked) { return console.answer(std::move(asked)); });
+        [&console](core::console_request asked) { return console.answer(std::move(asked)); });
     gate->run([&] {
         console.start();
         pcp.start();
@@ -202,7 +203,7 @@ int serve(const core::command_line& call)
 /// not be taken down: it would crash, or wait for ever.
 int end_with(int code)
 {
-    if (!left_behind && runtime::errands_under_way == 0) return code;
+    if (!left_behind && runtime::running_background_jobs == 0) return code;
     std::cout.flush();
     std::fflush(nullptr);
     std::_Exit(code);
@@ -283,7 +284,7 @@ int main(int count, char** arguments)
     } catch (const core::listen_failure& wrong) {
         say(message_level::fatal, wrong.what(), wrong.hint);
         return exit_fatal;
-    } catch (const pgtorii::ha::watchdog_refusal& wrong) {
+    } catch (const pgtorii::ha::watchdog_config_error& wrong) {
         say(message_level::fatal, wrong.what(), wrong.hint);
         return exit_fatal;
     } catch (const runtime::tls_failure& wrong) {

@@ -1,7 +1,7 @@
 #include "core/operations.hpp"
 
 #include "core/runtime/log.hpp"
-#include "ha/watchdog/member_orders.hpp"
+#include "ha/watchdog/command_tracker.hpp"
 
 namespace pgtorii::core {
 namespace {
@@ -46,17 +46,17 @@ void start_reload(operations& process)
         [&process] { return reload_and_answer(process, [](const ha::outcome&) {}); });
 }
 
-void run_watchdog_command(operations& process, ha::member_order what,
+void run_watchdog_command(operations& process, ha::cluster_command what,
                           const std::function<void(ha::outcome)>& done)
 {
     switch (what) {
-    case ha::member_order::reload:
+    case ha::cluster_command::reload:
         return process.admin_tasks().spawn(
             [&process, done] { return reload_and_answer(process, done); });
-    case ha::member_order::rotate_log: return done(process.rotate_log());
-    case ha::member_order::stop_smart: process.stop(stop_mode::smart); break;
-    case ha::member_order::stop_fast: process.stop(stop_mode::fast); break;
-    case ha::member_order::stop_immediate: process.stop(stop_mode::immediate); break;
+    case ha::cluster_command::rotate_log: return done(process.rotate_log());
+    case ha::cluster_command::stop_smart: process.stop(stop_mode::smart); break;
+    case ha::cluster_command::stop_fast: process.stop(stop_mode::fast); break;
+    case ha::cluster_command::stop_immediate: process.stop(stop_mode::immediate); break;
     }
     done(std::nullopt);
 }

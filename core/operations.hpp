@@ -52,7 +52,7 @@ public:
     /// Sends a command to the other watchdog nodes. Returns when the reachable ones have run it or
     /// begun to stop; a refusal names those that have not. Call it before running the command here:
     /// after a stop command this node leaves last.
-    virtual runtime::awaitable<ha::outcome> tell_members(ha::member_order what) = 0;
+    virtual runtime::awaitable<ha::outcome> broadcast_command(ha::cluster_command what) = 0;
 
     /// The names in peer_hosts whose last lookup has failed.
     virtual std::vector<std::string> unresolved_peers() const { return {}; }
@@ -83,7 +83,7 @@ ha::outcome rotate_log_of(const config::settings& settings);
 void start_reload(operations& process);
 
 /// Runs a command that another watchdog node has sent to all nodes, and then calls `done`.
-void run_watchdog_command(operations& process, ha::member_order what,
+void run_watchdog_command(operations& process, ha::cluster_command what,
                           const std::function<void(ha::outcome)>& done);
 
 }  // namespace pgtorii::core

@@ -173,10 +173,10 @@ awaitable<ha::outcome> reloader::install(settings_ptr settings, login_rules_ptr 
     try {
         const std::optional tls = co_await runtime::load_tls(home_, for_tls);
         co_return co_await install_(settings, login, tls);
-    } catch (const runtime::tls_failure& wrong) {
+    } catch (const runtime::tls_failure& tls_error) {
         co_return ha::refusal{
-            .message = fmt::format("SSL configuration was not reloaded: {}", wrong.what()),
-            .detail = wrong.hint};
+            .message = fmt::format("SSL configuration was not reloaded: {}", tls_error.what()),
+            .detail = tls_error.hint};
     }
 }
 
@@ -184,13 +184,11 @@ awaitable<ha::outcome> reloader::install(settings_ptr settings, login_rules_ptr 
 reload_result reloader::report(const candidate& fresh) const
 {
     reload_result result;
-    const auto add = [&result](const config::diagnostic& remark) {
-        const auto text = to_text(remark);
-        if (remark.level == config::severity::notice)
-            return log_reload(message_level::notice, text);
+    const auto add = [&result](const config::diagnostic& item) {
+        const auto text = to_text(item);
+        if (item.level == config::severity::notice) return log_reload(message_level::notice, text);
         log_reload(message_level::warning, text);
-        (remark.level == config::severity::error ? result.reasons : result.warnings)
-            .push_back(text);
+        (item.level == config::severity::error ? result.reasons : result.warnings).push_back(text);
     };
     for (const auto& each : fresh.file.loaded.diagnostics) {
         // That a parameter has no effect is reported only when its value changes.

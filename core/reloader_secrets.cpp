@@ -6,7 +6,7 @@
 #include "config/text/text.hpp"
 #include "core/base/scope_exit.hpp"
 #include "core/login_files.hpp"
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "core/runtime/log.hpp"
 #include "core/runtime/subprocess.hpp"
 
@@ -105,7 +105,7 @@ awaitable<> reloader::check_files(secret_watch& watch, partial_reload reload)
     const auto before = watch.applied();
     if (before.empty()) co_return;
     // A file system that hangs must hold up neither this thread nor a reload.
-    runtime::errand<file_digests> reading{home_, [before] { return digest_again(before); }};
+    runtime::background_job<file_digests> reading{home_, [before] { return digest_again(before); }};
     co_await reading.wait(clock::time_point::max());
     const auto found = reading.take();
     if (!found) co_return;

@@ -48,26 +48,27 @@ file_digest digest_of_path(const std::filesystem::path& path)
     return sum;
 }
 
-std::string pool_passwd_path_of(const config::settings& values, const command_line& call)
+std::string pool_passwd_path_of(const config::settings& values, const command_line& invocation)
 {
-    return call.config_file.parent_path() / values.pool_passwd;
+    return invocation.config_file.parent_path() / values.pool_passwd;
 }
 
 }  // namespace
 
 secret_digests digest_secret_files(const config::config_file& file, const config::settings& values,
-                                   const command_line& call)
+                                   const command_line& invocation)
 {
     secret_digests found;
     if (values.secret_check_period.count() == 0) return found;
     const auto add = [](file_digests& to, const std::string& path) {
         to[path] = digest_of_path(path);
     };
-    const auto tls_files = call.is_witness ? runtime::tls_files_of(*with_watchdog_tls_only(values))
-                                           : runtime::tls_files_of(values);
+    const auto tls_files = invocation.is_witness
+                               ? runtime::tls_files_of(*with_watchdog_tls_only(values))
+                               : runtime::tls_files_of(values);
     for (const auto& path : tls_files) add(found.certificates, path);
-    if (!values.pool_passwd.empty()) add(found.passwords, pool_passwd_path_of(values, call));
-    if (!call.key_file.empty()) add(found.passwords, call.key_file);
+    if (!values.pool_passwd.empty()) add(found.passwords, pool_passwd_path_of(values, invocation));
+    if (!invocation.key_file.empty()) add(found.passwords, invocation.key_file);
     for (const auto& path : file.secret_files)
         found.passwords[path] = digest_of_text(file.texts.at(path));
     return found;
@@ -80,17 +81,17 @@ file_digests digest_again(file_digests files)
 }
 
 std::string find_incomplete_file(const file_digests& before, const file_digests& now,
-                                 const config::settings& values, const command_line& call)
+                                 const config::settings& values, const command_line& invocation)
 {
     for (const auto& [path, old] : before) {
         // The key may no longer be needed. If it is, the decryption fails.
-        if (old.is_empty || path == call.key_file.native()) continue;
+        if (old.is_empty || path == invocation.key_file.native()) continue;
         const auto& fresh = now.at(path);
         if (fresh.failure != 0)
             return fmt::format("could not read \"{}\": {}", path, std::strerror(fresh.failure));
         if (fresh.is_empty) return fmt::format("\"{}\" is empty", path);
         // The other files have a syntax that shows a missing end.
-        if (path == pool_passwd_path_of(values, call) && old.ends_with_newline &&
+        if (path == pool_passwd_path_of(values, invocation) && old.ends_with_newline &&
             !fresh.ends_with_newline)
             return fmt::format("\"{}\" appears to be truncated: it has no final newline", path);
     }

@@ -18,7 +18,7 @@ struct secret_digests {
 /// Returns the digests of the files that `values` use, or none if secret_check_period is 0. Call it
 /// before the files are loaded, so that no change is missed.
 secret_digests digest_secret_files(const config::config_file& file, const config::settings& values,
-                                   const command_line& call);
+                                   const command_line& invocation);
 
 /// Reads the same files again. Blocks; any thread.
 file_digests digest_again(file_digests files);
@@ -26,7 +26,7 @@ file_digests digest_again(file_digests files);
 /// Returns a message if a file has lost its content or its end since `before`, or else an empty
 /// string. Such a file is probably still being written.
 std::string find_incomplete_file(const file_digests& before, const file_digests& now,
-                                 const config::settings& values, const command_line& call);
+                                 const config::settings& values, const command_line& invocation);
 
 /// Returns the settings without the TLS connections that a witness does not make.
 std::shared_ptr<const config::settings> with_watchdog_tls_only(const config::settings& of);

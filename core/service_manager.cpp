@@ -14,8 +14,8 @@ namespace pgtorii::core {
 
 namespace {
 
-constexpr int first_given = 3;
-constexpr int given_count_max = 100;
+constexpr int first_inherited_fd = 3;
+constexpr int inherited_count_max = 100;
 
 /// Returns the number in an environment variable, or 0.
 int number_in(const char* variable)
@@ -28,7 +28,7 @@ int number_in(const char* variable)
 
 }  // namespace
 
-void tell_service_manager(std::string_view state)
+void notify_service_manager(std::string_view state)
 {
     const char* const path = std::getenv("NOTIFY_SOCKET");
     sockaddr_un address{};
@@ -38,18 +38,18 @@ void tell_service_manager(std::string_view state)
     std::ranges::copy(name, address.sun_path);
     if (name.front() == '@') address.sun_path[0] = '\0';  // the abstract namespace
     const auto length = static_cast<socklen_t>(offsetof(sockaddr_un, sun_path) + name.size());
-    const runtime::descriptor line{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
+    const runtime::descriptor notify_socket{::socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0)};
     [[maybe_unused]] const auto sent =
-        ::sendto(line.get(), state.data(), state.size(), MSG_NOSIGNAL,
+        ::sendto(notify_socket.get(), state.data(), state.size(), MSG_NOSIGNAL,
                  reinterpret_cast<const sockaddr*>(&address), length);
 }
 
-std::vector<runtime::descriptor> take_given_sockets()
+std::vector<runtime::descriptor> take_inherited_sockets()
 {
     std::vector<runtime::descriptor> found;
     if (number_in("LISTEN_PID") != ::getpid()) return found;
-    const int count = std::min(number_in("LISTEN_FDS"), given_count_max);
-    for (int fd = first_given; fd < first_given + count; ++fd) {
+    const int count = std::min(number_in("LISTEN_FDS"), inherited_count_max);
+    for (int fd = first_inherited_fd; fd < first_inherited_fd + count; ++fd) {
         ::fcntl(fd, F_SETFD, FD_CLOEXEC);
         ::fcntl(fd, F_SETFL, ::fcntl(fd, F_GETFL) | O_NONBLOCK);
         found.emplace_back(fd);

@@ -10,10 +10,10 @@
 namespace pgtorii::core {
 
 /// Sends a line such as "READY=1". Source: systemd, sd_notify(3).
-void tell_service_manager(std::string_view state);
+void notify_service_manager(std::string_view state);
 
 /// Takes ownership of the listening sockets that the service manager has passed in, and keeps open
 /// across restarts. Call it only once. Source: systemd, sd_listen_fds(3).
-std::vector<runtime::descriptor> take_given_sockets();
+std::vector<runtime::descriptor> take_inherited_sockets();
 
 }  // namespace pgtorii::core

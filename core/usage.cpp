@@ -10,7 +10,7 @@
 namespace pgtorii::core {
 namespace {
 
-constexpr call_form forms[] = {
+constexpr usage_form forms[] = {
     {"", "[-f FILE] [-F FILE] [-a FILE] [-k FILE] [-n] [-D] [-C] [-d]", "", "start"},
     {"stop", "[-f FILE] [-m MODE]", "", "stop the running pgtorii"},
     {"reload", "[-f FILE]", "", "reload the configuration files"},
@@ -63,7 +63,7 @@ constexpr option_row options[] = {
      "print a manual page: pgtorii.1, pgtorii-config.5, parameters.md, completion.bash", ""},
 };
 
-std::string joined(std::string_view program, const call_form& form)
+std::string joined(std::string_view program, const usage_form& form)
 {
     std::string text{program};
     for (const auto part : {form.options, form.verb, form.rest}) {
@@ -74,7 +74,7 @@ std::string joined(std::string_view program, const call_form& form)
 
 }  // namespace
 
-std::span<const call_form> call_forms()
+std::span<const usage_form> usage_forms()
 {
     return forms;
 }

@@ -8,7 +8,7 @@ namespace pgtorii::core {
 
 /// One form of the command line. --help, the man page and shell completion are generated from these
 /// rows.
-struct call_form {
+struct usage_form {
     std::string_view verb;     ///< The subcommand. Empty for starting the server.
     std::string_view options;  ///< The options before the subcommand.
     std::string_view rest;     ///< The arguments after the subcommand.
@@ -30,7 +30,7 @@ inline constexpr int option_print_sample_config = 257;
 inline constexpr int option_print_manual = 258;
 inline constexpr int option_witness = 259;
 
-std::span<const call_form> call_forms();
+std::span<const usage_form> usage_forms();
 std::span<const option_row> option_rows();
 
 /// Returns the text of --help. `program` is argv[0], with or without a path.

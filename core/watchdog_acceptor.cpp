@@ -32,8 +32,9 @@ void watchdog_acceptor::open()
             config::message_level::log, {},
             {.message = fmt::format("listening on {} for the watchdog", each.name())});
         tasks_.spawn([this, &each] {
-            return accept_from(each,
-                               [this](arrival from) { watchdog_.take_in(std::move(from.socket)); });
+            return accept_from(each, [this](arrival from) {
+                watchdog_.accept_connection(std::move(from.socket));
+            });
         });
     }
     watchdog_.start();

@@ -17,7 +17,7 @@ using runtime::tuple_token;
 
 constexpr std::chrono::seconds repeats_period{1};
 
-void log_of_witness(std::string_view message)
+void log_witness(std::string_view message)
 {
     runtime::log::write(config::message_level::log, {}, {.message = message});
 }
@@ -29,7 +29,7 @@ ha::watchdog_config as_witness(ha::watchdog_config config)
     return config;
 }
 
-operations::settings_ptr without_address(const config::settings& of)
+operations::settings_ptr without_virtual_ip(const config::settings& of)
 {
     auto made = std::make_shared<config::settings>(of);
     made->delegate_ip.clear();
@@ -50,18 +50,18 @@ witness::witness(settings_ptr settings, const ha::watchdog_config& config,
                [this](signal_request request, int number) { on_signal(request, number); }),
       tasks_(control_.get_executor()),
       admin_tasks_(control_.get_executor()),
-      watchdog_(control_, without_address(*settings_), as_witness(config), board, [] {}),
+      watchdog_(control_, without_virtual_ip(*settings_), as_witness(config), board, [] {}),
       watchdog_acceptor_(control_.get_executor(), config, watchdog_),
       tls_(runtime::load_tls_now(with_watchdog_tls_only(*settings_)))
 {
     watchdog_.use_tls(tls_);
     watchdog_.serve(
-        {.look = [] { return ha::cluster_evidence{}; },
+        {.get_evidence = [] { return ha::cluster_evidence{}; },
          .on_permission = [] {},
          .on_agreed = [](const ha::agreed_state&) {},
          .decide = [](ha::proposal) -> awaitable<ha::outcome> { co_return witness_refusal(); },
-         .obey = [this](ha::member_order what,
-                        const auto& done) { run_watchdog_command(*this, what, done); }});
+         .execute = [this](ha::cluster_command what,
+                           const auto& done) { run_watchdog_command(*this, what, done); }});
 }
 
 void witness::run(const std::function<void()>& ready)
@@ -94,7 +94,7 @@ void witness::on_signal(signal_request request, int signal_number)
     case signal_request::stop_fast:
     case signal_request::stop_immediate: break;
     }
-    log_of_witness(fmt::format("shutting down by signal {}", signal_number));
+    log_witness(fmt::format("shutting down by signal {}", signal_number));
     watchdog_.stop_alone();
     stop(request == signal_request::stop_immediate ? stop_mode::immediate : stop_mode::fast);
 }
@@ -116,7 +116,7 @@ void witness::stop(stop_mode mode)
     if (is_first || mode > *stopping_) stopping_ = mode;
     if (mode == stop_mode::immediate) watchdog_.stop_alone();
     if (!is_first) return;
-    tell_service_manager("STOPPING=1");
+    notify_service_manager("STOPPING=1");
     tasks_.spawn([this] { return shut_down(); });
 }
 
@@ -128,7 +128,7 @@ awaitable<> witness::shut_down()
     co_await watchdog_acceptor_.leave(*stopping_ != stop_mode::immediate);
     signals_.stop();
     runtime::log::tell_repeats(clock::time_point::max());
-    log_of_witness("Pgpool-II system is shutdown");
+    log_witness("Pgpool-II system is shutdown");
     tasks_.stop();
 }
 
@@ -137,9 +137,9 @@ ha::outcome witness::rotate_log()
     return rotate_log_of(*settings_);
 }
 
-awaitable<ha::outcome> witness::tell_members(ha::member_order what)
+awaitable<ha::outcome> witness::broadcast_command(ha::cluster_command what)
 {
-    co_return co_await watchdog_.tell_members(what);
+    co_return co_await watchdog_.broadcast_command(what);
 }
 
 }  // namespace pgtorii::core

@@ -39,7 +39,7 @@ public:
     config::load_outcome preview_reload() const override { return reloader_.preview(); }
     void stop(stop_mode mode) override;
     ha::outcome rotate_log() override;
-    runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override;
+    runtime::awaitable<ha::outcome> broadcast_command(ha::cluster_command what) override;
     runtime::task_group& admin_tasks() override { return admin_tasks_; }
 
 private:

@@ -15,7 +15,7 @@ constexpr std::size_t length_bytes = 4;
 constexpr std::size_t salt_bytes = 4;
 constexpr std::size_t md5_prefix_bytes = 3;
 
-void add_head(std::string& to, char type, std::size_t body_bytes)
+void add_pcp_header(std::string& to, char type, std::size_t body_bytes)
 {
     always_assert(body_bytes <= std::numeric_limits<std::int32_t>::max() - length_bytes);
     const auto length = static_cast<std::uint32_t>(body_bytes + length_bytes);
@@ -41,17 +41,17 @@ void add_pcp_packet(std::string& to, char type, std::initializer_list<std::strin
 {
     std::size_t body_bytes = 0;
     for (const auto each : texts) body_bytes += each.size() + 1;
-    add_head(to, type, body_bytes);
+    add_pcp_header(to, type, body_bytes);
     for (const auto each : texts) to.append(each).push_back('\0');
 }
 
-void add_pcp_packet_of(std::string& to, char type, std::string_view body)
+void add_raw_pcp_packet(std::string& to, char type, std::string_view body)
 {
-    add_head(to, type, body.size());
+    add_pcp_header(to, type, body.size());
     to += body;
 }
 
-std::vector<std::string_view> pcp_texts(std::string_view body)
+std::vector<std::string_view> pcp_strings(std::string_view body)
 {
     std::vector<std::string_view> found;
     while (!body.empty()) {

@@ -36,10 +36,10 @@ struct pcp_packet {
 void add_pcp_packet(std::string& to, char type, std::initializer_list<std::string_view> texts);
 
 /// Appends a packet with a raw body, such as a salt, an unterminated letter or a list.
-void add_pcp_packet_of(std::string& to, char type, std::string_view body);
+void add_raw_pcp_packet(std::string& to, char type, std::string_view body);
 
 /// Splits a body into its null-terminated strings. A nonempty unterminated tail is included.
-std::vector<std::string_view> pcp_texts(std::string_view body);
+std::vector<std::string_view> pcp_strings(std::string_view body);
 
 /// Returns the response to a four-byte salt, as 32 hex digits. `stored` is the hash in pcp.conf.
 /// Returns an empty string, which is never valid, if the salt has another size or MD5 is

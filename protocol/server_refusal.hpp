@@ -18,7 +18,7 @@ enum class refusal : std::uint8_t {
 refusal refusal_of(std::string_view sqlstate);
 
 /// Returns true if another server, or this one a little later, may accept the same client.
-inline bool speaks_of_server(std::string_view sqlstate)
+inline bool is_server_unavailable(std::string_view sqlstate)
 {
     return refusal_of(sqlstate) != refusal::of_client;
 }

@@ -28,7 +28,7 @@ using config::severity;
 namespace fs = std::filesystem;
 
 /// Shell builtins and keywords, which need no executable file.
-constexpr std::array<std::string_view, 36> shell_words{
+constexpr std::array<std::string_view, 36> shell_builtins{
     "!",    "(",      ".",    ":",      "[",      "alias",  "break", "case", "cd",
     "do",   "echo",   "eval", "exec",   "exit",   "export", "false", "for",  "if",
     "kill", "printf", "pwd",  "read",   "return", "set",    "shift", "test", "times",
@@ -78,21 +78,22 @@ std::optional<shell_text> first_word(std::string_view text)
 
 /// Returns true if the user has the permission R_OK or X_OK. These constants equal the mode bits
 /// for "others".
-bool may(const fs::path& path, const runner& who, int right)
+bool can_access(const fs::path& path, const process_user& account, int mode)
 {
-    if (who.is_self) return ::faccessat(AT_FDCWD, path.c_str(), right, AT_EACCESS) == 0;
+    if (account.is_self) return ::faccessat(AT_FDCWD, path.c_str(), mode, AT_EACCESS) == 0;
     struct stat found{};
     // This process cannot check, so assume access.
     if (::stat(path.c_str(), &found) != 0) return true;
-    if (who.user == 0)
-        return right == R_OK || S_ISDIR(found.st_mode) || (found.st_mode & 0111) != 0;
-    const auto bit = static_cast<mode_t>(right);
-    if (found.st_uid == who.user) return (found.st_mode & (bit << 6U)) != 0;
-    const bool is_of_group = std::ranges::find(who.groups, found.st_gid) != who.groups.end();
-    return (found.st_mode & (is_of_group ? bit << 3U : bit)) != 0;
+    if (account.user == 0)
+        return mode == R_OK || S_ISDIR(found.st_mode) || (found.st_mode & 0111) != 0;
+    const auto bit = static_cast<mode_t>(mode);
+    if (found.st_uid == account.user) return (found.st_mode & (bit << 6U)) != 0;
+    const bool is_group_member =
+        std::ranges::find(account.groups, found.st_gid) != account.groups.end();
+    return (found.st_mode & (is_group_member ? bit << 3U : bit)) != 0;
 }
 
-program_facts look_at_first_line(const fs::path& path)
+program_facts inspect_shebang(const fs::path& path)
 {
     constexpr std::size_t line_max = 256;  // the kernel's limit for a #! line
     std::string line(line_max, '\0');
@@ -101,7 +102,7 @@ program_facts look_at_first_line(const fs::path& path)
     line.resize(static_cast<std::size_t>(file.gcount()));
     if (!line.starts_with("#!")) return {};
     line = line.substr(2, line.find('\n') - 2);
-    if (line.ends_with('\r')) return {program_fault::windows_lines, path};
+    if (line.ends_with('\r')) return {program_fault::crlf_line_ending, path};
     const auto trimmed = config::trimmed(line);
     const std::string interpreter{trimmed.substr(0, trimmed.find_first_of(" \t"))};
     if (interpreter.starts_with('/') && is_absent_file(interpreter))
@@ -109,25 +110,25 @@ program_facts look_at_first_line(const fs::path& path)
     return {};
 }
 
-program_facts look_at_path(const fs::path& path, const runner& who)
+program_facts inspect_path(const fs::path& path, const process_user& account)
 {
-    fs::path way;
+    fs::path ancestor;
     for (const auto& part : path.parent_path()) {
-        way /= part;
+        ancestor /= part;
         std::error_code failure;
-        if (fs::is_directory(way, failure) && !may(way, who, X_OK))
-            return {program_fault::unreachable, way};
+        if (fs::is_directory(ancestor, failure) && !can_access(ancestor, account, X_OK))
+            return {program_fault::unreachable, ancestor};
     }
     std::error_code failure;
     const auto what = fs::status(path, failure).type();
     if (what == fs::file_type::not_found) return {program_fault::absent, path};
     if (what == fs::file_type::directory) return {program_fault::directory, path};
-    if (!may(path, who, X_OK)) return {program_fault::not_executable, path};
+    if (!can_access(path, account, X_OK)) return {program_fault::not_executable, path};
     // A setuid program is not a script and need not be readable; sudo on RHEL is not.
     const bool is_setuid =
         (fs::status(path, failure).permissions() & fs::perms::set_uid) != fs::perms::none;
-    if (!is_setuid && !may(path, who, R_OK)) return {program_fault::not_readable, path};
-    return look_at_first_line(path);
+    if (!is_setuid && !can_access(path, account, R_OK)) return {program_fault::not_readable, path};
+    return inspect_shebang(path);
 }
 
 /// Returns the numbers in a line of /proc/PID/status, such as "Uid:\t0\t0\t0\t0" (real, effective,
@@ -165,7 +166,7 @@ privileges privileges_of(const std::string& status)
     const auto may_ping = [&](unsigned group) { return group >= first && group <= last; };
     return {.has_net_admin = (held & CAP_TO_MASK(CAP_NET_ADMIN)) != 0,
             .has_net_raw = (held & CAP_TO_MASK(CAP_NET_RAW)) != 0,
-            .can_gain = numbers_of(status, "NoNewPrivs") != std::vector{1U},
+            .can_gain_privileges = numbers_of(status, "NoNewPrivs") != std::vector{1U},
             .can_ping = std::ranges::any_of(numbers_of(status, "Gid"), may_ping) ||
                         std::ranges::any_of(numbers_of(status, "Groups"), may_ping)};
 }
@@ -177,7 +178,7 @@ std::string name_of_user(uid_t id)
 }
 
 /// Whether the command, or the script that it names, starts PostgreSQL on this host.
-bool leaves_server_behind(std::string_view text)
+bool command_starts_server(std::string_view text)
 {
     if (starts_local_server(text)) return true;
     const auto program = program_of(text);
@@ -257,108 +258,113 @@ std::optional<std::string> program_of(std::string_view text)
         if (!read || read->word.empty()) return std::nullopt;
         text.remove_prefix(read->size);
         if (is_assignment(read->word) || read->word == "exec") continue;
-        if (std::ranges::find(shell_words, read->word) != shell_words.end()) return std::nullopt;
+        if (std::ranges::find(shell_builtins, read->word) != shell_builtins.end())
+            return std::nullopt;
         return std::move(read->word);
     }
 }
 
-runner find_runner(const fs::path& pid_file)
+process_user find_process_user(const fs::path& pid_file)
 {
     const auto own = ::geteuid();
-    runner who{.name = name_of_user(own), .user = own, .groups = {}, .is_self = true};
+    process_user account{.name = name_of_user(own), .user = own, .groups = {}, .is_self = true};
     const auto running = runtime::read_pid_file(pid_file);
     const auto status = running ? status_of_process(*running) : std::string{};
     if (status.empty()) {
-        who.rights = privileges_of(status_of_process(::getpid()));
-        if (who.rights.can_gain && has_service())
-            who.rights.has_net_admin = who.rights.has_net_raw = true;
-        return who;
+        account.rights = privileges_of(status_of_process(::getpid()));
+        if (account.rights.can_gain_privileges && has_service())
+            account.rights.has_net_admin = account.rights.has_net_raw = true;
+        return account;
     }
-    who.rights = privileges_of(status);
-    who.is_running = true;
+    account.rights = privileges_of(status);
+    account.is_running = true;
     const auto ids = numbers_of(status, "Uid");
     const bool is_other = ids.size() > 1 && ids[1] != own;
-    if (!is_other) return who;
-    who = {.name = name_of_user(ids[1]),
-           .user = ids[1],
-           .groups = numbers_of(status, "Groups"),
-           .is_self = false,
-           .rights = who.rights,
-           .is_running = true};
+    if (!is_other) return account;
+    account = {.name = name_of_user(ids[1]),
+               .user = ids[1],
+               .groups = numbers_of(status, "Groups"),
+               .is_self = false,
+               .rights = account.rights,
+               .is_running = true};
     const auto groups = numbers_of(status, "Gid");
-    if (groups.size() > 1) who.groups.push_back(groups[1]);
-    return who;
+    if (groups.size() > 1) account.groups.push_back(groups[1]);
+    return account;
 }
 
-program_facts look_at_program(const std::string& program, const runner& who)
+program_facts inspect_program(const std::string& program, const process_user& account)
 {
-    if (program.starts_with('/')) return look_at_path(program, who);
+    if (program.starts_with('/')) return inspect_path(program, account);
     if (program.find('/') != std::string::npos) return {program_fault::relative, program};
     const char* const path = std::getenv("PATH");
     for (const auto each : config::split_list(path ? path : "/usr/bin:/bin", ':')) {
         const auto candidate = fs::path{each} / program;
         std::error_code failure;
-        if (fs::is_regular_file(candidate, failure) && may(candidate, who, X_OK)) return {};
+        if (fs::is_regular_file(candidate, failure) && can_access(candidate, account, X_OK))
+            return {};
     }
     return {program_fault::unknown, program};
 }
 
 std::optional<config::diagnostic> check_program(const std::string& file, std::string_view parameter,
-                                                const program_facts& told, const runner& who)
+                                                const program_facts& facts,
+                                                const process_user& account)
 {
-    const auto say = [&](std::string_view why, std::string_view hint) {
+    const auto report = [&](std::string_view why, std::string_view hint) {
         return finding(severity::error, file, fmt::format("{} cannot be run: {}", parameter, why),
                        hint);
     };
-    const auto& where = told.where;
+    const auto& where = facts.where;
     const auto word = ha::shell_word(where);
-    switch (told.fault) {
+    switch (facts.fault) {
     case program_fault::none: return std::nullopt;
     case program_fault::unknown:
-        return say(fmt::format("program {} was not found in PATH", where),
-                   "Specify the absolute path of the program, or install it.");
+        return report(fmt::format("program {} was not found in PATH", where),
+                      "Specify the absolute path of the program, or install it.");
     case program_fault::absent:
-        return say(fmt::format("file {} does not exist", where),
-                   "Correct the path, or create the file.");
+        return report(fmt::format("file {} does not exist", where),
+                      "Correct the path, or create the file.");
     case program_fault::relative:
         return finding(severity::warning, file,
                        fmt::format("{} depends on the directory in which pgtorii was started: {}",
                                    parameter, where),
                        "Specify an absolute path.");
     case program_fault::directory:
-        return say(fmt::format("{} is a directory", where), "Specify the path of a program.");
+        return report(fmt::format("{} is a directory", where), "Specify the path of a program.");
     case program_fault::not_executable:
-        return say(fmt::format("{} is not executable by user {}", where, who.name),
-                   fmt::format("Run chmod +x {}", word));
+        return report(fmt::format("{} is not executable by user {}", where, account.name),
+                      fmt::format("Run chmod +x {}", word));
     case program_fault::not_readable:
         return finding(
             severity::warning, file,
             fmt::format("{} cannot be run if it is a script: {} is not readable by user {}",
-                        parameter, where, who.name),
+                        parameter, where, account.name),
             "Give that user read permission.");
     case program_fault::unreachable:
-        return say(fmt::format("user {} lacks search permission on directory {}", who.name, where),
-                   fmt::format("Move the program, or run chmod o+x {}", word));
+        return report(
+            fmt::format("user {} lacks search permission on directory {}", account.name, where),
+            fmt::format("Move the program, or run chmod o+x {}", word));
     case program_fault::no_interpreter:
-        return say(fmt::format("interpreter {} does not exist", where),
-                   "Correct the #! line of the script.");
-    case program_fault::windows_lines:
-        return say(fmt::format("{} has Windows line endings", where),
-                   fmt::format("Run sed -i 's/\\r$//' {}", word));
+        return report(fmt::format("interpreter {} does not exist", where),
+                      "Correct the #! line of the script.");
+    case program_fault::crlf_line_ending:
+        return report(fmt::format("{} has Windows line endings", where),
+                      fmt::format("Run sed -i 's/\\r$//' {}", word));
     }
     return std::nullopt;
 }
 
 std::optional<config::diagnostic> check_command(const std::string& file, const command& what,
-                                                const runner& who)
+                                                const process_user& account)
 {
     const auto program = program_of(what.text);
     if (!program) return std::nullopt;
-    if (auto wrong = check_program(file, what.parameter, look_at_program(*program, who), who))
-        return wrong;
-    if (who.user == 0 || who.rights.can_gain) return std::nullopt;
+    if (auto issue =
+            check_program(file, what.parameter, inspect_program(*program, account), account))
+        return issue;
+    if (account.user == 0 || account.rights.can_gain_privileges) return std::nullopt;
     const auto name = fs::path{*program}.filename().string();
-    const bool can_ping = who.rights.has_net_raw || who.rights.can_ping;
+    const bool can_ping = account.rights.has_net_raw || account.rights.can_ping;
     if (name != "sudo" && (name != "ping" || can_ping)) return std::nullopt;
     return finding(severity::error, file,
                    fmt::format("{} cannot be run: {} cannot gain privileges under no_new_privs",
@@ -366,14 +372,16 @@ std::optional<config::diagnostic> check_command(const std::string& file, const c
                    "Remove NoNewPrivileges, and the settings that imply it, from the service.");
 }
 
-std::vector<config::diagnostic> check_commands(const configuration& of, const runner& who)
+std::vector<config::diagnostic> check_commands(const configuration& conf,
+                                               const process_user& account)
 {
     std::vector<config::diagnostic> found;
-    for (const auto& each : commands_of(of.values)) {
-        if (auto wrong = check_command(of.file, each, who)) found.push_back(std::move(*wrong));
-        if (!leaves_server_behind(each.text)) continue;
+    for (const auto& each : commands_of(conf.values)) {
+        if (auto issue = check_command(conf.file, each, account))
+            found.push_back(std::move(*issue));
+        if (!command_starts_server(each.text)) continue;
         found.push_back(
-            finding(severity::warning, of.file,
+            finding(severity::warning, conf.file,
                     fmt::format("{} starts PostgreSQL as part of pgtorii's service or container",
                                 each.parameter),
                     "The server inherits pgtorii's limits and capabilities, and can be killed with "

@@ -32,15 +32,15 @@ bool starts_local_server(std::string_view text);
 
 enum class program_fault : std::uint8_t {
     none,
-    unknown,         ///< The program was not found in PATH.
-    absent,          ///< The file does not exist.
-    relative,        ///< The path depends on pgtorii's working directory.
-    directory,       ///< The path names a directory.
-    not_executable,  ///< The user lacks execute permission.
-    not_readable,    ///< The user lacks read permission, which a script requires.
-    unreachable,     ///< The user lacks search permission on a parent directory.
-    no_interpreter,  ///< The interpreter in the #! line does not exist.
-    windows_lines,   ///< The #! line ends with a carriage return.
+    unknown,           ///< The program was not found in PATH.
+    absent,            ///< The file does not exist.
+    relative,          ///< The path depends on pgtorii's working directory.
+    directory,         ///< The path names a directory.
+    not_executable,    ///< The user lacks execute permission.
+    not_readable,      ///< The user lacks read permission, which a script requires.
+    unreachable,       ///< The user lacks search permission on a parent directory.
+    no_interpreter,    ///< The interpreter in the #! line does not exist.
+    crlf_line_ending,  ///< The #! line ends with a carriage return.
 };
 
 struct program_facts {
@@ -53,12 +53,13 @@ struct program_facts {
 struct privileges {
     bool has_net_admin = false;  ///< CAP_NET_ADMIN
     bool has_net_raw = false;    ///< CAP_NET_RAW
-    bool can_gain = true;   ///< False under no_new_privs: sudo and file capabilities don't work.
+    bool can_gain_privileges =
+        true;               ///< False under no_new_privs: sudo and file capabilities don't work.
     bool can_ping = false;  ///< net.ipv4.ping_group_range includes a group of the process.
 };
 
 /// The operating system user that runs pgtorii.
-struct runner {
+struct process_user {
     std::string name;
     uid_t user = 0;
     std::vector<gid_t> groups;
@@ -74,20 +75,22 @@ bool has_service();
 
 /// Returns the user of the process named in `pid_file`, or else that of this process. If no pgtorii
 /// is running and the service is installed, the capabilities of the service are assumed.
-runner find_runner(const std::filesystem::path& pid_file);
+process_user find_process_user(const std::filesystem::path& pid_file);
 
 /// Checks whether the user can run `program`, which is a result of program_of().
-program_facts look_at_program(const std::string& program, const runner& who);
+program_facts inspect_program(const std::string& program, const process_user& account);
 
 /// Returns the finding for a program, or nullopt if it can be run.
 std::optional<config::diagnostic> check_program(const std::string& file, std::string_view parameter,
-                                                const program_facts& told, const runner& who);
+                                                const program_facts& facts,
+                                                const process_user& account);
 
 /// Checks the first program of one command. Returns nullopt if no fault is found.
 std::optional<config::diagnostic> check_command(const std::string& file, const command& what,
-                                                const runner& who);
+                                                const process_user& account);
 
 /// Checks all commands of commands_of().
-std::vector<config::diagnostic> check_commands(const configuration& of, const runner& who);
+std::vector<config::diagnostic> check_commands(const configuration& conf,
+                                               const process_user& account);
 
 }  // namespace pgtorii::admin::check

@@ -8,9 +8,9 @@
 
 namespace pgtorii::admin::check {
 
-std::vector<login> logins_at(const configuration& of, const ha::node_config& node)
+std::vector<login> logins_at(const configuration& conf, const ha::node_config& node)
 {
-    const auto& values = of.values;
+    const auto& values = conf.values;
     std::vector<login> found;
     const auto add = [&](purpose what, ha::check_login as) {
         const bool is_known =
@@ -19,31 +19,31 @@ std::vector<login> logins_at(const configuration& of, const ha::node_config& nod
     };
     add(purpose::role, node.login);
     if (node.health_period.count() > 0) add(purpose::health, node.health_login);
-    if (recovers(values)) add(purpose::recovery, ha::login_of_recovery(values));
-    const bool is_asked = values.auth_query_node < 0 || values.auth_query_node == node.id;
-    if (!values.auth_query.empty() && is_asked)
+    if (uses_online_recovery(values)) add(purpose::recovery, ha::login_of_recovery(values));
+    const bool runs_auth_query = values.auth_query_node < 0 || values.auth_query_node == node.id;
+    if (!values.auth_query.empty() && runs_auth_query)
         add(purpose::directory, core::login_of_directory(values));
     for (auto& each : found) each.as.application_name = application_name;
     return found;
 }
 
-ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& facts,
+ha::cluster_evidence evidence_of(const configuration& conf, const cluster_facts& facts,
                                  clock::time_point when)
 {
     ha::cluster_evidence evidence;
     evidence.started = when;
-    for (const auto& node : of.cluster.nodes) evidence.servers.push_back({.config = node});
+    for (const auto& node : conf.cluster.nodes) evidence.servers.push_back({.config = node});
     for (const auto& each : facts.servers) {
         auto& server = evidence.servers.at(static_cast<std::size_t>(each.node));
-        const auto verdict = each.look.seen.verdict;
-        server.facts = each.look.seen.facts;
+        const auto verdict = each.role_check.observed.verdict;
+        server.facts = each.role_check.observed.facts;
         if (each.rights) {
             server.facts.is_superuser = each.rights->is_superuser;
             server.facts.sees_statistics = each.rights->sees_statistics;
         }
         server.answers = server.has_facts = verdict == ha::verdict::answered;
         server.is_absent = server.is_lost = server.has_failed = verdict == ha::verdict::absent;
-        server.looked_at = when;
+        server.probed_at = when;
         if (!server.answers) continue;
         // The probes overlap: none has ended before another began.
         server.progress.answered_at = when;
@@ -52,7 +52,7 @@ ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& f
     return evidence;
 }
 
-bool recovers(const config::settings& values)
+bool uses_online_recovery(const config::settings& values)
 {
     return values.backend_clustering_mode == config::clustering_mode::streaming_replication &&
            (!values.recovery_user.empty() || !values.recovery_1st_stage_command.empty());

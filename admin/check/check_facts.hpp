@@ -30,11 +30,11 @@ using problems::purpose;
 /// A login attempt and its result.
 struct attempt {
     login by;
-    ha::observation seen;
+    ha::observation observed;
 };
 
 /// The privileges of sr_check_user on a server.
-struct user_rights {
+struct user_privileges {
     bool is_superuser = false;
     bool sees_statistics = false;  ///< The user can read all columns of pg_stat_replication.
     bool is_alter_system_off = false;
@@ -61,9 +61,9 @@ struct replication_facts {
 /// The probe results for one configured server.
 struct server_facts {
     int node = 0;
-    attempt look;                       ///< The replication check, which detects the server's role.
-    std::optional<user_rights> rights;  ///< Nullopt if the privileges could not be read.
-    std::vector<attempt> others;        ///< The logins that use another user or database.
+    attempt role_check;  ///< The replication check, which detects the server's role.
+    std::optional<user_privileges> rights;  ///< Nullopt if the privileges could not be read.
+    std::vector<attempt> others;            ///< The logins that use another user or database.
     rewind_facts rewind{};
     replication_facts replication{};
     rehearsal_facts rehearsal{};
@@ -81,7 +81,7 @@ struct recovery_facts {
 struct secret_facts {
     std::string user;
     core::credential::kind kind = core::credential::kind::password;
-    ha::observation seen;
+    ha::observation observed;
     /// For a SCRAM verifier, whether the server stores the identical one. Nullopt if unknown.
     std::optional<bool> is_same_verifier;
     bool is_for_servers = false;  ///< The name in pool_passwd has config::server_user_prefix.
@@ -97,12 +97,12 @@ struct peer_failure {
 struct cluster_facts {
     std::vector<server_facts> servers;
     // The server for the cluster-wide queries: the primary, or else the first that responds.
-    int asked_node = -1;  ///< -1 if no server responds.
+    int queried_node = -1;  ///< -1 if no server responds.
     std::optional<recovery_facts> recovery;
-    std::string directory_refusal;        ///< The error of auth_query; empty if it succeeded.
+    std::string auth_query_error;         ///< The error of auth_query; empty if it succeeded.
     std::string login_trigger_databases;  ///< A comma-separated list of names.
     /// The server requires a password from sr_check_user, and so probably from all users.
-    bool wants_passwords = false;
+    bool requires_passwords = false;
     std::vector<secret_facts> secrets;
     std::map<std::string, ha::observation>
         command_logins;  ///< The results of logins with server_password_command, by user.
@@ -116,13 +116,13 @@ struct cluster_facts {
 };
 
 /// Returns the results of the probes in the form that the failover logic reads, as of `when`.
-ha::cluster_evidence evidence_of(const configuration& of, const cluster_facts& facts,
+ha::cluster_evidence evidence_of(const configuration& conf, const cluster_facts& facts,
                                  clock::time_point when = {});
 
 /// Whether online recovery is set up.
-bool recovers(const config::settings& values);
+bool uses_online_recovery(const config::settings& values);
 
 /// Returns the distinct logins that pgtorii uses on this node, that of the replication check first.
-std::vector<login> logins_at(const configuration& of, const ha::node_config& node);
+std::vector<login> logins_at(const configuration& conf, const ha::node_config& node);
 
 }  // namespace pgtorii::admin::check

@@ -8,6 +8,7 @@
 namespace pgtorii::admin::check {
 
 /// Finds settings that would block any failover. rehearsal.hpp checks the individual candidates.
-std::vector<config::diagnostic> check_failover(const configuration& of, const cluster_facts& facts);
+std::vector<config::diagnostic> check_failover(const configuration& conf,
+                                               const cluster_facts& facts);
 
 }  // namespace pgtorii::admin::check

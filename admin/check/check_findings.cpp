@@ -20,19 +20,19 @@ std::string place_of(const ha::node_config& node)
     return fmt::format("node {} ({}:{})", node.id, node.hostname, node.port);
 }
 
-std::string cause_of(const ha::observation& seen)
+std::string cause_of(const ha::observation& observed)
 {
-    if (!seen.message.empty()) return shortened(seen.message);
+    if (!observed.message.empty()) return shortened(observed.message);
     // The standard message of this error names the timeout of another check.
-    if (seen.failure == ha::errc::check_late) return "no response within connect_timeout";
-    return seen.failure.message();
+    if (observed.failure == ha::errc::check_late) return "no response within connect_timeout";
+    return observed.failure.message();
 }
 
-config::diagnostic as_finding(const configuration& of, const problems::problem& item,
+config::diagnostic as_finding(const configuration& conf, const problems::problem& item,
                               const std::string& file)
 {
-    auto place = item.node < 0 ? file : place_of(of.node(item.node));
-    const auto hint = problems::hint_for_manager(of, item.hint);
+    auto place = item.node < 0 ? file : place_of(conf.node(item.node));
+    const auto hint = problems::hint_for_manager(conf, item.hint);
     // A detail that is a full sentence precedes the hint. A server error is appended to the
     // message.
     if (item.detail.ends_with('.') && !item.detail.ends_with("..."))
@@ -40,11 +40,11 @@ config::diagnostic as_finding(const configuration& of, const problems::problem& 
     return finding(item.level, std::move(place), item.message + ": " + item.detail, hint);
 }
 
-std::vector<config::diagnostic> as_findings(const configuration& of,
+std::vector<config::diagnostic> as_findings(const configuration& conf,
                                             const std::vector<problems::problem>& all)
 {
     std::vector<config::diagnostic> found;
-    for (const auto& each : all) found.push_back(as_finding(of, each, of.file));
+    for (const auto& each : all) found.push_back(as_finding(conf, each, conf.file));
     return found;
 }
 

@@ -19,17 +19,17 @@ config::diagnostic finding(config::severity level, std::string place, std::strin
 std::string place_of(const ha::node_config& node);
 
 /// Returns why a probe failed: the server's error message, or else the connection error.
-std::string cause_of(const ha::observation& seen);
+std::string cause_of(const ha::observation& observed);
 
 /// Returns a problem as a finding on its node, or else on `file`.
-config::diagnostic as_finding(const configuration& of, const problems::problem& item,
+config::diagnostic as_finding(const configuration& conf, const problems::problem& item,
                               const std::string& file);
 
 /// Converts several problems to findings, with pgpool.conf as the file.
-std::vector<config::diagnostic> as_findings(const configuration& of,
+std::vector<config::diagnostic> as_findings(const configuration& conf,
                                             const std::vector<problems::problem>& all);
 
-using problems::passwd_call;
+using problems::passwd_command;
 using problems::shortened;
 using problems::sql_name;
 

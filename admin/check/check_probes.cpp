@@ -42,21 +42,21 @@ namespace {
 
 using runtime::awaitable;
 
-constexpr std::chrono::seconds usual_limit{10};    // used if connect_timeout is 0
-constexpr std::chrono::seconds secrets_limit{20};  // for all users together
-constexpr std::chrono::seconds memcached_limit{2};
-constexpr std::chrono::seconds watchdog_limit{3};
+constexpr std::chrono::seconds default_probe_timeout{10};   // used if connect_timeout is 0
+constexpr std::chrono::seconds password_tests_timeout{20};  // for all users together
+constexpr std::chrono::seconds memcached_timeout{2};
+constexpr std::chrono::seconds watchdog_timeout{3};
 constexpr std::size_t secret_count_max = 200;
-constexpr const char* rewind_question =
+constexpr const char* rewind_settings_query =
     "SELECT pg_catalog.bool_or(name IN ('data_checksums', 'wal_log_hints')),"
     " pg_catalog.bool_or(name = 'full_page_writes'),"
     " pg_catalog.bool_or(name IN ('wal_keep_size', 'wal_keep_segments', 'restore_command'))"
     " FROM pg_catalog.pg_settings WHERE setting NOT IN ('off', '0', '')";
 
-std::optional<bool> truth_in(const ha::sql_connection& visit, std::size_t column)
+std::optional<bool> bool_column(const ha::sql_connection& connection, std::size_t column)
 {
-    const auto& row = visit.row();
-    if (!visit.cause().empty() || column >= row.size()) return std::nullopt;
+    const auto& row = connection.row();
+    if (!connection.cause().empty() || column >= row.size()) return std::nullopt;
     if (row[column] == "t") return true;
     if (row[column] == "f") return false;
     return std::nullopt;
@@ -64,7 +64,7 @@ std::optional<bool> truth_in(const ha::sql_connection& visit, std::size_t column
 
 /// Returns SQL that runs auth_query for one user and only counts the rows, so that the password
 /// does not leave the server.
-std::string directory_question(std::string_view query, std::string_view user)
+std::string auth_query_test_sql(std::string_view query, std::string_view user)
 {
     auto text = std::string{config::trimmed(query)};
     while (text.ends_with(';') || text.ends_with(' ')) text.pop_back();
@@ -80,72 +80,74 @@ std::string directory_question(std::string_view query, std::string_view user)
 
 bool has_server_user_everywhere(const config::settings& values)
 {
-    const auto has_one = [&](std::string_view name) {
+    const auto has_server_user = [&](std::string_view name) {
         return config::server_user_of(values, name).has_value();
     };
-    const auto left_has_one = [&](std::string_view item) {
-        return has_one(config::trimmed(item.substr(0, item.find(':'))));
+    const auto item_has_server_user = [&](std::string_view item) {
+        return has_server_user(config::trimmed(item.substr(0, item.find(':'))));
     };
     if (!values.allowed_database_list.empty() && !values.allowed_database_list.contains("*"))
-        return std::ranges::all_of(values.allowed_database_list, has_one);
-    return has_one("*") && std::ranges::all_of(values.server_user_list, left_has_one);
+        return std::ranges::all_of(values.allowed_database_list, has_server_user);
+    return has_server_user("*") &&
+           std::ranges::all_of(values.server_user_list, item_has_server_user);
 }
 
 class prober {
 public:
-    prober(const configuration& of, const core::login_rules_ptr& users, runtime::tls_contexts tls)
-        : of_(of),
+    prober(const configuration& conf, const core::login_rules_ptr& users, runtime::tls_contexts tls)
+        : conf_(conf),
           users_(users),
           tls_(tls.servers),
           patroni_tls_(tls.patroni),
-          home_(loop_.get_executor()),
-          passwords_(home_, of.values),
-          visits_(home_),
-          rehearsals_(home_),
-          whole_(home_)
+          executor_(loop_.get_executor()),
+          passwords_(executor_, conf.values),
+          probe_tasks_(executor_),
+          rehearsals_(executor_),
+          main_task_(executor_)
     {
     }
 
     cluster_facts run()
     {
-        whole_.spawn([this] { return ask_all(); });
+        main_task_.spawn([this] { return probe_all(); });
         loop_.run();
         return std::move(facts_);
     }
 
 private:
-    awaitable<void> ask_all()
+    awaitable<void> probe_all()
     {
         const scope_exit stop_passwords{[this] { passwords_.stop(); }};
-        for (const auto& node : of_.cluster.nodes) {
+        for (const auto& node : conf_.cluster.nodes) {
             if (!node.is_configured) continue;
             auto& server = facts_.servers.emplace_back();
             server.node = node.id;
         }
         for (auto& server : facts_.servers)
-            visits_.spawn([this, &server] { return probe_server(server); });
+            probe_tasks_.spawn([this, &server] { return probe_server(server); });
         for (const auto& each : other_watchdog_nodes())
-            visits_.spawn([this, each] { return reach_watchdog_node(each); });
-        for (const auto& each : of_.values.peer_hosts)
-            visits_.spawn([this, each] { return resolve_peer(each); });
-        co_await visits_.join();
-        for (const auto& url : of_.values.patroni_urls) {
-            const auto answer = co_await ha::ask_patroni(home_, url, patroni_tls_);
+            probe_tasks_.spawn([this, each] { return reach_watchdog_node(each); });
+        for (const auto& each : conf_.values.peer_hosts)
+            probe_tasks_.spawn([this, each] { return resolve_peer(each); });
+        co_await probe_tasks_.join();
+        for (const auto& url : conf_.values.patroni_urls) {
+            const auto answer = co_await ha::ask_patroni(executor_, url, patroni_tls_);
             if (!answer.failure.empty()) facts_.patroni_failures.push_back(answer.failure);
         }
-        if (of_.values.memory_cache_enabled &&
-            of_.values.memqcache_method == config::cache_store::memcached)
-            facts_.memcached_failure = co_await ask_memcached();
+        if (conf_.values.memory_cache_enabled &&
+            conf_.values.memqcache_method == config::cache_store::memcached)
+            facts_.memcached_failure = co_await probe_memcached();
         choose_server();
-        if (facts_.asked_node < 0) co_return;
-        co_await ask_about_recovery();
-        co_await ask_about_login_triggers();
-        co_await ask_directory();
-        if (const auto& as = asked_server().look.by.as; !as.password.empty())
-            facts_.wants_passwords = (co_await challenge_of(as)).wants_password;
+        if (facts_.queried_node < 0) co_return;
+        co_await probe_recovery();
+        co_await find_login_triggers();
+        co_await test_auth_query();
+        if (const auto& as = queried_server().role_check.by.as; !as.password.empty())
+            facts_.requires_passwords = (co_await challenge_of(as)).wants_password;
         co_await try_password_command();
         co_await try_secrets();
-        if (!of_.cluster.failover.promotes() || asked_server().look.seen.facts.in_recovery)
+        if (!conf_.cluster.failover.promotes() ||
+            queried_server().role_check.observed.facts.in_recovery)
             co_return;
         for (auto& server : facts_.servers)
             rehearsals_.spawn([this, &server] { return rehearse_on(server); });
@@ -155,20 +157,20 @@ private:
     /// Tests the server as a failover candidate, and as a standby of each other candidate.
     awaitable<void> rehearse_on(server_facts& server)
     {
-        if (server.look.seen.verdict != ha::verdict::answered) co_return;
-        const auto& own = server.look.seen.facts;
-        const auto node = node_of(server.node, server.look.by.as);
-        ha::order_target target{home_, tls_, node, {}, {}, nullptr};
+        if (server.role_check.observed.verdict != ha::verdict::answered) co_return;
+        const auto& own = server.role_check.observed.facts;
+        const auto node = node_of(server.node, server.role_check.by.as);
+        ha::order_target target{executor_, tls_, node, {}, {}, nullptr};
         server.rehearsal = co_await read_rehearsal_facts(target);
-        const auto& rules = of_.cluster.failover;
-        const auto seen = evidence_of(of_, facts_);
-        for (const auto& each : seen.servers) {
+        const auto& rules = conf_.cluster.failover;
+        const auto observed = evidence_of(conf_, facts_);
+        for (const auto& each : observed.servers) {
             if (!is_candidate(each) || each.facts.system_identifier != own.system_identifier)
                 continue;
             if (each.id() == server.node) {
                 co_await try_clients_on(server);
             } else if (rules.moves_standbys() && own.may_alter_system) {
-                target.other = node_of(each.id(), logins_at(of_, each.config).front().as);
+                target.other = node_of(each.id(), logins_at(conf_, each.config).front().as);
                 const auto test = co_await test_stream(target, own.in_recovery);
                 server.rehearsal.streams[each.id()] = test;
             }
@@ -181,41 +183,42 @@ private:
         constexpr int count_max = 20;
         int count = 0;
         for (const auto& each : facts_.secrets) {
-            if (each.seen.verdict != ha::verdict::answered) continue;
+            if (each.observed.verdict != ha::verdict::answered) continue;
             if (++count > count_max) break;
             const auto& known =
                 each.is_for_servers ? users_->server_credentials : users_->credentials;
             const auto as = client_login_of(each.user, *known.at(each.user));
-            auto seen = co_await probe(candidate.node, as, ha::look_for::life);
-            if (seen.verdict == ha::verdict::answered) continue;
-            candidate.rehearsal.rejected_client = {each.user, std::move(seen)};
+            auto observed = co_await probe(candidate.node, as, ha::look_for::life);
+            if (observed.verdict == ha::verdict::answered) continue;
+            candidate.rehearsal.rejected_client = {each.user, std::move(observed)};
             break;
         }
     }
 
-    std::vector<ha::watchdog_place> other_watchdog_nodes()
+    std::vector<ha::watchdog_node_config> other_watchdog_nodes()
     {
-        if (!of_.values.use_watchdog) return {};
+        if (!conf_.values.use_watchdog) return {};
         try {
-            auto watchdog = ha::read_watchdog_config(of_.values, of_.file);
-            facts_.watchdog_node_count = watchdog.places.size();
-            std::erase_if(watchdog.places,
+            auto watchdog = ha::read_watchdog_config(conf_.values, conf_.file);
+            facts_.watchdog_node_count = watchdog.nodes.size();
+            std::erase_if(watchdog.nodes,
                           [&](const auto& each) { return each.id == watchdog.consensus.self; });
-            return std::move(watchdog.places);
-        } catch (const ha::watchdog_refusal&) {
+            return std::move(watchdog.nodes);
+        } catch (const ha::watchdog_config_error&) {
             return {};  // check_start() reports the error
         }
     }
 
-    awaitable<void> reach_watchdog_node(ha::watchdog_place node)
+    awaitable<void> reach_watchdog_node(ha::watchdog_node_config node)
     {
         for (const auto& host : node.addresses) {
-            const auto until = clock::now() + watchdog_limit;
-            ha::address_source names(home_, host, node.wd_port);
+            const auto until = clock::now() + watchdog_timeout;
+            ha::address_source names(executor_, host, node.wd_port);
             const auto found = co_await names.resolve(until);
             if (!found) continue;
-            const auto with = std::make_shared<runtime::control_connection>(home_);
-            const auto failure = co_await ha::connect(*with, *found, host, nullptr, {}, until);
+            const auto connection = std::make_shared<runtime::control_connection>(executor_);
+            const auto failure =
+                co_await ha::connect(*connection, *found, host, nullptr, {}, until);
             if (!failure) co_return;
         }
         facts_.unreachable_watchdog_nodes.push_back(node.id);
@@ -224,16 +227,17 @@ private:
 
     awaitable<void> resolve_peer(std::string item)
     {
-        const auto host = config::parse_peer_host(item, of_.values.port);
+        const auto host = config::parse_peer_host(item, conf_.values.port);
         if (!host) co_return;
-        ha::address_source names(home_, host->name, host->port);
-        const auto found = co_await names.resolve(clock::now() + watchdog_limit);
+        ha::address_source names(executor_, host->name, host->port);
+        const auto found = co_await names.resolve(clock::now() + watchdog_timeout);
         if (!found) {
             facts_.unresolved_peers.push_back(host->name);
             co_return;
         }
         for (const auto& address : *found)
-            visits_.spawn([this, address, port = host->port] { return reach_peer(address, port); });
+            probe_tasks_.spawn(
+                [this, address, port = host->port] { return reach_peer(address, port); });
     }
 
     /// pgtorii declines a GSSENCRequest without a log message, even if it expects a PROXY header.
@@ -241,51 +245,53 @@ private:
     {
         const std::vector addresses{address};
         const auto host = ha::numeric_host(address);
-        const auto with = std::make_shared<runtime::control_connection>(home_);
-        const auto failure = co_await ha::connect(*with, addresses, host, nullptr, {},
-                                                  clock::now() + watchdog_limit);
+        const auto connection = std::make_shared<runtime::control_connection>(executor_);
+        const auto failure = co_await ha::connect(*connection, addresses, host, nullptr, {},
+                                                  clock::now() + watchdog_timeout);
         if (!failure) {
             const std::array request{htonl(8), htonl(protocol::gssenc_request_code)};
-            (void)co_await with->send(std::as_bytes(std::span{request}));
+            (void)co_await connection->send(std::as_bytes(std::span{request}));
             std::array<std::byte, 1> answer{};
-            const auto got = co_await with->receive(answer);
+            const auto got = co_await connection->receive(answer);
             if (got && answer[0] == std::byte{'N'}) co_return;
         }
         facts_.peer_failures.push_back({host, port, failure});
     }
 
     /// Returns why memcached does not answer a `get`; empty if it does.
-    awaitable<std::string> ask_memcached()
+    awaitable<std::string> probe_memcached()
     {
-        const auto& host = of_.values.memqcache_memcached_host;
-        const auto until = clock::now() + memcached_limit;
-        ha::address_source names(home_, host, of_.values.memqcache_memcached_port);
+        const auto& host = conf_.values.memqcache_memcached_host;
+        const auto until = clock::now() + memcached_timeout;
+        ha::address_source names(executor_, host, conf_.values.memqcache_memcached_port);
         const auto found = co_await names.resolve(until);
         if (!found) co_return "could not resolve host name";
-        const auto with = std::make_shared<runtime::control_connection>(home_);
-        auto failure = co_await ha::connect(*with, *found, host, nullptr, memcached_limit, until);
-        constexpr std::string_view question = "get pgtorii:check\r\n";
-        if (!failure) failure = co_await with->send(std::as_bytes(std::span{question}));
-        core::memcached_answer answer;
+        const auto connection = std::make_shared<runtime::control_connection>(executor_);
+        auto failure =
+            co_await ha::connect(*connection, *found, host, nullptr, memcached_timeout, until);
+        constexpr std::string_view query = "get pgtorii:check\r\n";
+        if (!failure) failure = co_await connection->send(std::as_bytes(std::span{query}));
+        core::memcached_response answer;
         std::string input;
         while (!failure && !answer.take(input)) {
             if (answer.is_broken()) co_return "response is not in the memcached text protocol";
             std::array<char, 256> buffer;
-            const auto got = co_await with->receive(std::as_writable_bytes(std::span{buffer}));
+            const auto got =
+                co_await connection->receive(std::as_writable_bytes(std::span{buffer}));
             if (got)
                 input.append(buffer.data(), *got);
             else
                 failure = got.error();
         }
-        if (with->is_late()) co_return "timed out waiting for a response";
+        if (connection->is_late()) co_return "timed out waiting for a response";
         co_return failure ? failure.message() : std::string{};
     }
 
     /// Returns the node's configuration with the given login, and with nonzero timeouts.
     ha::node_config node_of(int id, const ha::check_login& as) const
     {
-        auto node = of_.node(id);
-        if (node.connect_timeout.count() == 0) node.connect_timeout = usual_limit;
+        auto node = conf_.node(id);
+        if (node.connect_timeout.count() == 0) node.connect_timeout = default_probe_timeout;
         node.check_timeout = node.connect_timeout;
         node.login = as;
         node.health_login = as;
@@ -295,136 +301,141 @@ private:
     awaitable<ha::observation> probe(int id, const ha::check_login& as, ha::look_for what)
     {
         const auto node = node_of(id, as);
-        co_return co_await probe_once(home_, node, what, tls_);
+        co_return co_await probe_once(executor_, node, what, tls_);
     }
 
     awaitable<server_challenge> challenge_of(const ha::check_login& as)
     {
-        return ask_for_challenge(home_, node_of(facts_.asked_node, as), tls_);
+        return read_auth_challenge(executor_, node_of(facts_.queried_node, as), tls_);
     }
 
     awaitable<void> probe_server(server_facts& server)
     {
-        const auto logins = logins_at(of_, of_.node(server.node));
-        server.look.by = logins.front();
-        server.look.seen = co_await probe(server.node, logins.front().as, ha::look_for::role);
-        if (server.look.seen.verdict == ha::verdict::absent) co_return;
-        if (server.look.seen.verdict == ha::verdict::answered) co_await ask_rights(server);
+        const auto logins = logins_at(conf_, conf_.node(server.node));
+        server.role_check.by = logins.front();
+        server.role_check.observed =
+            co_await probe(server.node, logins.front().as, ha::look_for::role);
+        if (server.role_check.observed.verdict == ha::verdict::absent) co_return;
+        if (server.role_check.observed.verdict == ha::verdict::answered)
+            co_await read_privileges(server);
         for (std::size_t i = 1; i < logins.size(); ++i) {
             attempt tried;
             tried.by = logins[i];
-            tried.seen = co_await probe(server.node, tried.by.as, ha::look_for::life);
-            const bool is_gone = tried.seen.verdict == ha::verdict::absent;
+            tried.observed = co_await probe(server.node, tried.by.as, ha::look_for::life);
+            const bool is_unreachable = tried.observed.verdict == ha::verdict::absent;
             server.others.push_back(std::move(tried));
-            if (is_gone) co_return;
+            if (is_unreachable) co_return;
         }
     }
 
-    awaitable<void> ask_rights(server_facts& server)
+    awaitable<void> read_privileges(server_facts& server)
     {
-        const auto node = node_of(server.node, server.look.by.as);
-        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        const auto node = node_of(server.node, server.role_check.by.as);
+        ha::sql_connection connection(executor_, node, tls_, node.check_timeout);
         // pg_read_all_stats exists since PostgreSQL 10.
-        const std::string question =
+        const std::string query =
             "SELECT u.rolsuper, u.rolsuper OR EXISTS (SELECT 1 FROM pg_catalog.pg_roles r WHERE"
             " r.rolname = 'pg_read_all_stats' AND pg_catalog.pg_has_role(r.oid, 'USAGE'))"
             " FROM pg_catalog.pg_roles u WHERE u.rolname = current_user";
-        co_await visit.ask(question);
-        const auto is_superuser = truth_in(visit, 0);
-        const auto sees_statistics = truth_in(visit, 1);
+        co_await connection.ask(query);
+        const auto is_superuser = bool_column(connection, 0);
+        const auto sees_statistics = bool_column(connection, 1);
         if (is_superuser && sees_statistics)
-            server.rights = user_rights{*is_superuser, *sees_statistics,
-                                        *is_superuser && !server.look.seen.facts.may_alter_system};
-        co_await visit.ask(rewind_question);
-        server.rewind = {truth_in(visit, 0), truth_in(visit, 1), truth_in(visit, 2)};
-        if (of_.cluster.compares_histories())
-            server.replication = co_await ask_about_replication(visit);
+            server.rights = user_privileges{*is_superuser, *sees_statistics,
+                                            *is_superuser &&
+                                                !server.role_check.observed.facts.may_alter_system};
+        co_await connection.ask(rewind_settings_query);
+        server.rewind = {bool_column(connection, 0), bool_column(connection, 1),
+                         bool_column(connection, 2)};
+        if (conf_.cluster.compares_histories())
+            server.replication = co_await read_replication_facts(connection);
     }
 
     void choose_server()
     {
         for (const auto& each : facts_.servers) {
-            const auto& seen = each.look.seen;
-            if (seen.verdict != ha::verdict::answered) continue;
-            if (facts_.asked_node < 0) facts_.asked_node = each.node;
-            if (seen.facts.in_recovery) continue;
-            facts_.asked_node = each.node;
+            const auto& observed = each.role_check.observed;
+            if (observed.verdict != ha::verdict::answered) continue;
+            if (facts_.queried_node < 0) facts_.queried_node = each.node;
+            if (observed.facts.in_recovery) continue;
+            facts_.queried_node = each.node;
             return;
         }
     }
 
-    const server_facts& asked_server() const
+    const server_facts& queried_server() const
     {
-        return *std::ranges::find(facts_.servers, facts_.asked_node, &server_facts::node);
+        return *std::ranges::find(facts_.servers, facts_.queried_node, &server_facts::node);
     }
 
-    awaitable<void> ask_about_recovery()
+    awaitable<void> probe_recovery()
     {
-        const bool is_primary = !asked_server().look.seen.facts.in_recovery;
-        if (!recovers(of_.values) || !is_primary) co_return;
-        auto as = ha::login_of_recovery(of_.values);
+        const bool is_primary = !queried_server().role_check.observed.facts.in_recovery;
+        if (!uses_online_recovery(conf_.values) || !is_primary) co_return;
+        auto as = ha::login_of_recovery(conf_.values);
         as.application_name = application_name;
-        const auto node = node_of(facts_.asked_node, as);
-        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        const auto node = node_of(facts_.queried_node, as);
+        ha::sql_connection connection(executor_, node, tls_, node.check_timeout);
         const std::string functions =
             "SELECT rolsuper, pg_catalog.to_regprocedure('pgpool_recovery(text, text, text, text,"
             " integer, text, text)') IS NOT NULL AND"
             " pg_catalog.to_regprocedure('pgpool_remote_start(text, text)') IS NOT NULL"
             " FROM pg_catalog.pg_roles WHERE rolname = current_user";
-        co_await visit.ask(functions);
-        recovery_facts told;
-        told.is_superuser = truth_in(visit, 0);
-        told.has_functions = truth_in(visit, 1);
-        if (told.is_superuser == true) {
-            const auto& script = of_.values.recovery_1st_stage_command;
+        co_await connection.ask(functions);
+        recovery_facts recovery;
+        recovery.is_superuser = bool_column(connection, 0);
+        recovery.has_functions = bool_column(connection, 1);
+        if (recovery.is_superuser == true) {
+            const auto& script = conf_.values.recovery_1st_stage_command;
             const auto scripts = fmt::format(
                 "SELECT {} OR (pg_catalog.pg_stat_file({}, true)).size IS NOT NULL,"
                 " (pg_catalog.pg_stat_file('pgpool_remote_start', true)).size IS NOT NULL",
                 script.empty(), quote_literal(script));
-            co_await visit.ask(scripts);
-            told.has_first_stage = truth_in(visit, 0);
-            told.has_remote_start = truth_in(visit, 1);
+            co_await connection.ask(scripts);
+            recovery.has_first_stage = bool_column(connection, 0);
+            recovery.has_remote_start = bool_column(connection, 1);
         }
-        facts_.recovery = told;
+        facts_.recovery = recovery;
     }
 
-    awaitable<void> ask_about_login_triggers()
+    awaitable<void> find_login_triggers()
     {
-        const auto node = node_of(facts_.asked_node, asked_server().look.by.as);
-        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
+        const auto node = node_of(facts_.queried_node, queried_server().role_check.by.as);
+        ha::sql_connection connection(executor_, node, tls_, node.check_timeout);
         // The column dathasloginevt exists only since PostgreSQL 17.
-        const std::string question =
+        const std::string query =
             "SELECT pg_catalog.string_agg(pg_catalog.quote_ident(datname), ', ' ORDER BY datname)"
             " FROM pg_catalog.pg_database d WHERE pg_catalog.to_json(d) ->> 'dathasloginevt' = "
             "'true'";
-        facts_.login_trigger_databases = co_await visit.ask(question);
+        facts_.login_trigger_databases = co_await connection.ask(query);
     }
 
-    awaitable<void> ask_directory()
+    awaitable<void> test_auth_query()
     {
-        const bool is_elsewhere =
-            of_.values.auth_query_node >= 0 && of_.values.auth_query_node != facts_.asked_node;
-        if (of_.values.auth_query.empty() || is_elsewhere) co_return;
-        auto as = core::login_of_directory(of_.values);
+        const bool is_elsewhere = conf_.values.auth_query_node >= 0 &&
+                                  conf_.values.auth_query_node != facts_.queried_node;
+        if (conf_.values.auth_query.empty() || is_elsewhere) co_return;
+        auto as = core::login_of_directory(conf_.values);
         as.application_name = application_name;
-        const bool is_shut_out = std::ranges::any_of(asked_server().others, [&](const auto& each) {
-            return each.by.as == as && each.seen.verdict != ha::verdict::answered;
-        });
-        if (is_shut_out) co_return;  // check_logins() reports the failed login
-        const auto node = node_of(facts_.asked_node, as);
-        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
-        const auto question = directory_question(of_.values.auth_query, as.user);
-        co_await visit.ask(question);
-        facts_.directory_refusal = visit.cause();
-        if (visit.cause().empty() && of_.values.auth_query.find("$1") == std::string::npos)
-            facts_.directory_refusal = "query has no parameter $1 for the user name";
+        const bool has_login_failed =
+            std::ranges::any_of(queried_server().others, [&](const auto& each) {
+                return each.by.as == as && each.observed.verdict != ha::verdict::answered;
+            });
+        if (has_login_failed) co_return;  // check_logins() reports the failed login
+        const auto node = node_of(facts_.queried_node, as);
+        ha::sql_connection connection(executor_, node, tls_, node.check_timeout);
+        const auto query = auth_query_test_sql(conf_.values.auth_query, as.user);
+        co_await connection.ask(query);
+        facts_.auth_query_error = connection.cause();
+        if (connection.cause().empty() && conf_.values.auth_query.find("$1") == std::string::npos)
+            facts_.auth_query_error = "query has no parameter $1 for the user name";
     }
 
     /// Tests server_password_command by logging in as each user that it applies to, as far as the
     /// configuration files name them.
     awaitable<void> try_password_command()
     {
-        const auto& values = of_.values;
+        const auto& values = conf_.values;
         std::set<std::string> users;
         for (const std::string_view item : values.server_user_list) {
             const auto database = config::trimmed(item.substr(0, item.find(':')));
@@ -434,14 +445,14 @@ private:
             for (const auto& user : values.server_password_user_list) users.insert(user);
             for (const auto& [user, known] : users_->credentials) users.insert(user);
         }
-        const auto deadline = clock::now() + secrets_limit;
-        const auto& own = asked_server().look.by.as;
+        const auto deadline = clock::now() + password_tests_timeout;
+        const auto& own = queried_server().role_check.by.as;
         for (const auto& user : users) {
             if (!passwords_.covers(user)) continue;
-            auto& seen = facts_.command_logins[user];
+            auto& observed = facts_.command_logins[user];
             const ha::check_login as{user, own.database, {}, application_name};
             if (clock::now() < deadline)
-                seen = co_await probe(facts_.asked_node, as, ha::look_for::life);
+                observed = co_await probe(facts_.queried_node, as, ha::look_for::life);
             else
                 ++facts_.untried_secret_count;
         }
@@ -453,16 +464,16 @@ private:
         std::map<std::string, core::credential_ptr> sorted{users_->credentials.begin(),
                                                            users_->credentials.end()};
         // With a server user for every database, no server sees the secrets of clients.
-        if (has_server_user_everywhere(of_.values)) sorted.clear();
+        if (has_server_user_everywhere(conf_.values)) sorted.clear();
         for (const auto& [user, known] : users_->server_credentials) sorted[user] = known;
-        for (const auto& [user, seen] : facts_.command_logins) sorted.erase(user);
-        const auto deadline = clock::now() + secrets_limit;
+        for (const auto& [user, observed] : facts_.command_logins) sorted.erase(user);
+        const auto deadline = clock::now() + password_tests_timeout;
         for (const auto& [user, known] : sorted) {
-            const bool goes_on = clock::now() < deadline &&
-                                 facts_.secrets.size() < secret_count_max &&
-                                 (facts_.secrets.empty() ||
-                                  facts_.secrets.back().seen.verdict != ha::verdict::absent);
-            if (!goes_on) break;
+            const bool may_continue =
+                clock::now() < deadline && facts_.secrets.size() < secret_count_max &&
+                (facts_.secrets.empty() ||
+                 facts_.secrets.back().observed.verdict != ha::verdict::absent);
+            if (!may_continue) break;
             auto tried = co_await try_secret(user, *known);
             tried.is_for_servers = users_->server_credentials.contains(user);
             facts_.secrets.push_back(std::move(tried));
@@ -473,7 +484,7 @@ private:
     ha::check_login client_login_of(const std::string& user, const core::credential& known) const
     {
         using kind = core::credential::kind;
-        ha::check_login as{user, asked_server().look.by.as.database, {}, application_name};
+        ha::check_login as{user, queried_server().role_check.by.as.database, {}, application_name};
         as.allows_password_command = false;
         if (known.what() == kind::password) as.password = known.password();
         if (known.what() == kind::md5) as.password = known.md5_verifier(user);
@@ -487,19 +498,19 @@ private:
         tried.user = user;
         tried.kind = known.what();
         const auto as = client_login_of(user, known);
-        tried.seen = co_await probe(facts_.asked_node, as, ha::look_for::life);
+        tried.observed = co_await probe(facts_.queried_node, as, ha::look_for::life);
         // A SCRAM verifier cannot be used to log in, so it is compared with the server's instead.
         const auto own = known.verifier();
-        if (tried.kind != kind::verifier || tried.seen.verdict != ha::verdict::refused || !own)
+        if (tried.kind != kind::verifier || tried.observed.verdict != ha::verdict::refused || !own)
             co_return tried;
-        if (asked_server().rights && asked_server().rights->is_superuser) {
+        if (queried_server().rights && queried_server().rights->is_superuser) {
             tried.is_same_verifier = co_await compare_verifier(user, known);
             co_return tried;
         }
         // The server sends the salt to any client, and each password change generates a new salt.
-        const auto asked = co_await challenge_of(as);
-        if (asked.scram &&
-            own->salt != std::string(asked.scram->salt.begin(), asked.scram->salt.end()))
+        const auto challenge = co_await challenge_of(as);
+        if (challenge.scram &&
+            own->salt != std::string(challenge.scram->salt.begin(), challenge.scram->salt.end()))
             tried.is_same_verifier = false;
         co_return tried;
     }
@@ -514,37 +525,37 @@ private:
             own ? protocol::md5_verifier({}, own->to_text()) : result<std::string>{error_code{}};
         std::optional<bool> is_same;
         if (!own || !hash) co_return is_same;
-        const auto node = node_of(facts_.asked_node, asked_server().look.by.as);
-        ha::sql_connection visit(home_, node, tls_, node.check_timeout);
-        const auto question =
+        const auto node = node_of(facts_.queried_node, queried_server().role_check.by.as);
+        ha::sql_connection connection(executor_, node, tls_, node.check_timeout);
+        const auto query =
             fmt::format("SELECT pg_catalog.md5(rolpassword) FROM pg_catalog.pg_authid WHERE"
                         " rolname = {}",
                         quote_literal(user));
-        const auto there = co_await visit.ask(question);
+        const auto server_hash = co_await connection.ask(query);
         // A missing role or password also prevents the login, and counts as a mismatch.
-        if (visit.cause().empty()) is_same = "md5" + there == *hash;
+        if (connection.cause().empty()) is_same = "md5" + server_hash == *hash;
         co_return is_same;
     }
 
-    const configuration& of_;
+    const configuration& conf_;
     const core::login_rules_ptr& users_;
     runtime::tls_context_ptr tls_;
     runtime::tls_context_ptr patroni_tls_;
     boost::asio::io_context loop_{1};
-    runtime::executor home_;
+    runtime::executor executor_;
     ha::password_source passwords_;
-    runtime::task_group visits_;
+    runtime::task_group probe_tasks_;
     runtime::task_group rehearsals_;
-    runtime::task_group whole_;
+    runtime::task_group main_task_;
     cluster_facts facts_;
 };
 
 }  // namespace
 
-cluster_facts probe_servers(const configuration& of, const core::login_rules_ptr& users,
+cluster_facts probe_servers(const configuration& conf, const core::login_rules_ptr& users,
                             runtime::tls_contexts tls)
 {
-    return prober{of, users, std::move(tls)}.run();
+    return prober{conf, users, std::move(tls)}.run();
 }
 
 }  // namespace pgtorii::admin::check

@@ -15,13 +15,13 @@
 
 namespace pgtorii::admin::check {
 
-std::vector<config::diagnostic> check_rejoin(const configuration& of, const cluster_facts& facts)
+std::vector<config::diagnostic> check_rejoin(const configuration& conf, const cluster_facts& facts)
 {
     std::vector<config::diagnostic> found;
-    if (!of.cluster.failover.promotes() || facts.servers.size() < 2) return found;
+    if (!conf.cluster.failover.promotes() || facts.servers.size() < 2) return found;
     for (const auto& each : facts.servers) {
         const auto report = [&](const std::string& message, std::string_view hint) {
-            found.push_back(finding(config::severity::notice, place_of(of.node(each.node)),
+            found.push_back(finding(config::severity::notice, place_of(conf.node(each.node)),
                                     "after a failover, " + message, hint));
         };
         if (each.rewind.logs_hints == false)
@@ -37,7 +37,7 @@ std::vector<config::diagnostic> check_rejoin(const configuration& of, const clus
     return found;
 }
 
-std::vector<config::diagnostic> check_rejoin_credentials(const configuration& of,
+std::vector<config::diagnostic> check_rejoin_credentials(const configuration& conf,
                                                          const cluster_facts& facts,
                                                          const std::string& pcp_file,
                                                          const runtime::tls_context_ptr& tls)
@@ -45,12 +45,12 @@ std::vector<config::diagnostic> check_rejoin_credentials(const configuration& of
     constexpr std::size_t file_bytes_max = 1 << 20;
     constexpr std::size_t user_field = 3;
     std::vector<config::diagnostic> found;
-    const auto& pcp_user = of.values.pcp_rejoin_user;
+    const auto& pcp_user = conf.values.pcp_rejoin_user;
     if (pcp_user.empty()) return found;
-    const auto directory = std::filesystem::path{of.file}.parent_path();
+    const auto directory = std::filesystem::path{conf.file}.parent_path();
     const auto pcppass = config::read_secret_file(directory / rejoin_pcppass_name, file_bytes_max);
     if (const auto password =
-            pcp_client::find_password(pcppass.bytes.view(), "", of.values.pcp_port, pcp_user)) {
+            pcp_client::find_password(pcppass.bytes.view(), "", conf.values.pcp_port, pcp_user)) {
         const auto known = config::load_pcp_conf(pcp_file);
         if (std::ranges::count(known.users.hashes_of(pcp_user),
                                protocol::pcp_stored_hash(password->view())) == 0)
@@ -63,20 +63,20 @@ std::vector<config::diagnostic> check_rejoin_credentials(const configuration& of
     const auto fields = config::split_list(pgpass.bytes.view(), ':');
     if (fields.size() <= user_field) return found;
     for (const auto& each : facts.servers) {
-        auto node = of.node(each.node);
+        auto node = conf.node(each.node);
         const std::string user{fields[user_field]};
         const auto password = pcp_client::find_password(pgpass.bytes.view(), node.hostname,
                                                         node.port, user, node.login.database);
-        if (!password || each.look.seen.verdict != ha::verdict::answered) continue;
+        if (!password || each.role_check.observed.verdict != ha::verdict::answered) continue;
         node.health_login = {.user = user,
                              .database = node.login.database,
                              .password = std::string{password->view()}};
-        const auto seen = run_blocking<ha::observation>([&](runtime::executor executor) {
+        const auto observed = run_blocking<ha::observation>([&](runtime::executor executor) {
             return probe_once(executor, node, ha::look_for::life, tls);
         });
-        if (seen.verdict == ha::verdict::answered) continue;
+        if (observed.verdict == ha::verdict::answered) continue;
         found.push_back(finding(config::severity::error, place_of(node),
-                                "pgtorii rejoin cannot log in: " + cause_of(seen),
+                                "pgtorii rejoin cannot log in: " + cause_of(observed),
                                 "Correct rejoin.pgpass, the role, or this node's pg_hba.conf."));
     }
     return found;

@@ -9,7 +9,7 @@
 namespace pgtorii::admin::check {
 
 /// Reports the settings that would keep pg_rewind from repairing a former primary.
-std::vector<config::diagnostic> check_rejoin(const configuration& of, const cluster_facts& facts);
+std::vector<config::diagnostic> check_rejoin(const configuration& conf, const cluster_facts& facts);
 
 /// The password files of `pgtorii rejoin` that `pgtorii init` puts beside pgpool.conf.
 inline constexpr const char* rejoin_pgpass_name = "rejoin.pgpass";
@@ -17,7 +17,7 @@ inline constexpr const char* rejoin_pcppass_name = "rejoin.pcppass";
 
 /// Tests the passwords in those files against pcp.conf and each server. Otherwise a wrong one would
 /// go unnoticed until a failover.
-std::vector<config::diagnostic> check_rejoin_credentials(const configuration& of,
+std::vector<config::diagnostic> check_rejoin_credentials(const configuration& conf,
                                                          const cluster_facts& facts,
                                                          const std::string& pcp_file,
                                                          const runtime::tls_context_ptr& tls);

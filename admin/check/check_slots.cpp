@@ -12,41 +12,41 @@ namespace {
 
 class slot_checker {
 public:
-    slot_checker(const configuration& of, const cluster_facts& facts,
+    slot_checker(const configuration& conf, const cluster_facts& facts,
                  const ha::cluster_record& record)
-        : of_(of),
+        : conf_(conf),
           facts_(facts),
           record_(record)
     {
     }
 
-    std::vector<config::diagnostic> take()
+    std::vector<config::diagnostic> run()
     {
-        const auto evidence = evidence_of(of_, facts_);
+        const auto evidence = evidence_of(conf_, facts_);
         const auto primary =
             std::ranges::find_if(evidence.servers, &ha::server_evidence::is_writable);
         const bool may_fail_over =
-            of_.cluster.failover.promotes() && primary != evidence.servers.end();
+            conf_.cluster.failover.promotes() && primary != evidence.servers.end();
         for (const auto& each : facts_.servers) {
             const auto& server = *evidence.find(each.node);
-            for (const auto& wrong : problems::find_slot_problems(of_, server, record_))
-                found_.push_back(as_finding(of_, wrong, of_.file));
+            for (const auto& issue : problems::find_slot_problems(conf_, server, record_))
+                findings_.push_back(as_finding(conf_, issue, conf_.file));
             if (server.is_writable()) check_primary(each);
             if (may_fail_over && is_candidate(server)) check_candidate(each, *primary);
         }
-        return std::move(found_);
+        return std::move(findings_);
     }
 
 private:
     void warn(int node, std::string_view message, std::string_view hint)
     {
-        found_.push_back(
-            finding(config::severity::warning, place_of(of_.node(node)), message, hint));
+        findings_.push_back(
+            finding(config::severity::warning, place_of(conf_.node(node)), message, hint));
     }
 
     void check_primary(const server_facts& primary)
     {
-        const auto& slots = primary.look.seen.facts.slots;
+        const auto& slots = primary.role_check.observed.facts.slots;
         for (const auto& name : primary.replication.awaited_slots) {
             const auto slot = std::ranges::find(slots, name, &ha::replication_slot::name);
             if (slot != slots.end() && slot->is_physical && slot->is_active) continue;
@@ -60,13 +60,14 @@ private:
 
     void check_candidate(const server_facts& candidate, const ha::server_evidence& primary)
     {
-        if (candidate.look.seen.facts.failover_slot_count < primary.facts.failover_slot_count)
+        if (candidate.role_check.observed.facts.failover_slot_count <
+            primary.facts.failover_slot_count)
             warn(candidate.node,
                  "a failover to this node will lose logical failover slots of the primary",
                  "Enable sync_replication_slots on this node.");
         // In this case, pgtorii removes the slots of the new and the old primary from the setting.
-        const bool is_adapted =
-            ha::manages_slots(of_.cluster.failover) && candidate.look.seen.facts.may_alter_system;
+        const bool is_adapted = ha::manages_slots(conf_.cluster.failover) &&
+                                candidate.role_check.observed.facts.may_alter_system;
         for (const auto& name : candidate.replication.awaited_slots) {
             const bool has_owner = std::ranges::any_of(facts_.servers, [&](const auto& each) {
                 const bool remains = each.node != candidate.node && each.node != primary.id();
@@ -83,18 +84,18 @@ private:
         }
     }
 
-    const configuration& of_;
+    const configuration& conf_;
     const cluster_facts& facts_;
     const ha::cluster_record& record_;
-    std::vector<config::diagnostic> found_;
+    std::vector<config::diagnostic> findings_;
 };
 
 }  // namespace
 
-std::vector<config::diagnostic> check_slots(const configuration& of, const cluster_facts& facts,
+std::vector<config::diagnostic> check_slots(const configuration& conf, const cluster_facts& facts,
                                             const ha::cluster_record& record)
 {
-    return slot_checker{of, facts, record}.take();
+    return slot_checker{conf, facts, record}.run();
 }
 
 }  // namespace pgtorii::admin::check

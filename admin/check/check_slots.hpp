@@ -9,7 +9,7 @@
 namespace pgtorii::admin::check {
 
 /// Finds replication slots that are invalid or left behind, or that a failover would lose or stall.
-std::vector<config::diagnostic> check_slots(const configuration& of, const cluster_facts& facts,
+std::vector<config::diagnostic> check_slots(const configuration& conf, const cluster_facts& facts,
                                             const ha::cluster_record& record);
 
 }  // namespace pgtorii::admin::check

@@ -22,43 +22,49 @@ namespace {
 /// Returns why this process cannot write or create the file, or an empty string if it can.
 std::string write_failure(const std::filesystem::path& path)
 {
-    const auto may = [](const std::filesystem::path& file, int right) {
-        return ::faccessat(AT_FDCWD, file.c_str(), right, AT_EACCESS) == 0;
+    const auto can_access = [](const std::filesystem::path& file, int mode) {
+        return ::faccessat(AT_FDCWD, file.c_str(), mode, AT_EACCESS) == 0;
     };
     std::error_code ignored;
     if (std::filesystem::is_directory(path, ignored)) return std::strerror(EISDIR);
-    if (may(path, W_OK) || (errno == ENOENT && may(path.parent_path() / ".", W_OK | X_OK)))
+    if (can_access(path, W_OK) ||
+        (errno == ENOENT && can_access(path.parent_path() / ".", W_OK | X_OK)))
         return {};
     return std::strerror(errno);
 }
 
 class start_checker {
 public:
-    start_checker(const configuration& of, const runner& who) : of_(of), who_(who) {}
+    start_checker(const configuration& conf, const process_user& account)
+        : conf_(conf),
+          account_(account)
+    {
+    }
 
     void check_paths()
     {
-        const auto& values = of_.values;
-        const auto pid_file = runtime::pid_file_path(values.pid_file_name, of_.file);
+        const auto& values = conf_.values;
+        const auto pid_file = runtime::pid_file_path(values.pid_file_name, conf_.file);
         if (!is_made_by_service(pid_file.parent_path()))
-            need(config::severity::error, "pid_file_name", pid_file,
-                 needs_other_directory() ? "'/var/run/postgresql/pgpool.pid'" : "'pgtorii.pid'");
+            check_writable(config::severity::error, "pid_file_name", pid_file,
+                           needs_other_directory() ? "'/var/run/postgresql/pgpool.pid'"
+                                                   : "'pgtorii.pid'");
         const auto state = std::filesystem::absolute(values.work_dir) / "pgpool_status";
-        need(config::severity::warning, "work_dir", state,
-             needs_other_directory() ? "'/var/lib/pgtorii'" : own_directory());
+        check_writable(config::severity::warning, "work_dir", state,
+                       needs_other_directory() ? "'/var/lib/pgtorii'" : own_directory());
         if (!values.logging_collector) return;
         // pgtorii creates the log directory at startup, but not its parent.
         auto log = std::filesystem::absolute(values.log_directory);
         if (!log.has_filename()) log = log.parent_path();
         std::error_code ignored;
         if (std::filesystem::exists(log, ignored)) log /= values.log_filename;
-        need(config::severity::error, "log_directory", log,
-             needs_other_directory() ? "'/var/log/pgtorii'" : own_directory());
+        check_writable(config::severity::error, "log_directory", log,
+                       needs_other_directory() ? "'/var/log/pgtorii'" : own_directory());
     }
 
     void check_client_sockets()
     {
-        const auto& values = of_.values;
+        const auto& values = conf_.values;
         if (values.listen_addresses.empty() && values.unix_socket_directories.empty()) {
             fail("no socket would be created for listening",
                  "Set listen_addresses or unix_socket_directories.");
@@ -66,51 +72,54 @@ public:
         for (const auto& directory : values.unix_socket_directories) {
             if (is_made_by_service(directory)) continue;
             const auto lock = fmt::format("{}/.s.PGSQL.{}.lock", directory, values.port);
-            if (!need(config::severity::error, "unix_socket_directories", lock, "'/tmp'")) continue;
-            if (const auto wrong = core::listening_socket::find_unix_obstacle(
+            if (!check_writable(config::severity::error, "unix_socket_directories", lock, "'/tmp'"))
+                continue;
+            if (const auto issue = core::listening_socket::find_unix_obstacle(
                     directory, values.port, values.unix_socket_group))
-                fail(wrong->what(), wrong->hint);
+                fail(issue->what(), issue->hint);
         }
         std::error_code ignored;
-        const bool is_given =
+        const bool is_socket_activated =
             std::filesystem::is_symlink("/run/systemd/units/invocation:pgtorii.socket", ignored);
-        if (!is_given) need_port(values.listen_addresses.items, values.port, "port");
+        if (!is_socket_activated)
+            check_bindable(values.listen_addresses.items, values.port, "port");
     }
 
     /// These findings are warnings, because pgtorii starts without its PCP and REST ports.
     void check_admin_ports()
     {
-        const auto& values = of_.values;
-        const auto look = [&](const config::string_list& hosts, int port, std::string_view name) {
+        const auto& values = conf_.values;
+        const auto check_port = [&](const config::string_list& hosts, int port,
+                                    std::string_view name) {
             if (port == values.port && !hosts.empty()) {
-                found_.push_back(finding(config::severity::warning, of_.file,
-                                         fmt::format("{} is the same as port", name),
-                                         fmt::format("Set {} to a different port.", name)));
+                findings_.push_back(finding(config::severity::warning, conf_.file,
+                                            fmt::format("{} is the same as port", name),
+                                            fmt::format("Set {} to a different port.", name)));
             } else if (port != 0) {
-                need_port(hosts.items, port, name, config::severity::warning);
+                check_bindable(hosts.items, port, name, config::severity::warning);
             }
         };
-        look(values.pcp_listen_addresses, values.pcp_port, "pcp_port");
-        look(values.rest_listen_addresses, values.rest_port, "rest_port");
+        check_port(values.pcp_listen_addresses, values.pcp_port, "pcp_port");
+        check_port(values.rest_listen_addresses, values.rest_port, "rest_port");
     }
 
     void check_watchdog_node()
     {
         try {
-            const auto member = ha::read_watchdog_config(of_.values, of_.file);
-            if (!who_.is_running)
-                need_port(member.listen_addresses, member.listen_port, "wd_portN");
-        } catch (const ha::watchdog_refusal& wrong) {
-            fail(wrong.what(), wrong.hint);
+            const auto watchdog = ha::read_watchdog_config(conf_.values, conf_.file);
+            if (!account_.is_running)
+                check_bindable(watchdog.listen_addresses, watchdog.listen_port, "wd_portN");
+        } catch (const ha::watchdog_config_error& issue) {
+            fail(issue.what(), issue.hint);
         }
     }
 
     void fail(std::string_view message, std::string_view hint)
     {
-        found_.push_back(finding(config::severity::error, of_.file, message, hint));
+        findings_.push_back(finding(config::severity::error, conf_.file, message, hint));
     }
 
-    std::vector<config::diagnostic> take() { return std::move(found_); }
+    std::vector<config::diagnostic> take() { return std::move(findings_); }
 
 private:
     /// RuntimeDirectory exists only while the service runs.
@@ -120,18 +129,18 @@ private:
     }
 
     /// The service cannot write under /etc (ProtectSystem).
-    bool is_under_etc() const { return of_.file.starts_with("/etc/"); }
+    bool is_under_etc() const { return conf_.file.starts_with("/etc/"); }
 
     /// Whether pgtorii cannot keep its files beside pgpool.conf.
     bool needs_other_directory() const
     {
-        const auto beside = std::filesystem::path{of_.file}.replace_filename("pgpool_status");
+        const auto beside = std::filesystem::path{conf_.file}.replace_filename("pgpool_status");
         return is_under_etc() || !write_failure(beside).empty();
     }
 
     std::string own_directory() const
     {
-        return fmt::format("'{}'", std::filesystem::path{of_.file}.parent_path().string());
+        return fmt::format("'{}'", std::filesystem::path{conf_.file}.parent_path().string());
     }
 
     /// Warns if the service cannot write `path`. This is not an error, because a drop-in file may
@@ -143,58 +152,58 @@ private:
         const auto real = std::filesystem::weakly_canonical(path, ignored).string();
         const bool is_protected = real.starts_with("/etc/") || real.starts_with("/usr/");
         if (!is_protected || !is_under_etc() || !has_service()) return;
-        found_.push_back(finding(
-            config::severity::warning, of_.file,
+        findings_.push_back(finding(
+            config::severity::warning, conf_.file,
             fmt::format("the systemd service cannot write {} for {}", real, parameter),
             fmt::format("Set {} = {}, or add ReadWritePaths with \"systemctl edit pgtorii\".",
                         parameter, proposal)));
     }
 
-    bool need(config::severity level, std::string_view parameter, const std::filesystem::path& path,
-              std::string_view proposal)
+    bool check_writable(config::severity level, std::string_view parameter,
+                        const std::filesystem::path& path, std::string_view proposal)
     {
         const auto why = write_failure(path);
         if (why.empty()) {
             warn_if_protected(parameter, path, proposal);
             return true;
         }
-        found_.push_back(
-            finding(level, of_.file,
-                    fmt::format("user {} cannot write {} for {}: {}", who_.name, path.string(),
+        findings_.push_back(
+            finding(level, conf_.file,
+                    fmt::format("user {} cannot write {} for {}: {}", account_.name, path.string(),
                                 parameter, why),
                     fmt::format("Set {} = {}, or run pgtorii as a user with write permission.",
                                 parameter, proposal)));
         return false;
     }
 
-    void need_port(const std::vector<std::string>& hosts, int port, std::string_view parameter,
-                   config::severity level = config::severity::error)
+    void check_bindable(const std::vector<std::string>& hosts, int port, std::string_view parameter,
+                        config::severity level = config::severity::error)
     {
         const auto tried = core::listening_socket::open_tcp(hosts, port, 0);
         if (!tried.opened.empty() || tried.failures.empty()) return;
-        found_.push_back(finding(
-            level, of_.file, tried.failures.front().what(),
+        findings_.push_back(finding(
+            level, conf_.file, tried.failures.front().what(),
             fmt::format("Correct the address, stop the process that uses port {}, or change {}.",
                         port, parameter)));
     }
 
-    const configuration& of_;
-    const runner& who_;
-    std::vector<config::diagnostic> found_;
+    const configuration& conf_;
+    const process_user& account_;
+    std::vector<config::diagnostic> findings_;
 };
 
 }  // namespace
 
-std::vector<config::diagnostic> check_start(const configuration& of, const core::command_line& call,
-                                            const runner& who)
+std::vector<config::diagnostic>
+check_start(const configuration& conf, const core::command_line& call, const process_user& account)
 {
-    start_checker checker{of, who};
-    if (!who.is_running) {
+    start_checker checker{conf, account};
+    if (!account.is_running) {
         checker.check_paths();
         if (!call.is_witness) checker.check_client_sockets();
         checker.check_admin_ports();
     }
-    if (of.values.use_watchdog)
+    if (conf.values.use_watchdog)
         checker.check_watchdog_node();
     else if (call.is_witness)
         checker.fail("cannot run as a witness: use_watchdog is off", {});

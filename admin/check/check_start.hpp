@@ -11,7 +11,7 @@ namespace pgtorii::admin::check {
 
 /// Reports what would prevent this user from starting pgtorii on this host: files that it can't
 /// create, ports that are taken, the watchdog's node id. Creates nothing, and listens nowhere.
-std::vector<config::diagnostic> check_start(const configuration& of, const core::command_line& call,
-                                            const runner& who);
+std::vector<config::diagnostic>
+check_start(const configuration& conf, const core::command_line& call, const process_user& account);
 
 }  // namespace pgtorii::admin::check

@@ -21,39 +21,39 @@ using config::severity;
 
 class state_checker {
 public:
-    state_checker(const configuration& of, const cluster_facts& facts, const stored_state& stored,
+    state_checker(const configuration& conf, const cluster_facts& facts, const stored_state& stored,
                   bool is_running)
-        : of_(of),
+        : conf_(conf),
           stored_(stored),
-          path_(ha::work_file(of.values, ha::failover_file::name)),
-          seen_(evidence_of(of, facts, probed_at)),
+          path_(ha::work_file(conf.values, ha::failover_file::name)),
+          evidence_(evidence_of(conf, facts, probed_at)),
           is_running_(is_running)
     {
-        seen_.had_primary = false;
-        for (auto& each : seen_.servers) {
+        evidence_.had_primary = false;
+        for (auto& each : evidence_.servers) {
             each.is_detached = stored.record.node(each.id()).state == ha::node_state::detached;
             each.is_lost = each.is_lost || each.is_detached;
         }
         // Simulate the first failover decision after startup, without executing its actions.
-        auto config = of.cluster;
+        auto config = conf.cluster;
         config.failover.asks_patroni = false;
         ha::failover_machine machine{stored.record, probed_at};
-        static_cast<void>(machine.step(seen_, config, {probed_at, {}}));
+        static_cast<void>(machine.step(evidence_, config, {probed_at, {}}));
         record_ = machine.record();
     }
 
-    std::vector<config::diagnostic> take()
+    std::vector<config::diagnostic> run()
     {
-        const auto& rules = of_.cluster.failover;
+        const auto& rules = conf_.cluster.failover;
         if (stored_.is_corrupt)
             report(severity::warning,
                    "state file is ignored: it is corrupt, or was written by a later version",
                    "After the start, check the primary with SHOW POOL_NODES.");
-        if (const auto paused = problems::find_paused_failover(of_, stored_.record))
+        if (const auto paused = problems::find_paused_failover(conf_, stored_.record))
             report(*paused);
         // Patroni's leader overrides the state file.
-        if (of_.cluster.compares_histories() && !rules.asks_patroni) check_primary();
-        for (const auto& each : seen_.servers) {
+        if (conf_.cluster.compares_histories() && !rules.asks_patroni) check_primary();
+        for (const auto& each : evidence_.servers) {
             if (each.answers) check_node(each);
         }
         for (const auto& each : stored_.record.events) {
@@ -63,7 +63,7 @@ public:
                                    without_period(each.cause), without_period(each.detail)),
                        each.hint);
         }
-        return std::move(found_);
+        return std::move(findings_);
     }
 
 private:
@@ -77,9 +77,12 @@ private:
 
     void report(severity level, std::string_view message, std::string_view hint)
     {
-        found_.push_back(finding(level, path_, message, hint));
+        findings_.push_back(finding(level, path_, message, hint));
     }
-    void report(const problems::problem& item) { found_.push_back(as_finding(of_, item, path_)); }
+    void report(const problems::problem& item)
+    {
+        findings_.push_back(as_finding(conf_, item, path_));
+    }
 
     void refuse(int node, std::string_view cause, std::string_view remedy = {})
     {
@@ -94,19 +97,19 @@ private:
     void check_primary()
     {
         const auto writable =
-            std::ranges::find_if(seen_.servers, &ha::server_evidence::is_writable);
-        if (writable == seen_.servers.end()) return;
+            std::ranges::find_if(evidence_.servers, &ha::server_evidence::is_writable);
+        if (writable == evidence_.servers.end()) return;
         if (!record_.has_history) {
             // check_cluster() reports several primaries.
-            const auto first = ha::choose_first_primary(record_, seen_);
+            const auto first = ha::choose_first_primary(record_, evidence_);
             if (first.node < 0 &&
-                std::ranges::count_if(seen_.servers, &ha::server_evidence::is_writable) == 1)
+                std::ranges::count_if(evidence_.servers, &ha::server_evidence::is_writable) == 1)
                 refuse(writable->id(), first.reason);
             return;
         }
-        const auto* const primary = seen_.find(record_.primary);
+        const auto* const primary = evidence_.find(record_.primary);
         if (!primary) return;
-        const auto condition = ha::condition_of_primary(record_, seen_);
+        const auto condition = ha::condition_of_primary(record_, evidence_);
         if (condition == ha::primary_condition::fit) {
             if (ha::is_foreign(stored_.record, primary->facts))
                 report(severity::notice,
@@ -119,7 +122,8 @@ private:
             (record_.plan.step == ha::plan_step::promoting &&
              record_.plan.candidate == writable->id()))
             return;
-        const auto promoted = ha::choose_promoted(record_, seen_, of_.cluster.failover, probed_at);
+        const auto promoted =
+            ha::choose_promoted(record_, evidence_, conf_.cluster.failover, probed_at);
         if (promoted.node >= 0 && condition != ha::primary_condition::contested) return;
         if (ha::is_foreign(record_, writable->facts))
             refuse(writable->id(),
@@ -137,18 +141,19 @@ private:
     void check_recorded_primary(const ha::server_evidence& primary, ha::primary_condition condition)
     {
         const int id = primary.id();
-        const bool is_followed_by_all = std::ranges::all_of(seen_.servers, [&](const auto& each) {
-            return !each.config.is_configured || each.id() == id ||
-                   (ha::streams_from(record_, seen_, each, primary) &&
-                    each.facts.lsn <= primary.facts.lsn);
-        });
+        const bool is_followed_by_all =
+            std::ranges::all_of(evidence_.servers, [&](const auto& each) {
+                return !each.config.is_configured || each.id() == id ||
+                       (ha::streams_from(record_, evidence_, each, primary) &&
+                        each.facts.lsn <= primary.facts.lsn);
+            });
         const bool was_moved =
-            of_.cluster.failover.has_manager && primary.facts.timeline > record_.timeline;
+            conf_.cluster.failover.has_manager && primary.facts.timeline > record_.timeline;
         if (condition == ha::primary_condition::fenced)
             refuse(id, "another pgtorii has made it read-only for a switchover");
         else if (condition == ha::primary_condition::contested)
             refuse(id, fmt::format("it has no standbys, and node {} may have replaced it",
-                                   ha::rival_at_start(record_, seen_)->id()));
+                                   ha::rival_at_start(record_, evidence_)->id()));
         else if (primary.facts.timeline != 0 && primary.facts.timeline < record_.timeline)
             refuse(id, fmt::format("it is on timeline {}, but the state file has timeline {}",
                                    primary.facts.timeline, record_.timeline));
@@ -160,16 +165,16 @@ private:
     {
         const auto& node = record_.node(server.id());
         const auto warn = [&](std::string_view message, std::string_view hint) {
-            found_.push_back(finding(severity::warning, place_of(server.config), message, hint));
+            findings_.push_back(finding(severity::warning, place_of(server.config), message, hint));
         };
         const auto attach =
             fmt::format("Run pcp_attach_node {}, or start pgtorii with -D.", server.id());
         const bool stays_down =
-            of_.cluster.compares_histories()
-                ? !of_.cluster.has_auto_failback &&
+            conf_.cluster.compares_histories()
+                ? !conf_.cluster.has_auto_failback &&
                       (node.state == ha::node_state::down ||
                        (node.state == ha::node_state::false_primary && server.is_standby() &&
-                        of_.cluster.failover.detaches_false_primary))
+                        conf_.cluster.failover.detaches_false_primary))
                 : node.state == ha::node_state::former_primary;
         if (node.state == ha::node_state::detached)
             report(problems::detached_node(server.id()));
@@ -178,36 +183,37 @@ private:
         for (const auto& each : problems::find_replay_problems(server, record_)) report(each);
     }
 
-    const configuration& of_;
+    const configuration& conf_;
     const stored_state& stored_;
     std::string path_;
-    ha::cluster_evidence seen_;
+    ha::cluster_evidence evidence_;
     bool is_running_;
     ha::cluster_record record_;
-    std::vector<config::diagnostic> found_;
+    std::vector<config::diagnostic> findings_;
 };
 
 }  // namespace
 
-stored_state read_stored_state(const configuration& of)
+stored_state read_stored_state(const configuration& conf)
 {
-    const auto memory = ha::read_consensus_memory(ha::read_work_file(
-        ha::work_file(of.values, ha::failover_file::name), ha::agreed_state::total_bytes_max * 2));
+    const auto memory = ha::read_persistent_state(
+        ha::read_work_file(ha::work_file(conf.values, ha::failover_file::name),
+                           ha::agreed_state::total_bytes_max * 2));
     auto statuses =
-        ha::read_status_file(ha::read_work_file(ha::work_file(of.values, ha::status_file::name)));
+        ha::read_status_file(ha::read_work_file(ha::work_file(conf.values, ha::status_file::name)));
     if (statuses.is_useless) statuses.nodes.clear();
-    stored_state stored{ha::record_of(memory.state), memory.memory == ha::recall::lost};
-    ha::take_statuses(stored.record, statuses.nodes, of.cluster);
-    ha::reset_discovered_nodes(stored.record, of.cluster);
+    stored_state stored{ha::record_of(memory.state), memory.memory == ha::file_condition::lost};
+    ha::take_statuses(stored.record, statuses.nodes, conf.cluster);
+    ha::reset_discovered_nodes(stored.record, conf.cluster);
     stored.record.has_history = stored.record.has_history && stored.record.primary >= 0;
-    if (of.cluster.compares_histories()) ha::renumber_nodes(stored.record, of.cluster);
+    if (conf.cluster.compares_histories()) ha::renumber_nodes(stored.record, conf.cluster);
     return stored;
 }
 
-std::vector<config::diagnostic> check_state(const configuration& of, const cluster_facts& facts,
+std::vector<config::diagnostic> check_state(const configuration& conf, const cluster_facts& facts,
                                             const stored_state& stored, bool is_running)
 {
-    return state_checker{of, facts, stored, is_running}.take();
+    return state_checker{conf, facts, stored, is_running}.run();
 }
 
 }  // namespace pgtorii::admin::check

@@ -14,10 +14,10 @@ struct stored_state {
     bool is_corrupt = false;
 };
 
-stored_state read_stored_state(const configuration& of);
+stored_state read_stored_state(const configuration& conf);
 
 /// Finds the servers that respond, but that pgtorii will not use because of its stored state.
-std::vector<config::diagnostic> check_state(const configuration& of, const cluster_facts& facts,
+std::vector<config::diagnostic> check_state(const configuration& conf, const cluster_facts& facts,
                                             const stored_state& stored, bool is_running);
 
 }  // namespace pgtorii::admin::check

@@ -69,44 +69,45 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
               "servers were not checked, because the configuration files contain errors",
               {}}});
     } else {
-        auto of = configuration_of(call, outcome.values);
-        add(check::discover_servers(of, read.tls));
-        auto facts = check::probe_servers(of, read.login, read.tls);
-        add(check::verify_discovered(of, facts));
-        const auto pid_file = runtime::pid_file_path(of.values.pid_file_name, call.config_file);
-        const auto who = check::find_runner(pid_file);
-        const bool is_here = scope == check_scope::everything;
-        if (is_here) add(check::check_start(of, call, who));
-        if (is_here && who.is_running) add(check::check_running_process(call.config_file));
-        add_risks(check::check_commands(of, who));
-        if (is_here && !call.is_witness) add(check::check_watchdog(of, who));
-        add(check::check_secrets(of, facts));
-        const auto stored = check::read_stored_state(of);
-        add(check::check_cluster(of, facts, stored.record));
+        auto conf = configuration_of(call, outcome.values);
+        add(check::discover_servers(conf, read.tls));
+        auto facts = check::probe_servers(conf, read.login, read.tls);
+        add(check::verify_discovered(conf, facts));
+        const auto pid_file = runtime::pid_file_path(conf.values.pid_file_name, call.config_file);
+        const auto account = check::find_process_user(pid_file);
+        const bool checks_this_host = scope == check_scope::everything;
+        if (checks_this_host) add(check::check_start(conf, call, account));
+        if (checks_this_host && account.is_running)
+            add(check::check_running_process(call.config_file));
+        add_risks(check::check_commands(conf, account));
+        if (checks_this_host && !call.is_witness) add(check::check_watchdog(conf, account));
+        add(check::check_secrets(conf, facts));
+        const auto stored = check::read_stored_state(conf);
+        add(check::check_cluster(conf, facts, stored.record));
         add(check::as_findings(
-            of, problems::find_expiring_certificates(problems::certificates_of(read.tls),
-                                                     std::chrono::system_clock::now())));
-        add(check::check_cache(of, facts));
-        add(check::check_pooling(of, facts));
-        add(check::check_unknown_passwords(of, facts, *read.login));
-        if (is_here && !call.is_witness)
-            add_risks(check::check_state(of, facts, stored, who.is_running));
-        if (is_here) add_risks(check::check_peers(of, facts, who.is_running));
-        if (is_here) add(check::check_load_balancing(of, facts, who.is_running));
-        add(check::check_failover(of, facts));
-        add_risks(check::check_synchronous(of, facts, stored.record));
-        add_risks(check::check_slots(of, facts, stored.record));
-        add(check::check_rejoin(of, facts));
-        add(check::check_rejoin_credentials(of, facts, call.pcp_file, read.tls.servers));
-        if (const auto closed = problems::find_closed_hba(of.values, *read.login))
-            add({check::as_finding(of, *closed, call.hba_file)});
-        add(check::check_logins(of, facts));
-        add(check::check_recovery(of, facts));
-        add(check::check_lookup_rules(of, *read.login));
-        auto rehearsed = check::rehearse_failovers(of, facts, risks);
+            conf, problems::find_expiring_certificates(problems::certificates_of(read.tls),
+                                                       std::chrono::system_clock::now())));
+        add(check::check_cache(conf, facts));
+        add(check::check_pooling(conf, facts));
+        add(check::check_unknown_passwords(conf, facts, *read.login));
+        if (checks_this_host && !call.is_witness)
+            add_risks(check::check_state(conf, facts, stored, account.is_running));
+        if (checks_this_host) add_risks(check::check_peers(conf, facts, account.is_running));
+        if (checks_this_host) add(check::check_load_balancing(conf, facts, account.is_running));
+        add(check::check_failover(conf, facts));
+        add_risks(check::check_synchronous(conf, facts, stored.record));
+        add_risks(check::check_slots(conf, facts, stored.record));
+        add(check::check_rejoin(conf, facts));
+        add(check::check_rejoin_credentials(conf, facts, call.pcp_file, read.tls.servers));
+        if (const auto closed = problems::find_closed_hba(conf.values, *read.login))
+            add({check::as_finding(conf, *closed, call.hba_file)});
+        add(check::check_logins(conf, facts));
+        add(check::check_recovery(conf, facts));
+        add(check::check_lookup_rules(conf, *read.login));
+        auto rehearsed = check::rehearse_failovers(conf, facts, risks);
         add(std::move(rehearsed.findings));
         verdicts = std::move(rehearsed.verdicts);
-        if (!facts.servers.empty()) verdicts.push_back(check::describe_detection(of));
+        if (!facts.servers.empty()) verdicts.push_back(check::describe_detection(conf));
         config::sort_by_place(outcome.diagnostics, call.config_file);
     }
     auto files = core::login_files_in_use(call, outcome.values);

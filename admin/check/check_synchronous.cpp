@@ -19,25 +19,25 @@ using config::severity;
 
 class synchronous_checker {
 public:
-    synchronous_checker(const configuration& of, const cluster_facts& facts,
+    synchronous_checker(const configuration& conf, const cluster_facts& facts,
                         const ha::cluster_record& stored)
-        : of_(of),
-          rules_(of.cluster.failover),
+        : conf_(conf),
+          rules_(conf.cluster.failover),
           facts_(facts),
-          seen_(evidence_of(of, facts))
+          evidence_(evidence_of(conf, facts))
     {
-        for (const auto& node : of.cluster.nodes)
+        for (const auto& node : conf.cluster.nodes)
             names_.edit(node.id).name = stored.node(node.id).name;
     }
 
-    std::vector<config::diagnostic> take()
+    std::vector<config::diagnostic> run()
     {
         check_reloads();
-        if (of_.values.synchronous_mode != config::sync_mode::off)
+        if (conf_.values.synchronous_mode != config::sync_mode::off)
             check_mode();
         else if (rules_.is_managed)
             check_static_setting();
-        return std::move(found_);
+        return std::move(findings_);
     }
 
 private:
@@ -58,11 +58,11 @@ private:
 
     void report(severity level, const server& node, std::string_view message, std::string_view hint)
     {
-        found_.push_back(finding(level, place_of(node.config), message, hint));
+        findings_.push_back(finding(level, place_of(node.config), message, hint));
     }
     void reject(std::string_view message, std::string_view hint)
     {
-        found_.push_back(finding(severity::error, of_.file, message, hint));
+        findings_.push_back(finding(severity::error, conf_.file, message, hint));
     }
 
     void check_reloads()
@@ -71,7 +71,7 @@ private:
             if (each.replication.reload_error.empty() || !rules_.seals_standbys()) continue;
             const auto found =
                 problems::unreloadable_server(each.node, each.replication.reload_error);
-            report(found.level, *seen_.find(each.node), found.message + ": " + found.detail,
+            report(found.level, *evidence_.find(each.node), found.message + ": " + found.detail,
                    found.hint);
         }
     }
@@ -88,15 +88,15 @@ private:
                    "Set auto_promote = on, or set failover_command.");
         check_node_names();
         for (const auto& each : facts_.servers) {
-            const auto& node = *seen_.find(each.node);
+            const auto& node = *evidence_.find(each.node);
             if (node.answers) check_requirements(node, each.replication);
         }
-        const auto standby_count = std::ranges::count_if(seen_.servers, [](const server& each) {
+        const auto standby_count = std::ranges::count_if(evidence_.servers, [](const server& each) {
             return each.is_standby() && !each.facts.has_apply_delay;
         });
         if (rules_.synchronous_mode == config::sync_mode::strict && standby_count < 2)
-            found_.push_back(
-                finding(severity::warning, of_.file,
+            findings_.push_back(
+                finding(severity::warning, conf_.file,
                         "with synchronous_mode = strict, commits will wait if one server fails: "
                         "there are fewer than two running standbys without an apply delay",
                         "Start or add a standby, or set synchronous_mode = on."));
@@ -105,7 +105,7 @@ private:
     void check_node_names()
     {
         std::map<std::string, int> owners;
-        for (const auto& node : of_.cluster.nodes) {
+        for (const auto& node : conf_.cluster.nodes) {
             if (!node.is_configured) continue;
             const auto name = ha::normalized_name(node.application_name);
             const auto hint =
@@ -141,10 +141,10 @@ private:
             return ha::normalized_name(other) == ha::normalized_name(name);
         };
         if (name.empty()) return;
-        if (const auto wrong = problems::find_wrong_standby_name(of_, node))
-            report(wrong->level, node, wrong->message + ": " + wrong->detail, wrong->hint);
+        if (const auto issue = problems::find_wrong_standby_name(conf_, node))
+            report(issue->level, node, issue->message + ": " + issue->detail, issue->hint);
         std::ptrdiff_t use_count = 0;
-        for (const auto& each : seen_.servers)
+        for (const auto& each : evidence_.servers)
             use_count += std::ranges::count_if(each.facts.receivers, is_same,
                                                &ha::replication_row::application_name);
         if (use_count > (node.is_standby() ? 1 : 0))
@@ -157,12 +157,12 @@ private:
 
     void check_static_setting()
     {
-        const auto primary = std::ranges::find_if(seen_.servers, &server::is_writable);
-        if (primary == seen_.servers.end()) return;
+        const auto primary = std::ranges::find_if(evidence_.servers, &server::is_writable);
+        if (primary == evidence_.servers.end()) return;
         check_standby_failure(*primary);
         if (rules_.promotes()) check_external_standbys(*primary);
         if (rules_.promotes()) check_sealing(*primary);
-        for (const auto& each : seen_.servers) {
+        for (const auto& each : evidence_.servers) {
             if (!rules_.promotes() || !is_candidate(each)) continue;
             check_commits_after_failover(*primary, each);
             if (confirmations_on(each) < confirmations_on(*primary))
@@ -196,7 +196,7 @@ private:
     void check_external_standbys(const server& primary)
     {
         auto record = names_;
-        ha::track_synchronous_set(record, seen_, primary);
+        ha::track_synchronous_set(record, evidence_, primary);
         if (std::ssize(record.sync.externals) < std::max(record.sync.count, 1)) return;
         const bool blocks = rules_.requires_proof();
         report(severity::warning, primary,
@@ -216,11 +216,12 @@ private:
     {
         if (!rules_.requires_proof() || !rules_.fence_command.empty()) return;
         const auto listed = listed_by(primary);
-        const auto unsealable_count = std::ranges::count_if(seen_.servers, [&](const server& each) {
-            const auto name = ha::standby_name_of(names_, each);
-            return each.is_standby() && !each.facts.may_alter_system &&
-                   (name.empty() || listed.matches(name));
-        });
+        const auto unsealable_count =
+            std::ranges::count_if(evidence_.servers, [&](const server& each) {
+                const auto name = ha::standby_name_of(names_, each);
+                return each.is_standby() && !each.facts.may_alter_system &&
+                       (name.empty() || listed.matches(name));
+            });
         if (listed.count == 0 || unsealable_count < listed.count) return;
         report(severity::warning, primary,
                "if this node fails but still sends WAL, no standby will be promoted automatically: "
@@ -232,7 +233,7 @@ private:
     /// A standby connects to a new primary only when it has replayed the WAL that it has.
     static std::string_view replay_obstacle(const server_facts& standby)
     {
-        const auto& facts = standby.look.seen.facts;
+        const auto& facts = standby.role_check.observed.facts;
         if (facts.has_apply_delay) return "recovery_min_apply_delay";
         if (facts.replay == ha::replay_activity::paused) return "pg_wal_replay_pause()";
         return standby.replication.has_unlimited_delay ? "max_standby_streaming_delay = -1" : "";
@@ -244,7 +245,7 @@ private:
         int prompt_count = 0;
         std::vector<std::string> delayed;
         for (const auto& each : facts_.servers) {
-            const auto name = ha::standby_name_of(names_, *seen_.find(each.node));
+            const auto name = ha::standby_name_of(names_, *evidence_.find(each.node));
             if (each.node == primary.id() || each.node == candidate.id() ||
                 (!name.empty() && !listed.matches(name)))
                 continue;
@@ -286,21 +287,21 @@ private:
                 : "Set synchronous_standby_names on every server, or set synchronous_mode = on.");
     }
 
-    const configuration& of_;
+    const configuration& conf_;
     const ha::failover_config& rules_;
     const cluster_facts& facts_;
-    ha::cluster_evidence seen_;
+    ha::cluster_evidence evidence_;
     ha::cluster_record names_;  // only the names that nodes had as standbys
-    std::vector<config::diagnostic> found_;
+    std::vector<config::diagnostic> findings_;
 };
 
 }  // namespace
 
-std::vector<config::diagnostic> check_synchronous(const configuration& of,
+std::vector<config::diagnostic> check_synchronous(const configuration& conf,
                                                   const cluster_facts& facts,
                                                   const ha::cluster_record& record)
 {
-    return synchronous_checker{of, facts, record}.take();
+    return synchronous_checker{conf, facts, record}.run();
 }
 
 }  // namespace pgtorii::admin::check

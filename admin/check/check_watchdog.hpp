@@ -8,15 +8,16 @@ namespace pgtorii::admin::check {
 
 /// Checks whether this host can lead the watchdog: the virtual IP, the commands around it,
 /// trusted_servers and work_dir. Runs no command and changes no address.
-std::vector<config::diagnostic> check_watchdog(const configuration& of, const runner& who);
+std::vector<config::diagnostic> check_watchdog(const configuration& conf,
+                                               const process_user& account);
 
 /// Warns if too few watchdog nodes accept connections for this one to serve writes, or if a name in
 /// peer_hosts cannot be resolved.
-std::vector<config::diagnostic> check_peers(const configuration& of, const cluster_facts& facts,
+std::vector<config::diagnostic> check_peers(const configuration& conf, const cluster_facts& facts,
                                             bool is_running);
 
 /// Warns of wrong ports in peer_hosts, and if proxy_protocol_networks contains every address.
-std::vector<config::diagnostic> check_load_balancing(const configuration& of,
+std::vector<config::diagnostic> check_load_balancing(const configuration& conf,
                                                      const cluster_facts& facts, bool is_running);
 
 }  // namespace pgtorii::admin::check

@@ -47,10 +47,10 @@ detection_time detection_time_of(const ha::node_config& node)
 
 }  // namespace
 
-std::string describe_detection(const configuration& of)
+std::string describe_detection(const configuration& conf)
 {
     detection_time longest;
-    for (const auto& node : of.cluster.nodes) {
+    for (const auto& node : conf.cluster.nodes) {
         if (!node.is_configured) continue;
         const auto own = detection_time_of(node);
         if (std::isinf(own.lost_host))
@@ -64,7 +64,7 @@ std::string describe_detection(const configuration& of)
     return fmt::format(
         "failure detection: at most {:g} s for a lost host, and {:g} s for a hung server{}",
         longest.lost_host, longest.hung_server,
-        of.values.use_watchdog
+        conf.values.use_watchdog
             ? "; if the watchdog leader is lost too, a failover also waits for an election"
             : "");
 }

@@ -21,12 +21,12 @@ constexpr std::size_t wal_senders_index = 2;
 
 const ha::server_facts& state_of(const server_facts& server)
 {
-    return server.look.seen.facts;
+    return server.role_check.observed.facts;
 }
 
 bool has_answered(const attempt& tried)
 {
-    return tried.seen.verdict == ha::verdict::answered;
+    return tried.observed.verdict == ha::verdict::answered;
 }
 
 /// Lists the settings because of which `standby` cannot replay the WAL of `primary`.
@@ -46,11 +46,11 @@ std::string lower_settings(const server_facts& standby, const server_facts& prim
 /// Predicts the result of a failover to one candidate.
 class candidate_rehearsal {
 public:
-    candidate_rehearsal(const configuration& of, const cluster_facts& facts,
+    candidate_rehearsal(const configuration& conf, const cluster_facts& facts,
                         const server_facts& primary, const server_facts& candidate,
                         std::vector<config::diagnostic>& findings)
-        : of_(of),
-          rules_(of.cluster.failover),
+        : conf_(conf),
+          rules_(conf.cluster.failover),
           facts_(facts),
           primary_(primary),
           candidate_(candidate),
@@ -67,7 +67,7 @@ public:
             if (&each != &candidate_) check_follower(each);
         }
         check_senders();
-        check_slot_room();
+        check_free_slots();
         check_clients();
         refer_to(related);
         auto text = risks_.empty() ? std::string{unverified_.empty() ? "ready" : "no problem found"}
@@ -81,17 +81,17 @@ private:
     std::string exclusion() const
     {
         for (const int node : {candidate_.node, primary_.node}) {
-            if (of_.node(node).disallow_failover)
+            if (conf_.node(node).disallow_failover)
                 return fmt::format("node {} has DISALLOW_TO_FAILOVER", node);
         }
-        return of_.node(candidate_.node).failover_priority == 0 ? "its priority is 0" : "";
+        return conf_.node(candidate_.node).failover_priority == 0 ? "its priority is 0" : "";
     }
 
     /// Returns why the candidate cannot be promoted at all.
     std::string obstacle() const
     {
         const auto& own = state_of(candidate_);
-        if (!has_answered(candidate_.look)) return "sr_check_user cannot connect to it";
+        if (!has_answered(candidate_.role_check)) return "sr_check_user cannot connect to it";
         if (own.system_identifier != state_of(primary_).system_identifier)
             return "it belongs to another cluster";
         if (rules_.failover_command.empty() && candidate_.rights &&
@@ -105,7 +105,7 @@ private:
     {
         risks_.push_back(effect);
         findings_.push_back(
-            finding(config::severity::warning, place_of(of_.node(candidate_.node)),
+            finding(config::severity::warning, place_of(conf_.node(candidate_.node)),
                     fmt::format("after a failover to this node, {}: {}", effect, cause), hint));
     }
 
@@ -115,9 +115,9 @@ private:
         const auto* const effect = is_primary ? "cannot become its standby" : "will not follow";
         const auto risk = fmt::format("node {} {}", server.node, effect);
         if (std::ranges::count(risks_, risk) == 0) risks_.push_back(risk);
-        findings_.push_back(finding(config::severity::warning, place_of(of_.node(server.node)),
+        findings_.push_back(finding(config::severity::warning, place_of(conf_.node(server.node)),
                                     fmt::format("after a failover to {}, this {} {}: {}",
-                                                place_of(of_.node(candidate_.node)),
+                                                place_of(conf_.node(candidate_.node)),
                                                 is_primary ? "server" : "standby", effect, cause),
                                     hint));
     }
@@ -147,12 +147,13 @@ private:
 
     void check_follower(const server_facts& server)
     {
-        const auto leave_open = [&](std::string_view why) {
+        const auto mark_unverified = [&](std::string_view why) {
             unverified_.push_back(fmt::format("replication to node {} ({})", server.node, why));
         };
-        if (!has_answered(server.look)) return leave_open("sr_check_user cannot connect to it");
+        if (!has_answered(server.role_check))
+            return mark_unverified("sr_check_user cannot connect to it");
         if (state_of(server).system_identifier != state_of(candidate_).system_identifier)
-            return leave_open("it belongs to another cluster");
+            return mark_unverified("it belongs to another cluster");
         if (const auto lower = lower_settings(server, candidate_); !lower.empty())
             warn_of_follower(server, lower,
                              "Use the same value on all servers. A change needs a restart.");
@@ -162,9 +163,9 @@ private:
                 fmt::format("node {} cannot be sealed or repointed", server.node));
         const auto found = server.rehearsal.streams.find(candidate_.node);
         if (found == server.rehearsal.streams.end())
-            return leave_open("sr_check_user may not run ALTER SYSTEM there");
+            return mark_unverified("sr_check_user may not run ALTER SYSTEM there");
         const auto& test = found->second;
-        if (test.what == stream_test::outcome::untested) leave_open(test.cause);
+        if (test.what == stream_test::outcome::untested) mark_unverified(test.cause);
         if (test.what == stream_test::outcome::failed)
             warn_of_follower(server, test.cause, test.hint);
     }
@@ -179,7 +180,7 @@ private:
                  "Raise max_wal_senders on all servers, and restart them, the standbys first.");
     }
 
-    void check_slot_room()
+    void check_free_slots()
     {
         const auto& own = candidate_.rehearsal;
         const auto slot_of = [](const server_facts& each) {
@@ -214,15 +215,15 @@ private:
                 risks_.push_back(
                     fmt::format("user {} cannot log in there", config::in_quotes(each.by.as.user)));
         }
-        if (!facts_.directory_refusal.empty()) risks_.emplace_back("auth_query fails");
-        if (!of_.values.auth_query.empty() && of_.values.auth_query_node == primary_.node)
+        if (!facts_.auth_query_error.empty()) risks_.emplace_back("auth_query fails");
+        if (!conf_.values.auth_query.empty() && conf_.values.auth_query_node == primary_.node)
             warn("users cannot be looked up", "auth_query_node names the present primary",
                  "Set auth_query_node = -1.");
         const auto& own = candidate_.rehearsal;
         if (own.rejected_client)
             warn(fmt::format("clients cannot log in as {}",
                              config::in_quotes(own.rejected_client->user)),
-                 cause_of(own.rejected_client->seen),
+                 cause_of(own.rejected_client->observed),
                  "Compare its pg_hba.conf with that of the primary.");
         else if (own.client_rules.empty() || primary_.rehearsal.client_rules.empty())
             unverified_.emplace_back("client logins (sr_check_user cannot read pg_hba.conf)");
@@ -238,13 +239,13 @@ private:
         }
         for (const auto& each : facts_.servers) {
             if (&each != &candidate_ && &each != &primary_)
-                places.erase(place_of(of_.node(each.node)));
+                places.erase(place_of(conf_.node(each.node)));
         }
         if (!places.empty())
             risks_.push_back(fmt::format("see above for {}", fmt::join(places, " and ")));
     }
 
-    const configuration& of_;
+    const configuration& conf_;
     const ha::failover_config& rules_;
     const cluster_facts& facts_;
     const server_facts& primary_;
@@ -256,13 +257,13 @@ private:
 
 }  // namespace
 
-rehearsal rehearse_failovers(const configuration& of, const cluster_facts& facts,
+rehearsal rehearse_failovers(const configuration& conf, const cluster_facts& facts,
                              const std::vector<config::diagnostic>& related)
 {
     rehearsal result;
-    if (!of.cluster.failover.promotes()) return result;
+    if (!conf.cluster.failover.promotes()) return result;
     const auto is_primary = [](const server_facts& each) {
-        return has_answered(each.look) && !state_of(each).in_recovery;
+        return has_answered(each.role_check) && !state_of(each).in_recovery;
     };
     if (const auto count = std::ranges::count_if(facts.servers, is_primary); count != 1) {
         result.verdicts.push_back(fmt::format("failover: not verified: found {} primaries", count));
@@ -272,9 +273,9 @@ rehearsal rehearse_failovers(const configuration& of, const cluster_facts& facts
     for (const auto& each : facts.servers) {
         if (&each == &primary) continue;
         const auto verdict =
-            candidate_rehearsal{of, facts, primary, each, result.findings}.verdict(related);
+            candidate_rehearsal{conf, facts, primary, each, result.findings}.verdict(related);
         result.verdicts.push_back(config::printable(
-            fmt::format("failover to {}: {}", place_of(of.node(each.node)), verdict)));
+            fmt::format("failover to {}: {}", place_of(conf.node(each.node)), verdict)));
     }
     return result;
 }

@@ -16,7 +16,7 @@ struct rehearsal {
 /// Predicts the result of a failover to each candidate. The result is empty unless pgtorii promotes
 /// standbys. `related` has the findings of other checks that affect a failover. A warning or error
 /// among them rules out the verdict "ready", unless it concerns another standby.
-rehearsal rehearse_failovers(const configuration& of, const cluster_facts& facts,
+rehearsal rehearse_failovers(const configuration& conf, const cluster_facts& facts,
                              const std::vector<config::diagnostic>& related);
 
 }  // namespace pgtorii::admin::check

@@ -21,7 +21,7 @@ struct stream_test {
 struct rehearsal_facts {
     struct rejection {
         std::string user;
-        ha::observation seen;
+        ha::observation observed;
     };
     std::optional<int> free_slot_count{};
     /// A hash of the pg_hba.conf lines that apply to clients; empty if they cannot be read.

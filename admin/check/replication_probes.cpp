@@ -16,7 +16,7 @@ constexpr const char* replication_settings_query =
 
 }  // namespace
 
-runtime::awaitable<replication_facts> ask_about_replication(ha::sql_connection& server)
+runtime::awaitable<replication_facts> read_replication_facts(ha::sql_connection& server)
 {
     replication_facts facts;
     const auto version = co_await server.ask(replication_settings_query);

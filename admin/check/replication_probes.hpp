@@ -6,6 +6,6 @@
 namespace pgtorii::admin::check {
 
 /// Reads a server's replication settings and slots.
-runtime::awaitable<replication_facts> ask_about_replication(ha::sql_connection& server);
+runtime::awaitable<replication_facts> read_replication_facts(ha::sql_connection& server);
 
 }  // namespace pgtorii::admin::check

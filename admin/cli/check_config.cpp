@@ -24,34 +24,34 @@ namespace {
 using config::diagnostic;
 using config::severity;
 
-void append(std::vector<diagnostic> more, std::vector<diagnostic>& remarks)
+void append(std::vector<diagnostic> more, std::vector<diagnostic>& diagnostics)
 {
-    std::ranges::move(more, std::back_inserter(remarks));
+    std::ranges::move(more, std::back_inserter(diagnostics));
 }
 
 /// Loads the TLS files, which is the only way to verify that certificates and keys match.
 runtime::tls_contexts check_certificates(const config::settings& values, const std::string& file,
-                                         std::vector<diagnostic>& remarks)
+                                         std::vector<diagnostic>& diagnostics)
 {
     try {
         return runtime::load_tls_now(std::make_shared<const config::settings>(values));
-    } catch (const runtime::tls_failure& wrong) {
-        remarks.push_back({severity::error, file, 0, wrong.what(), wrong.hint});
+    } catch (const runtime::tls_failure& error) {
+        diagnostics.push_back({severity::error, file, 0, error.what(), error.hint});
     }
     return {};
 }
 
 /// Reports at most warnings, because pgtorii, like Pgpool-II, starts without a valid pcp.conf.
-void check_pcp_users(const std::string& file, std::vector<diagnostic>& remarks)
+void check_pcp_users(const std::string& file, std::vector<diagnostic>& diagnostics)
 {
     if (is_absent_file(file)) {
-        remarks.push_back(
+        diagnostics.push_back(
             {severity::notice, file, 0, "file does not exist, so no PCP user can log in", {}});
         return;
     }
     auto found = config::load_pcp_conf(file);
     for (auto& each : found.diagnostics) each.level = std::min(each.level, severity::warning);
-    append(std::move(found.diagnostics), remarks);
+    append(std::move(found.diagnostics), diagnostics);
 }
 
 }  // namespace
@@ -61,27 +61,27 @@ checked_files check_files(const core::command_line& call)
     const std::string file = call.config_file;
     checked_files read{.configuration = config::load_file(file), .login = nullptr, .tls = {}};
     auto& outcome = read.configuration;
-    auto& remarks = outcome.diagnostics;
+    auto& diagnostics = outcome.diagnostics;
     // At startup a missing file is only a warning, as in Pgpool-II. An explicit check requires it.
     if (is_absent_file(call.config_file))
-        remarks = {{severity::error, file, 0, "file does not exist",
-                    "Specify the configuration file with -f."}};
+        diagnostics = {{severity::error, file, 0, "file does not exist",
+                        "Specify the configuration file with -f."}};
     // If pgpool.conf cannot be read, it is unknown which other files are used.
-    const bool is_read = std::ranges::none_of(remarks, [](const diagnostic& each) {
+    const bool is_read = std::ranges::none_of(diagnostics, [](const diagnostic& each) {
         return each.level == severity::error && each.line == 0;
     });
     if (!outcome.has_errors()) {
-        append(config::warn_if_no_backend(outcome.values, file), remarks);
-        read.tls = check_certificates(outcome.values, file, remarks);
+        append(config::warn_if_no_backend(outcome.values, file), diagnostics);
+        read.tls = check_certificates(outcome.values, file, diagnostics);
     }
     if (is_read) {
         auto login = core::load_login_rules(outcome.values, core::login_files_of(call));
         read.login = std::move(login.rules);
-        append(std::move(login.diagnostics), remarks);
-        append(core::find_unused_login_files(call, outcome.values), remarks);
-        check_pcp_users(call.pcp_file, remarks);
+        append(std::move(login.diagnostics), diagnostics);
+        append(core::find_unused_login_files(call, outcome.values), diagnostics);
+        check_pcp_users(call.pcp_file, diagnostics);
     }
-    config::sort_by_place(remarks, file);
+    config::sort_by_place(diagnostics, file);
     return read;
 }
 

@@ -42,7 +42,7 @@ const option long_options[] = {
 };
 
 /// An invalid command line or a failed import. what() is the message for the user.
-class import_refusal : public std::runtime_error {
+class import_error : public std::runtime_error {
 public:
     using std::runtime_error::runtime_error;
 };
@@ -57,27 +57,27 @@ struct import_options {
 
 import_options parse_options(std::span<const std::string> arguments)
 {
-    import_options asked;
+    import_options opts;
     const auto rest = read_options(
         arguments, ":a:p:d:h", long_options,
-        [&asked](int found, const std::string& argument) {
+        [&opts](int found, const std::string& argument) {
             switch (found) {
-            case 'a': asked.hba_file = argument; break;
-            case 'p': asked.pool_passwd = argument; break;
-            case 'd': asked.databases.push_back(argument); break;
-            default: asked.wants_help = true; break;
+            case 'a': opts.hba_file = argument; break;
+            case 'p': opts.pool_passwd = argument; break;
+            case 'd': opts.databases.push_back(argument); break;
+            default: opts.wants_help = true; break;
             }
         },
         [](bool lacks_value, const std::string& word) {
-            throw import_refusal{
+            throw import_error{
                 fmt::format("{} {}: see --help", config::in_quotes(word),
                             lacks_value ? "requires an argument" : "is not a valid option")};
         });
-    if (asked.wants_help) return asked;
+    if (opts.wants_help) return opts;
     if (rest.size() != 1)
-        throw import_refusal{"expected one file name: pgtorii import-pgbouncer FILE > pgpool.conf"};
-    asked.file = rest.front();
-    return asked;
+        throw import_error{"expected one file name: pgtorii import-pgbouncer FILE > pgpool.conf"};
+    opts.file = rest.front();
+    return opts;
 }
 
 /// Returns the value for the parameter pool_passwd. A plain file name is relative to the directory
@@ -91,44 +91,44 @@ std::string name_in_conf(const std::string& pool_passwd)
 
 void throw_if_failed(const std::optional<config::problem>& failure)
 {
-    if (failure) throw import_refusal{failure->message};
+    if (failure) throw import_error{failure->message};
 }
 
 /// Prints how to create pool_hba.conf and pool_passwd, without which no client can log in.
-void tell_next_step(const import_options& asked, std::ostream& terminal)
+void print_next_step(const import_options& opts, std::ostream& terminal)
 {
-    if (!asked.hba_file.empty() && !asked.pool_passwd.empty()) return;
-    const auto name = [](const std::string& given, const char* usual) {
-        return ha::shell_word(given.empty() ? usual : given);
+    if (!opts.hba_file.empty() && !opts.pool_passwd.empty()) return;
+    const auto name = [](const std::string& given, const char* default_name) {
+        return ha::shell_word(given.empty() ? default_name : given);
     };
     std::string databases;
-    for (const auto& each : asked.databases)
+    for (const auto& each : opts.databases)
         databases += fmt::format(" -d {}", ha::shell_word(each));
     terminal << fmt::format("pool_hba.conf and pool_passwd are also required: pgtorii "
                             "import-pgbouncer -a {} -p {}{} {} > pgpool.conf\n",
-                            name(asked.hba_file, "pool_hba.conf"),
-                            name(asked.pool_passwd, "pool_passwd"), databases,
-                            ha::shell_word(asked.file));
+                            name(opts.hba_file, "pool_hba.conf"),
+                            name(opts.pool_passwd, "pool_passwd"), databases,
+                            ha::shell_word(opts.file));
 }
 
-int run(const import_options& asked, std::ostream& out, std::ostream& terminal)
+int run(const import_options& opts, std::ostream& out, std::ostream& terminal)
 {
-    const auto made = config::import_pgbouncer(
-        asked.file, {.databases = asked.databases, .pool_passwd = name_in_conf(asked.pool_passwd)});
-    for (const auto& each : made.diagnostics) terminal << to_text(each) << '\n';
-    if (made.has_errors()) return 1;
+    const auto imported = config::import_pgbouncer(
+        opts.file, {.databases = opts.databases, .pool_passwd = name_in_conf(opts.pool_passwd)});
+    for (const auto& each : imported.diagnostics) terminal << to_text(each) << '\n';
+    if (imported.has_errors()) return 1;
     // New files get the owner of pgbouncer.ini, because pgtorii usually runs as PgBouncer's user.
-    if (!asked.pool_passwd.empty()) {
-        config::create_file_like(asked.pool_passwd, asked.file);
-        throw_if_failed(config::update_pool_passwd(asked.pool_passwd, made.passwords));
+    if (!opts.pool_passwd.empty()) {
+        config::create_file_like(opts.pool_passwd, opts.file);
+        throw_if_failed(config::update_pool_passwd(opts.pool_passwd, imported.passwords));
     }
-    if (!asked.hba_file.empty()) {
-        config::create_file_like(asked.hba_file, asked.file);
-        throw_if_failed(config::replace_file(asked.hba_file, made.hba));
+    if (!opts.hba_file.empty()) {
+        config::create_file_like(opts.hba_file, opts.file);
+        throw_if_failed(config::replace_file(opts.hba_file, imported.hba));
     }
-    out << made.conf << std::flush;
+    out << imported.conf << std::flush;
     if (!out.good()) return 1;
-    tell_next_step(asked, terminal);
+    print_next_step(opts, terminal);
     return 0;
 }
 
@@ -138,12 +138,12 @@ int run_import_pgbouncer(std::span<const std::string> arguments, std::ostream& o
                          std::ostream& terminal)
 {
     try {
-        const auto asked = parse_options(arguments);
-        if (!asked.wants_help) return run(asked, out, terminal);
+        const auto opts = parse_options(arguments);
+        if (!opts.wants_help) return run(opts, out, terminal);
         out << import_help;
         return 0;
-    } catch (const import_refusal& wrong) {
-        terminal << wrong.what() << '\n';
+    } catch (const import_error& error) {
+        terminal << error.what() << '\n';
         return 1;
     }
 }

@@ -33,21 +33,21 @@ using config::secret;
 
 constexpr std::size_t input_bytes_max = 16 << 20;
 
-secret key_of(const options& asked, const secret_prompt& ask, std::ostream& terminal)
+secret key_of(const options& opts, const secret_prompt& prompt, std::ostream& terminal)
 {
-    if (asked.asks_for_key) {
-        auto typed = ask("encryption key: ");
+    if (opts.asks_for_key) {
+        auto typed = prompt("encryption key: ");
         if (!typed || typed->empty()) throw refused{"encryption key not provided"};
         return std::move(*typed);
     }
-    if (asked.key) return asked.key->copy();
-    if (asked.key_file.empty()) throw refused{"encryption key not provided"};
-    auto read = config::read_pool_key(asked.key_file);
+    if (opts.key) return opts.key->copy();
+    if (opts.key_file.empty()) throw refused{"encryption key not provided"};
+    auto read = config::read_pool_key(opts.key_file);
     for (const auto& each : read.diagnostics) terminal << config::to_text(each) << '\n';
     if (!read.key)
         throw refused{fmt::format("encryption key not provided: no key found in {}; put a line of "
                                   "random text in that file, or specify the key file with -k",
-                                  config::in_quotes(asked.key_file))};
+                                  config::in_quotes(opts.key_file))};
     return std::move(*read.key);
 }
 
@@ -109,14 +109,14 @@ salt_on_servers(const config::settings& values, std::string_view user, const sec
     runtime::tls_context_ptr tls;
     try {
         tls = runtime::load_tls_now(std::make_shared<const config::settings>(values)).servers;
-    } catch (const runtime::tls_failure& wrong) {
-        throw refused{wrong.what()};
+    } catch (const runtime::tls_failure& error) {
+        throw refused{error.what()};
     }
     for (auto node : ha::cluster_config_of(values).nodes) {
         if (!node.is_configured) continue;
         node.login.user = user;
         auto challenge = run_blocking<server_challenge>(
-            [&](runtime::executor executor) { return ask_for_challenge(executor, node, tls); });
+            [&](runtime::executor executor) { return read_auth_challenge(executor, node, tls); });
         if (!challenge.scram) continue;
         node.login.password = password.view();
         node.health_login = node.login;
@@ -134,31 +134,32 @@ salt_on_servers(const config::settings& values, std::string_view user, const sec
 pair_line read_pair(std::string_view line)
 {
     const auto colon = line.find(':');
-    pair_line made;
+    pair_line output;
     if (line.empty()) {
-        made.what = pair_line::kind::blank;
+        output.what = pair_line::kind::blank;
     } else if (colon == line.npos || colon == 0 || colon + 1 == line.size()) {
-        made.what = pair_line::kind::invalid;
+        output.what = pair_line::kind::invalid;
     } else {
-        made.user = line.substr(0, colon);
-        made.password = secret{line.substr(colon + 1)};
-        check_user(made.user);
+        output.user = line.substr(0, colon);
+        output.password = secret{line.substr(colon + 1)};
+        check_user(output.user);
     }
-    return made;
+    return output;
 }
 
 }  // namespace
 
-field_maker::field_maker(const options& asked, const secret_prompt& ask, std::ostream& terminal)
-    : what_(asked.what),
-      key_(asked.what == form::aes ? key_of(asked, ask, terminal) : secret{}),
-      config_file_(asked.updates ? asked.config_file : ""),
+password_encoder::password_encoder(const options& opts, const secret_prompt& prompt,
+                                   std::ostream& terminal)
+    : form_(opts.what),
+      key_(opts.what == form::aes ? key_of(opts, prompt, terminal) : secret{}),
+      config_file_(opts.updates ? opts.config_file : ""),
       terminal_(terminal)
 {
 }
 
 /// A verifier works only with servers that store the identical one, so it must use their salt.
-secret field_maker::make_verifier(std::string_view user, const secret& password) const
+secret password_encoder::make_verifier(std::string_view user, const secret& password) const
 {
     const auto values = config_file_.empty() ? config::settings{} : settings_in(config_file_);
     if (const auto wanted = salt_on_servers(values, user, password)) {
@@ -166,8 +167,9 @@ secret field_maker::make_verifier(std::string_view user, const secret& password)
             protocol::derive_scram_keys(password.view(), wanted->salt, wanted->iteration_count);
         if (!keys) return {};
         const std::string salt(wanted->salt.begin(), wanted->salt.end());
-        const auto made = protocol::scram_verifier::from_keys(*keys, salt, wanted->iteration_count);
-        return made ? secret{made->to_text()} : secret{};
+        const auto output =
+            protocol::scram_verifier::from_keys(*keys, salt, wanted->iteration_count);
+        return output ? secret{output->to_text()} : secret{};
     }
     if (!values.backends.empty() || values.backend_discovery != config::discovery_source::off) {
         terminal_ << fmt::format(
@@ -175,15 +177,15 @@ secret field_maker::make_verifier(std::string_view user, const secret& password)
             "salt, and will not work with a server that requires SCRAM\n",
             config::in_quotes(user));
     }
-    const auto made = protocol::scram_verifier::from_password(password.view());
-    return made ? secret{made->to_text()} : secret{};
+    const auto output = protocol::scram_verifier::from_password(password.view());
+    return output ? secret{output->to_text()} : secret{};
 }
 
-secret field_maker::make(std::string_view user, const secret& password) const
+secret password_encoder::make(std::string_view user, const secret& password) const
 {
     if (password.empty())
         throw refused{fmt::format("password of user {} is empty", config::in_quotes(user))};
-    switch (what_) {
+    switch (form_) {
     case form::aes:
         if (const auto sealed = config::encrypt_password(password.view(), key_.view()))
             return secret{"AES" + *sealed};
@@ -192,7 +194,7 @@ secret field_maker::make(std::string_view user, const secret& password) const
         if (const auto hash = protocol::md5_verifier(user, password.view())) return secret{*hash};
         break;
     case form::scram:
-        if (auto made = make_verifier(user, password); !made.empty()) return made;
+        if (auto output = make_verifier(user, password); !output.empty()) return output;
         break;
     case form::pcp:
         if (const auto hash = protocol::pcp_stored_hash(password.view()); !hash.empty())
@@ -212,17 +214,17 @@ std::vector<pair_line> read_pairs(const std::string& path)
         throw refuse(std::strerror(file.is_cut ? EFBIG : file.failure));
     config::file_text text(file.bytes.view());
     if (text.refusal()) throw refuse(text.refusal()->message);
-    std::vector<pair_line> made;
+    std::vector<pair_line> output;
     while (const auto next = text.next_line()) {
-        made.push_back(read_pair(*next));
-        made.back().number = made.size();
+        output.push_back(read_pair(*next));
+        output.back().number = output.size();
     }
-    return made;
+    return output;
 }
 
-secret password_of(const options& asked, const secret_prompt& ask, std::string_view question)
+secret password_of(const options& opts, const secret_prompt& prompt, std::string_view label)
 {
-    auto password = asked.password ? std::optional{asked.password->copy()} : ask(question);
+    auto password = opts.password ? std::optional{opts.password->copy()} : prompt(label);
     if (!password) throw refused{"no password supplied"};
     return std::move(*password);
 }
@@ -234,38 +236,36 @@ void check_user(std::string_view user)
             fmt::format("user name {} is not valid in pool_passwd", config::in_quotes(user))};
 }
 
-void write_fields(const std::string& config_file, std::span<const config::password_change> made)
+void write_fields(const std::string& config_file, std::span<const config::password_change> output)
 {
     const auto path = pool_passwd_path(config_file);
     create_for_service(path, config_file);
-    refuse_if_failed(config::update_pool_passwd(path, made));
+    refuse_if_failed(config::update_pool_passwd(path, output));
 }
 
-void provide_key(options& asked, std::ostream& terminal)
+void provide_key(options& opts, std::ostream& terminal)
 {
     std::error_code ignored;
-    if (asked.key || asked.asks_for_key || asked.has_named_key_file ||
-        std::filesystem::exists(asked.key_file, ignored))
+    if (opts.key || opts.asks_for_key || opts.has_named_key_file ||
+        std::filesystem::exists(opts.key_file, ignored))
         return;
-    const auto passwords = pool_passwd_path(asked.config_file);
+    const auto passwords = pool_passwd_path(opts.config_file);
     // A new key would hide the key that the existing passwords were encrypted with.
-    if (core::needs_key(settings_in(asked.config_file),
-                        config::load_pool_passwd(passwords).entries))
+    if (core::needs_key(settings_in(opts.config_file), config::load_pool_passwd(passwords).entries))
         throw refused{
             fmt::format("encryption key not provided: no key found in {}; specify the key of the "
                         "existing passwords with -k, for example ~postgres/.pgpoolkey",
-                        config::in_quotes(asked.key_file))};
+                        config::in_quotes(opts.key_file))};
     const auto key = config::random_secret();
     if (!key) throw refused{"could not perform cryptographic operation: OpenSSL reported an error"};
-    const auto path = std::filesystem::path{asked.config_file}.parent_path() / core::key_file_name;
-    create_for_service(passwords, asked.config_file);
+    const auto path = std::filesystem::path{opts.config_file}.parent_path() / core::key_file_name;
+    create_for_service(passwords, opts.config_file);
     const bool has_passwords = std::filesystem::exists(passwords, ignored);
-    config::create_file_like(path, has_passwords ? passwords : asked.config_file);
+    config::create_file_like(path, has_passwords ? passwords : opts.config_file);
     refuse_if_failed(config::replace_file(path, std::string{key->view()} + '\n'));
     config::create_file_like(passwords, path);
-    asked.key_file = path;
-    terminal << fmt::format("created new encryption key in {}\n",
-                            config::in_quotes(asked.key_file));
+    opts.key_file = path;
+    terminal << fmt::format("created new encryption key in {}\n", config::in_quotes(opts.key_file));
 }
 
 }  // namespace pgtorii::admin::passwd

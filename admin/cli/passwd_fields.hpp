@@ -17,18 +17,18 @@
 namespace pgtorii::admin::passwd {
 
 /// Hashes or encrypts passwords, using the same key for all.
-class field_maker {
+class password_encoder {
 public:
     /// Reads or prompts for the key if the format needs one. Writes diagnostics about the key file
     /// to `terminal`.
-    field_maker(const options& asked, const secret_prompt& ask, std::ostream& terminal);
+    password_encoder(const options& opts, const secret_prompt& prompt, std::ostream& terminal);
 
     config::secret make(std::string_view user, const config::secret& password) const;
 
 private:
     config::secret make_verifier(std::string_view user, const config::secret& password) const;
 
-    form what_;
+    form form_;
     config::secret key_;
     std::string config_file_;  // names the servers to get SCRAM salts from; may be empty
     std::ostream& terminal_;
@@ -48,15 +48,15 @@ struct pair_line {
 std::vector<pair_line> read_pairs(const std::string& path);
 
 /// Returns the password from the command line, or else prompts for it.
-config::secret password_of(const options& asked, const secret_prompt& ask,
-                           std::string_view question);
+config::secret password_of(const options& opts, const secret_prompt& prompt,
+                           std::string_view label);
 
 void check_user(std::string_view user);
 
 /// Creates pool_key beside pgpool.conf, if there is no key yet and nothing is encrypted.
-void provide_key(options& asked, std::ostream& terminal);
+void provide_key(options& opts, std::ostream& terminal);
 
 /// Writes the entries to the pool_passwd file that pgpool.conf names.
-void write_fields(const std::string& config_file, std::span<const config::password_change> made);
+void write_fields(const std::string& config_file, std::span<const config::password_change> output);
 
 }  // namespace pgtorii::admin::passwd

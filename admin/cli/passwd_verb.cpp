@@ -15,8 +15,8 @@ namespace {
 
 using namespace passwd;
 
-std::vector<config::password_change> fields_of_file(const options& asked, const field_maker& maker,
-                                                    std::ostream& terminal)
+std::vector<config::password_change>
+fields_of_file(const options& asked, const password_encoder& maker, std::ostream& terminal)
 {
     std::vector<config::password_change> made;
     for (const auto& each : read_pairs(asked.input_file)) {
@@ -30,7 +30,7 @@ std::vector<config::password_change> fields_of_file(const options& asked, const 
 
 void run(const options& asked, const secret_prompt& ask, std::ostream& out, std::ostream& terminal)
 {
-    const field_maker maker{asked, ask, terminal};
+    const password_encoder maker{asked, ask, terminal};
     std::vector<config::password_change> made;
     if (!asked.input_file.empty()) {
         made = fields_of_file(asked, maker, terminal);

@@ -27,7 +27,7 @@ public:
     {
         const auto failure =
             frames_.feed(bytes, [this](char type, std::span<const std::byte> body) {
-                is_done_ = type != 'R' || !goes_on(body);
+                is_done_ = type != 'R' || !handle_auth_request(body);
                 return !is_done_;
             });
         if (failure) is_done_ = true;
@@ -40,17 +40,17 @@ public:
     server_challenge found;
 
 private:
-    bool goes_on(std::span<const std::byte> body)
+    bool handle_auth_request(std::span<const std::byte> body)
     {
         using code = protocol::authentication_code;
-        const auto asked = protocol::read_authentication(body);
-        if (!asked || asked->is(code::ok)) return false;
-        if (asked->is(code::sasl) && !std::exchange(found.wants_password, true)) {
+        const auto request = protocol::read_authentication(body);
+        if (!request || request->is(code::ok)) return false;
+        if (request->is(code::sasl) && !std::exchange(found.wants_password, true)) {
             output_.sasl_initial_response(scram_.mechanism(), scram_.first_message());
             return true;
         }
-        if (asked->is(code::sasl_continue) && found.wants_password) {
-            if (auto wanted = scram_.challenge(protocol::as_text(asked->rest)))
+        if (request->is(code::sasl_continue) && found.wants_password) {
+            if (auto wanted = scram_.challenge(protocol::as_text(request->rest)))
                 found.scram = std::move(*wanted);
         }
         found.wants_password = true;
@@ -76,7 +76,7 @@ runtime::awaitable<ha::observation> probe_once(runtime::executor executor,
 }
 
 runtime::awaitable<server_challenge>
-ask_for_challenge(runtime::executor executor, ha::node_config node, runtime::tls_context_ptr tls)
+read_auth_challenge(runtime::executor executor, ha::node_config node, runtime::tls_context_ptr tls)
 {
     constexpr std::chrono::seconds limit{10};
     const auto until = clock::now() + limit;
@@ -84,15 +84,15 @@ ask_for_challenge(runtime::executor executor, ha::node_config node, runtime::tls
     const auto addresses = co_await names.resolve(until);
     auto nonce = protocol::scram_client::make_nonce();
     if (!addresses || !nonce) co_return server_challenge{};
-    const auto with = std::make_shared<runtime::control_connection>(executor);
+    const auto connection = std::make_shared<runtime::control_connection>(executor);
     challenge_conversation conversation{node.login, std::move(*nonce)};
-    if (!co_await ha::connect(*with, *addresses, node.certificate_name(), tls, node.connect_timeout,
-                              until))
-        (void)co_await ha::converse(*with, conversation);
+    if (!co_await ha::connect(*connection, *addresses, node.certificate_name(), tls,
+                              node.connect_timeout, until))
+        (void)co_await ha::converse(*connection, conversation);
     if (conversation.found.wants_password)
-        with->drop();  // the server would log a Terminate as an invalid password response
+        connection->drop();  // the server would log a Terminate as an invalid password response
     else
-        ha::disconnect(*with);
+        ha::disconnect(*connection);
     co_return std::move(conversation.found);
 }
 

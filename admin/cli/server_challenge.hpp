@@ -25,6 +25,6 @@ struct server_challenge {
 /// Begins a login as `node.login`, and disconnects before sending a password. The result is empty
 /// if the server is unreachable or rejects the connection at once.
 runtime::awaitable<server_challenge>
-ask_for_challenge(runtime::executor executor, ha::node_config node, runtime::tls_context_ptr tls);
+read_auth_challenge(runtime::executor executor, ha::node_config node, runtime::tls_context_ptr tls);
 
 }  // namespace pgtorii::admin

@@ -54,12 +54,12 @@ int run_upgrade_config(std::span<const std::string> arguments, std::ostream& out
                                 config::in_quotes(name));
         return 1;
     }
-    const auto made = config::upgrade_config(name, file.bytes.view());
-    for (const auto& each : made.diagnostics) {
+    const auto upgraded = config::upgrade_config(name, file.bytes.view());
+    for (const auto& each : upgraded.diagnostics) {
         if (each.level != config::severity::notice) terminal << to_text(each) << '\n';
     }
-    if (made.has_errors()) return 1;
-    out << made.text << std::flush;
+    if (upgraded.has_errors()) return 1;
+    out << upgraded.text << std::flush;
     return out.good() ? 0 : 1;
 }
 

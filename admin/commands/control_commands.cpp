@@ -76,13 +76,13 @@ report show_history(control_client& process, const options&)
     return {events, history_text(events, accepted(process.get("/api/servers")))};
 }
 
-report switch_primary(control_client& process, const options& asked)
+report switch_primary(control_client& process, const options& opts)
 {
     auto servers = accepted(process.get("/api/servers"));
-    json::object request{{"gracefully", asked.is_graceful},
-                         {"terminate", asked.terminates},
-                         {"dry_run", asked.is_dry_run}};
-    if (asked.server) request["node"] = field(find_server(servers, *asked.server), "id");
+    json::object request{{"gracefully", opts.is_graceful},
+                         {"terminate", opts.terminates},
+                         {"dry_run", opts.is_dry_run}};
+    if (opts.server) request["node"] = field(find_server(servers, *opts.server), "id");
     const auto response = process.post("/api/switchover", request);
     const json::value result = response.body;
     if (field(result, "done") == true) {
@@ -94,10 +94,10 @@ report switch_primary(control_client& process, const options& asked)
             response.status == 200 ? exit_success : exit_failure};
 }
 
-report attach(control_client& process, const options& asked)
+report attach(control_client& process, const options& opts)
 {
     const auto before = accepted(process.get("/api/servers"));
-    const auto& server = find_server(before, *asked.server);
+    const auto& server = find_server(before, *opts.server);
     const auto done =
         accepted(process.post(fmt::format("/api/servers/{}/attach", text(server, "id"))));
     const auto after = wait_until_serving(process, field(server, "id"));
@@ -110,17 +110,17 @@ report attach(control_client& process, const options& asked)
     return {done, fmt::format("Attached {}.\n", label_of(server))};
 }
 
-report detach(control_client& process, const options& asked)
+report detach(control_client& process, const options& opts)
 {
     const auto servers = accepted(process.get("/api/servers"));
-    const auto& server = find_server(servers, *asked.server);
-    if (field(server, "id") == field(servers, "primary") && !asked.is_forced) {
+    const auto& server = find_server(servers, *opts.server);
+    if (field(server, "id") == field(servers, "primary") && !opts.is_forced) {
         throw refused{json::object{
             {"error", fmt::format("{} is the primary", label_of(server))},
             {"hint", "Run \"pgtorii switchover\" first, or use --force to start a failover."}}};
     }
     const auto path = fmt::format("/api/servers/{}/detach", text(server, "id"));
-    return {accepted(process.post(path, {{"gracefully", asked.is_graceful}})),
+    return {accepted(process.post(path, {{"gracefully", opts.is_graceful}})),
             fmt::format("Detached {}.\n", label_of(server))};
 }
 
@@ -145,7 +145,7 @@ report hand_over(control_client& process, const options&)
 }
 
 struct command_row {
-    std::string_view name;  ///< As in core::call_forms().
+    std::string_view name;  ///< As in core::usage_forms().
     report (*run)(control_client&, const options&);
 };
 
@@ -155,16 +155,16 @@ constexpr command_row commands[] = {
     {"resume", &resume},      {"handover", &hand_over},
 };
 
-report execute(const options& asked, const std::filesystem::path& default_file)
+report execute(const options& opts, const std::filesystem::path& default_file)
 {
     try {
-        control_client process{asked.config_file.empty() ? default_file
-                                                         : absolute(asked.config_file)};
-        return std::ranges::find(commands, asked.command, &command_row::name)->run(process, asked);
+        control_client process{opts.config_file.empty() ? default_file
+                                                        : absolute(opts.config_file)};
+        return std::ranges::find(commands, opts.command, &command_row::name)->run(process, opts);
     } catch (const refused& refusal) {
         return {.body = refusal.body, .code = exit_failure};
-    } catch (const core::bad_usage& wrong) {
-        return {.body = json::object{{"error", wrong.what()}}, .code = exit_usage};
+    } catch (const core::bad_usage& error) {
+        return {.body = json::object{{"error", error.what()}}, .code = exit_usage};
     } catch (const control_failure& failure) {
         return {.body = json::object{{"error", config::printable(failure.what())},
                                      {"hint", failure.hint}},
@@ -176,22 +176,22 @@ report execute(const options& asked, const std::filesystem::path& default_file)
 
 int run(const core::command_line& call, std::ostream& out, std::ostream& terminal)
 {
-    options asked;
+    options opts;
     try {
-        asked = parse_options(call.verb_arguments);
-    } catch (const core::bad_usage& wrong) {
+        opts = parse_options(call.verb_arguments);
+    } catch (const core::bad_usage& error) {
         terminal << fmt::format(
-            "ERROR:  {}\nHINT:  Try \"pgtorii {} --help\" for more information.\n", wrong.what(),
+            "ERROR:  {}\nHINT:  Try \"pgtorii {} --help\" for more information.\n", error.what(),
             call.verb_arguments.front());
         return exit_usage;
     }
-    if (asked.wants_help) {
-        out << help_text(asked.command);
+    if (opts.wants_help) {
+        out << help_text(opts.command);
         return exit_success;
     }
-    const auto result = execute(asked, call.config_file);
-    out << (asked.wants_json ? json::serialize(result.body) + "\n" : result.text) << std::flush;
-    if (!asked.wants_json && !field(result.body, "error").is_null())
+    const auto result = execute(opts, call.config_file);
+    out << (opts.wants_json ? json::serialize(result.body) + "\n" : result.text) << std::flush;
+    if (!opts.wants_json && !field(result.body, "error").is_null())
         terminal << error_text(result.body);
     return result.code;
 }

@@ -52,9 +52,9 @@ std::string help_of_flags(std::string_view command)
     return text;
 }
 
-void take_operands(options& asked, const std::vector<std::string>& operands)
+void take_operands(options& opts, const std::vector<std::string>& operands)
 {
-    const auto form = std::ranges::find(core::call_forms(), asked.command, &core::call_form::verb);
+    const auto form = std::ranges::find(core::usage_forms(), opts.command, &core::usage_form::verb);
     const std::size_t count_max = form->rest.find("NAME") == std::string_view::npos ? 0 : 1;
     if (operands.size() > count_max) {
         throw core::bad_usage{fmt::format("too many command-line arguments (first is {})",
@@ -62,26 +62,26 @@ void take_operands(options& asked, const std::vector<std::string>& operands)
     }
     if (operands.empty() && form->rest.ends_with("NAME"))
         throw core::bad_usage{"no server specified"};
-    if (!operands.empty()) asked.server = operands.front();
+    if (!operands.empty()) opts.server = operands.front();
 }
 
 }  // namespace
 
 options parse_options(std::span<const std::string> arguments)
 {
-    options asked{.command = arguments.front()};
+    options opts{.command = arguments.front()};
     std::vector<::option> known{{"config-file", required_argument, nullptr, 'f'}};
     for (int code = first_flag_code; const auto& each : flags) {
-        if (applies_to(each, asked.command))
+        if (applies_to(each, opts.command))
             known.push_back({each.name, no_argument, nullptr, code});
         ++code;
     }
     known.push_back({});
-    const auto apply = [&asked](int code, const std::string& value) {
+    const auto apply = [&opts](int code, const std::string& value) {
         if (code == 'f' && value.empty()) throw core::bad_usage{"option \"-f\" needs a value"};
-        if (code == 'f') asked.config_file = value;
-        if (code == 'h') asked.wants_help = true;
-        if (code >= first_flag_code) asked.*flags[code - first_flag_code].flag = true;
+        if (code == 'f') opts.config_file = value;
+        if (code == 'h') opts.wants_help = true;
+        if (code >= first_flag_code) opts.*flags[code - first_flag_code].flag = true;
     };
     const auto refuse = [](bool lacks_value, const std::string& word) {
         // Within a group of short options, `word` is the previous argument, so use optopt instead.
@@ -92,8 +92,8 @@ options parse_options(std::span<const std::string> arguments)
                                           : fmt::format("unrecognized option {}", name)};
     };
     const auto operands = read_options(arguments.subspan(1), ":f:h", known.data(), apply, refuse);
-    if (!asked.wants_help) take_operands(asked, operands);
-    return asked;
+    if (!opts.wants_help) take_operands(opts, operands);
+    return opts;
 }
 
 std::string option_names(std::string_view command)
@@ -108,7 +108,7 @@ std::string option_names(std::string_view command)
 std::string help_text(std::string_view command)
 {
     std::string text = "Usage:\n";
-    for (const auto& each : core::call_forms()) {
+    for (const auto& each : core::usage_forms()) {
         if (!each.is_control || (!command.empty() && each.verb != command)) continue;
         text += fmt::format("  pgtorii {} {}\n    {}\n{}\n", each.verb, each.rest, each.meaning,
                             help_of_flags(each.verb));

@@ -23,8 +23,8 @@ namespace pgtorii::admin {
 
 namespace {
 
-constexpr std::chrono::seconds control_read_limit{30};
-constexpr std::chrono::milliseconds control_no_limit{-1};
+constexpr std::chrono::seconds control_read_timeout{30};
+constexpr std::chrono::milliseconds control_no_timeout{-1};
 constexpr std::uint64_t control_response_bytes_max = 256 * 1024 * 1024;
 constexpr const char* control_user_hint = "Run the command as the user that runs pgtorii.";
 
@@ -109,7 +109,7 @@ control_client::control_client(const std::filesystem::path& config_file)
 control_response control_client::get(std::string_view path)
 {
     return call(fmt::format("GET {} HTTP/1.1\r\nHost: localhost\r\n\r\n", path),
-                control_read_limit);
+                control_read_timeout);
 }
 
 control_response control_client::post(std::string_view path, const boost::json::object& body)
@@ -118,22 +118,22 @@ control_response control_client::post(std::string_view path, const boost::json::
     return call(fmt::format("POST {} HTTP/1.1\r\nHost: localhost\r\n"
                             "Content-Type: application/json\r\nContent-Length: {}\r\n\r\n{}",
                             path, text.size(), text),
-                control_no_limit);
+                control_no_timeout);
 }
 
-void control_client::wait_for(short events, std::chrono::milliseconds limit) const
+void control_client::wait_for(short events, std::chrono::milliseconds timeout) const
 {
     pollfd watched{.fd = socket_.get(), .events = events, .revents = 0};
-    if (::poll(&watched, 1, static_cast<int>(limit.count())) != 0) return;
+    if (::poll(&watched, 1, static_cast<int>(timeout.count())) != 0) return;
     throw control_failure{fmt::format("pgtorii (PID {}) did not respond within {} seconds", pid_,
-                                      limit / std::chrono::seconds{1})};
+                                      timeout / std::chrono::seconds{1})};
 }
 
-control_response control_client::call(std::string_view request, std::chrono::milliseconds limit)
+control_response control_client::call(std::string_view request, std::chrono::milliseconds timeout)
 {
     namespace http = boost::beast::http;
     while (!request.empty()) {
-        wait_for(POLLOUT, limit);
+        wait_for(POLLOUT, timeout);
         const auto sent = runtime::send_some(socket_.get(), std::as_bytes(std::span{request}));
         if (sent.has_error()) break;  // an error response may be waiting to be read
         request.remove_prefix(*sent);
@@ -145,7 +145,7 @@ control_response control_client::call(std::string_view request, std::chrono::mil
     std::string input;
     error_code failure;
     while (!parser.is_done() && (!failure || failure == http::error::need_more)) {
-        wait_for(POLLIN, limit);
+        wait_for(POLLIN, timeout);
         std::array<char, 16 * 1024> part{};
         const auto size =
             runtime::receive_some(socket_.get(), std::as_writable_bytes(std::span{part}));

@@ -51,8 +51,8 @@ public:
     pid_t pid() const { return pid_; }
 
 private:
-    control_response call(std::string_view request, std::chrono::milliseconds limit);
-    void wait_for(short events, std::chrono::milliseconds limit) const;
+    control_response call(std::string_view request, std::chrono::milliseconds timeout);
+    void wait_for(short events, std::chrono::milliseconds timeout) const;
 
     runtime::descriptor socket_;
     pid_t pid_ = 0;

@@ -18,7 +18,7 @@ namespace {
 
 std::string path_word(const plan& setup, const std::string& name)
 {
-    return ha::shell_word((setup.asked.directory / name).string());
+    return ha::shell_word((setup.opts.directory / name).string());
 }
 
 std::string psql_command(const plan& setup, const address& server)
@@ -32,7 +32,7 @@ std::string psql_command(const plan& setup, const address& server)
 
 void explain_failover(const plan& setup, std::ostream& terminal)
 {
-    terminal << (setup.asked.is_synchronous
+    terminal << (setup.opts.is_synchronous
                      ? "Failover is automatic, and commits wait for a standby.\n"
                      : "Failover is automatic, and can lose the latest commits. To prevent that, "
                        "set synchronous_mode = on.\n");
@@ -73,11 +73,11 @@ void print_sql_steps(const plan& setup, std::ostream& terminal)
     };
     terminal << fmt::format("Run the SQL as {}{}:\n",
                             setup.cluster.is_superuser ? "a superuser" : "a role with CREATEROLE",
-                            setup.asked.is_site() ? "" : ", and check the files");
+                            setup.opts.is_site() ? "" : ", and check the files");
     run(0, "setup.sql");
     for (std::size_t node = 0; setup.promotes() && node < servers.size(); ++node)
         run(node, settings_file_name(node));
-    if (!setup.asked.is_site())
+    if (!setup.opts.is_site())
         terminal << fmt::format("    pgtorii check -f {}\n", path_word(setup, "pgpool.conf"));
 }
 
@@ -97,11 +97,11 @@ void print_site_steps(const plan& setup, std::ostream& terminal)
 
 void print_start_steps(const plan& setup, std::ostream& terminal)
 {
-    const auto hosts = config::split_list(setup.asked.listen_addresses, ',');
+    const auto hosts = config::split_list(setup.opts.listen_addresses, ',');
     const bool is_any = hosts.empty() || hosts.front() == "*" || hosts.front() == "0.0.0.0";
     terminal << fmt::format(
         "Start pgtorii, and connect from another terminal:\n    {}\n    {}\n",
-        setup.asked.directory == core::own_directory
+        setup.opts.directory == core::own_directory
             ? "systemctl enable --now pgtorii"
             : "pgtorii -n -f " + path_word(setup, "pgpool.conf"),
         psql_command(setup, {std::string{is_any ? "localhost" : hosts.front()}, setup.host.port}));
@@ -114,7 +114,7 @@ void print_advice(const plan& setup, std::ostream& terminal)
     terminal << fmt::format(
         "pgtorii will serve {} at a time (num_init_children); further clients wait. "
         "For more, set pool_mode = transaction.\nA lost host is detected within {} s.\n",
-        counted(setup.pool_size(), "session"), setup.asked.detection_time.count());
+        counted(setup.pool_size(), "session"), setup.opts.detection_time.count());
     if (!setup.cluster.reads_passwords)
         terminal << fmt::format("User {} cannot set up auth_query. Clients send their passwords "
                                 "over TLS instead, and the servers verify them.\n",
@@ -123,8 +123,8 @@ void print_advice(const plan& setup, std::ostream& terminal)
         explain_failover(setup, terminal);
     else
         offer_failover(setup, terminal);
-    if (!setup.asked.applies) print_sql_steps(setup, terminal);
-    if (setup.asked.is_site())
+    if (!setup.opts.applies) print_sql_steps(setup, terminal);
+    if (setup.opts.is_site())
         print_site_steps(setup, terminal);
     else
         print_start_steps(setup, terminal);

@@ -20,17 +20,17 @@ class conf_maker {
 public:
     explicit conf_maker(const plan& setup) : setup_(setup) {}
 
-    void set(const std::string& name, const std::string& value, std::string remark = {})
+    void set(const std::string& name, const std::string& value, std::string comment = {})
     {
-        if (const auto wrong = conf_.set(name, value, std::move(remark)))
-            throw failure{wrong->message};
+        if (const auto error = conf_.set(name, value, std::move(comment)))
+            throw failure{error->message};
     }
 
     void set_host()
     {
         const auto& host = setup_.host;
-        set("listen_addresses", setup_.asked.listen_addresses,
-            setup_.asked.is_site() ? "" : "use * to accept connections from other hosts");
+        set("listen_addresses", setup_.opts.listen_addresses,
+            setup_.opts.is_site() ? "" : "use * to accept connections from other hosts");
         set("port", std::to_string(host.port));
         set("pcp_port", std::to_string(host.pcp_port));
         set("rest_port", std::to_string(host.rest_port),
@@ -94,7 +94,7 @@ public:
     {
         set("backend_ssl_mode", server_ssl_mode(setup_));
         const auto set_file = [this](const char* name, const std::string& path, const char* copy) {
-            if (!path.empty()) set(name, setup_.asked.is_site() && path != "system" ? copy : path);
+            if (!path.empty()) set(name, setup_.opts.is_site() && path != "system" ? copy : path);
         };
         set_file("backend_ssl_ca_cert", setup_.where.tls.backend_ssl_ca_cert, copied_ca_name);
         set_file("backend_ssl_crl_file", setup_.where.tls.backend_ssl_crl_file, copied_crl_name);
@@ -102,10 +102,10 @@ public:
 
     void set_check_times()
     {
-        const auto times = check_times_for(setup_.asked.detection_time);
+        const auto times = check_times_for(setup_.opts.detection_time);
         set("health_check_period", std::to_string(times.period),
             fmt::format("with the timeout and one retry, a lost host is detected within {} s",
-                        setup_.asked.detection_time.count()));
+                        setup_.opts.detection_time.count()));
         set("health_check_timeout", std::to_string(times.timeout));
         set("connect_timeout", std::to_string(times.timeout * 1000));
         set("health_check_max_retries", "1");
@@ -119,9 +119,9 @@ public:
         set("wd_authkey", std::string{key});
         set("wd_listen_address", "*", "a host may resolve its own name to a loopback address");
         set("wd_heartbeat_deadtime",
-            std::to_string(check_times_for(setup_.asked.detection_time).leader_timeout));
-        for (std::size_t i = 0; i < setup_.asked.hosts.size(); ++i) {
-            set(fmt::format("hostname{}", i), setup_.asked.hosts[i]);
+            std::to_string(check_times_for(setup_.opts.detection_time).leader_timeout));
+        for (std::size_t i = 0; i < setup_.opts.hosts.size(); ++i) {
+            set(fmt::format("hostname{}", i), setup_.opts.hosts[i]);
             set(fmt::format("wd_port{}", i), std::to_string(setup_.host.wd_port));
             set(fmt::format("pgpool_port{}", i), std::to_string(setup_.host.port));
         }
@@ -137,7 +137,7 @@ public:
     {
         set("sr_check_user", setup_.failover_role(), "promotes; its password is in pool_passwd");
         set("auto_promote", "on");
-        set("synchronous_mode", setup_.asked.is_synchronous ? "on" : "off",
+        set("synchronous_mode", setup_.opts.is_synchronous ? "on" : "off",
             "if on, commits wait for a standby, and a failover loses none");
         if (!setup_.rejoins()) return;
         set("pcp_listen_addresses", "*", "pgtorii rejoin asks for the primary here");
@@ -177,7 +177,7 @@ std::string conf_text(const plan& setup, std::string_view interface, std::string
     conf.set_logins();
     conf.set_check_times();
     conf.set_tls_to_servers();
-    if (setup.asked.is_site()) conf.set_watchdog(interface, watchdog_key);
+    if (setup.opts.is_site()) conf.set_watchdog(interface, watchdog_key);
     if (setup.promotes()) conf.set_failover();
     const auto& cluster = setup.cluster;
     const bool offers_failover =
@@ -195,7 +195,7 @@ std::string hba_text(const plan& setup)
                            "host     all  {0}  all  reject\n",
                            setup.failover_role());
     }
-    const auto* method = cluster.keeps_md5 ? "md5" : "scram-sha-256";
+    const auto* method = cluster.uses_md5 ? "md5" : "scram-sha-256";
     if (!cluster.reads_passwords) {
         text +=
             "# pgtorii cannot read the stored passwords, so clients send theirs: keep hostssl.\n";

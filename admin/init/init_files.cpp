@@ -20,11 +20,11 @@ namespace pgtorii::admin::init {
 namespace {
 
 template <class Optional>
-auto required(Optional made)
+auto required(Optional value)
 {
-    if (!made)
+    if (!value)
         throw failure{"could not perform cryptographic operation: OpenSSL reported an error"};
-    return std::move(*made);
+    return std::move(*value);
 }
 
 std::string verifier_for(const config::secret& password)
@@ -38,14 +38,14 @@ public:
     {
         try {
             tls_ = runtime::make_self_signed(setup.host.names);
-        } catch (const runtime::tls_failure& wrong) {
-            throw failure{wrong.what()};
+        } catch (const runtime::tls_failure& error) {
+            throw failure{error.what()};
         }
     }
 
     std::vector<new_file> make() &&
     {
-        if (!setup_.asked.is_site()) add_instance({});
+        if (!setup_.opts.is_site()) add_instance({});
         for (const auto& each : setup_.site.hosts) add_host(each);
         for (std::size_t node = 0; setup_.promotes() && node < setup_.node_names.size(); ++node) {
             add(settings_file_name(node),
@@ -71,7 +71,7 @@ private:
         if (path.empty() || path == "system") return;
         const auto file = config::read_secret_file(path, bytes_max);
         if (file.failure != 0) throw failure{"could not read " + config::in_quotes(path)};
-        add(name, file.bytes.view(), everybody);
+        add(name, file.bytes.view(), world_readable);
     }
 
     void add_instance(std::string_view interface)
@@ -84,8 +84,8 @@ private:
             return fmt::format("{}:{}\n", name, protocol::pcp_stored_hash(password.view()));
         };
         add("pgpool.conf", conf_text(setup_, interface, watchdog_key_.view()),
-            setup_.asked.is_site() ? service : everybody);
-        add("pool_hba.conf", hba_text(setup_), everybody);
+            setup_.opts.is_site() ? service : world_readable);
+        add("pool_hba.conf", hba_text(setup_), world_readable);
         add("pool_passwd",
             stored(setup_.cluster.role, monitor_) +
                 (setup_.promotes() ? stored(setup_.failover_role(), failover_) : ""));
@@ -94,7 +94,7 @@ private:
                             (setup_.rejoins() ? pcp_user(rejoin_pcp_user, pcp_rejoin_) : ""));
         add("pcppass", fmt::format("*:{}:admin:{}\n", setup_.host.pcp_port, pcp_admin_.view()),
             owner);
-        add("server.crt", tls_.certificate, everybody);
+        add("server.crt", tls_.certificate, world_readable);
         add("server.key", tls_.key.view());
     }
 
@@ -104,7 +104,7 @@ private:
         const auto first = files_.size();
         if (host.watchdog_id) {
             add_instance(host.interface);
-            add("pgpool_node_id", fmt::format("{}\n", *host.watchdog_id), everybody);
+            add("pgpool_node_id", fmt::format("{}\n", *host.watchdog_id), world_readable);
         }
         add_copy(copied_ca_name, setup_.where.tls.backend_ssl_ca_cert);
         add_copy(copied_crl_name, setup_.where.tls.backend_ssl_crl_file);

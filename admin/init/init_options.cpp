@@ -85,25 +85,24 @@ std::chrono::seconds parse_detection_time(std::string_view text)
     return std::chrono::seconds{seconds};
 }
 
-void complete_site_options(request& asked)
+void complete_site_options(request& opts)
 {
-    if (!asked.virtual_ip.empty() && !asked.is_site())
-        throw failure{"--virtual-ip requires --hosts"};
-    if (!asked.interfaces.empty() && asked.virtual_ip.empty())
+    if (!opts.virtual_ip.empty() && !opts.is_site()) throw failure{"--virtual-ip requires --hosts"};
+    if (!opts.interfaces.empty() && opts.virtual_ip.empty())
         throw failure{"--interface requires --virtual-ip"};
-    if (asked.is_site() && asked.hosts.size() < 3)
+    if (opts.is_site() && opts.hosts.size() < 3)
         throw failure{"--hosts must name at least three hosts, so that a quorum survives the loss "
                       "of one; a host needs no PostgreSQL server"};
-    if (asked.interfaces.size() == 1)
-        asked.interfaces.resize(asked.hosts.size(), asked.interfaces.front());
-    if (!asked.interfaces.empty() && asked.interfaces.size() != asked.hosts.size())
+    if (opts.interfaces.size() == 1)
+        opts.interfaces.resize(opts.hosts.size(), opts.interfaces.front());
+    if (!opts.interfaces.empty() && opts.interfaces.size() != opts.hosts.size())
         throw failure{"--interface must name one interface, or one for each host"};
     // A socket can be bound to the virtual IP only while the host has that address.
-    const auto listened = config::split_list(asked.listen_addresses, ',');
+    const auto listened = config::split_list(opts.listen_addresses, ',');
     const auto is_wildcard = [](auto each) {
         return each == "*" || each == "0.0.0.0" || each == "::";
     };
-    if (asked.is_site() && std::ranges::none_of(listened, is_wildcard))
+    if (opts.is_site() && std::ranges::none_of(listened, is_wildcard))
         throw failure{"with --hosts, --listen-addresses must be *, 0.0.0.0 or ::"};
 }
 
@@ -118,24 +117,24 @@ bool is_plain_name(std::string_view name)
 
 request read_request(std::span<const std::string> arguments)
 {
-    request asked;
+    request opts;
     std::optional<std::string> listened;
     std::optional<std::chrono::seconds> detection_time;
     const auto rest = read_options(
         arguments, ":D:l:p:h", init_options,
         [&](int found, const std::string& argument) {
             switch (found) {
-            case 'D': asked.directory = argument; break;
+            case 'D': opts.directory = argument; break;
             case 'l': listened = argument; break;
-            case 'p': asked.port = ha::number_from<int>(argument, 10).value_or(-1); break;
-            case option_apply: asked.applies = true; break;
-            case option_standby: asked.standbys.push_back(argument); break;
-            case option_hosts: append_names(asked.hosts, argument, "--hosts"); break;
-            case option_virtual_ip: asked.virtual_ip = argument; break;
-            case option_interface: append_names(asked.interfaces, argument, "--interface"); break;
-            case option_synchronous: asked.is_synchronous = true; break;
+            case 'p': opts.port = ha::number_from<int>(argument, 10).value_or(-1); break;
+            case option_apply: opts.applies = true; break;
+            case option_standby: opts.standbys.push_back(argument); break;
+            case option_hosts: append_names(opts.hosts, argument, "--hosts"); break;
+            case option_virtual_ip: opts.virtual_ip = argument; break;
+            case option_interface: append_names(opts.interfaces, argument, "--interface"); break;
+            case option_synchronous: opts.is_synchronous = true; break;
             case option_detection_time: detection_time = parse_detection_time(argument); break;
-            default: asked.wants_help = true; break;
+            default: opts.wants_help = true; break;
             }
         },
         // The message omits the argument, which may contain a password.
@@ -143,19 +142,19 @@ request read_request(std::span<const std::string> arguments)
             throw failure{lacks_value ? "option requires an argument"
                                       : "unrecognized option: see --help"};
         });
-    if (asked.wants_help) return asked;
+    if (opts.wants_help) return opts;
     if (rest.size() != 1)
         throw failure{
             "expected one connection string, in quotes: pgtorii init \"host=db1 user=postgres\""};
-    if (asked.port != 0 && (asked.port < 1024 || asked.port > 65535))
+    if (opts.port != 0 && (opts.port < 1024 || opts.port > 65535))
         throw failure{"--port must be a number between 1024 and 65535"};
-    if (asked.directory.empty()) throw failure{"--directory must not be empty"};
-    asked.conninfo = rest.front();
-    asked.directory = (absolute(asked.directory) / "").lexically_normal().parent_path();
-    asked.listen_addresses = listened.value_or(asked.is_site() ? "*" : "localhost");
-    asked.detection_time = detection_time.value_or(std::chrono::seconds{asked.is_site() ? 6 : 10});
-    complete_site_options(asked);
-    return asked;
+    if (opts.directory.empty()) throw failure{"--directory must not be empty"};
+    opts.conninfo = rest.front();
+    opts.directory = (absolute(opts.directory) / "").lexically_normal().parent_path();
+    opts.listen_addresses = listened.value_or(opts.is_site() ? "*" : "localhost");
+    opts.detection_time = detection_time.value_or(std::chrono::seconds{opts.is_site() ? 6 : 10});
+    complete_site_options(opts);
+    return opts;
 }
 
 }  // namespace pgtorii::admin::init

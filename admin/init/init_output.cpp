@@ -72,7 +72,7 @@ void created_files::add(const new_file& spec, std::optional<gid_t> service_group
     paths_.push_back(path);
     const bool is_shared = service_group && spec.access != file_access::owner;
     mode_t mode = is_shared ? 0640 : 0600;
-    if (spec.access == file_access::everybody) mode = 0644;
+    if (spec.access == file_access::world_readable) mode = 0644;
     if (spec.access == file_access::script) mode = 0755;
     const auto bytes = spec.content.view();
     errno = ENOSPC;  // reported after a short write, which does not set errno

@@ -12,7 +12,7 @@
 namespace pgtorii::admin::init {
 
 enum class file_access {
-    everybody,
+    world_readable,
     service,  ///< Readable by the owner and by the user that runs pgtorii.
     owner,    ///< For password files, which programs ignore if the group can read them.
     script,

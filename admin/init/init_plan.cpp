@@ -40,11 +40,11 @@ std::string certificate_name()
     return !name.empty() && is_plain ? name : "localhost";
 }
 
-host_plan plan_service(const request& asked, std::vector<std::string> names)
+host_plan plan_service(const request& opts, std::vector<std::string> names)
 {
-    const auto unless_taken = [&](int port) { return port == asked.port ? port + 1 : port; };
+    const auto unless_taken = [&](int port) { return port == opts.port ? port + 1 : port; };
     return {.names = std::move(names),
-            .port = asked.port != 0 ? asked.port : 9999,
+            .port = opts.port != 0 ? opts.port : 9999,
             .pcp_port = unless_taken(9898),
             .rest_port = unless_taken(9990),
             .wd_port = unless_taken(9000),
@@ -53,16 +53,16 @@ host_plan plan_service(const request& asked, std::vector<std::string> names)
             .work_dir = "/var/lib/pgtorii"};
 }
 
-host_plan plan_this_host(const request& asked)
+host_plan plan_this_host(const request& opts)
 {
     constexpr std::size_t socket_directory_bytes_max = 80;
-    const auto own = asked.directory.string();
-    auto host = plan_service(asked, {certificate_name()});
-    if (asked.directory != core::own_directory) {
+    const auto own = opts.directory.string();
+    auto host = plan_service(opts, {certificate_name()});
+    if (opts.directory != core::own_directory) {
         host.pid_file = "pgtorii.pid";
         host.work_dir = own;
     }
-    if (asked.port == 0) host.port = free_port(asked.listen_addresses, host.port, {});
+    if (opts.port == 0) host.port = free_port(opts.listen_addresses, host.port, {});
     host.pcp_port = free_port("localhost", host.pcp_port, {host.port});
     host.rest_port = free_port("localhost", host.rest_port, {host.port, host.pcp_port});
     if (::faccessat(AT_FDCWD, config::socket_directory, W_OK | X_OK, AT_EACCESS) != 0) {
@@ -72,18 +72,18 @@ host_plan plan_this_host(const request& asked)
     return host;
 }
 
-void check_feasible(const plan& made)
+void check_feasible(const plan& setup)
 {
-    const auto& cluster = made.cluster;
-    if (made.asked.applies && !cluster.creates_roles)
+    const auto& cluster = setup.cluster;
+    if (setup.opts.applies && !cluster.creates_roles)
         throw failure{"--apply requires a superuser or a role with CREATEROLE; omit it to write "
                       "the SQL without running it"};
-    if (made.asked.is_synchronous && !made.promotes())
+    if (setup.opts.is_synchronous && !setup.promotes())
         throw failure{"--synchronous requires a superuser and at least one standby"};
-    for (std::size_t i = 1; made.promotes() && i < cluster.servers.size(); ++i) {
+    for (std::size_t i = 1; setup.promotes() && i < cluster.servers.size(); ++i) {
         const auto& server = cluster.servers[i];
         // Commits would wait as soon as init had renamed the standby.
-        if (made.node_names[i] != server.application_name &&
+        if (setup.node_names[i] != server.application_name &&
             is_listed_as_synchronous(cluster, server))
             throw failure{fmt::format(
                 "several standbys are named {} in synchronous_standby_names: give each its own "
@@ -107,7 +107,7 @@ check_times check_times_for(std::chrono::seconds detection_time)
 
 bool plan::promotes() const
 {
-    return (asked.is_site() || asked.is_synchronous) && cluster.is_superuser &&
+    return (opts.is_site() || opts.is_synchronous) && cluster.is_superuser &&
            cluster.servers.size() > 1;
 }
 
@@ -120,26 +120,26 @@ int plan::smallest_server_limit() const
 int plan::pool_size() const
 {
     const int limit = smallest_server_limit();
-    const int instances = std::max(1, static_cast<int>(asked.hosts.size()));
+    const int instances = std::max(1, static_cast<int>(opts.hosts.size()));
     const int left = limit - limit / 10 - instances * core::own_connection_count_max;
     // Only the holder of a virtual IP has clients. Its successor can use the same connections if it
     // may terminate those of a lost host.
     return std::max(1, promotes() && !site.virtual_ip.empty() ? left : left / instances);
 }
 
-plan make_plan(request asked, target where, survey cluster)
+plan make_plan(request opts, target where, survey cluster)
 {
-    plan made{std::move(asked), std::move(where), std::move(cluster)};
-    if (made.asked.is_site()) {
-        made.site = lay_out_site(made.asked, made.cluster);
-        made.host = plan_service(made.asked, made.site.client_names);
+    plan setup{std::move(opts), std::move(where), std::move(cluster)};
+    if (setup.opts.is_site()) {
+        setup.site = lay_out_site(setup.opts, setup.cluster);
+        setup.host = plan_service(setup.opts, setup.site.client_names);
     } else {
-        made.host = plan_this_host(made.asked);
+        setup.host = plan_this_host(setup.opts);
     }
-    made.node_names =
-        node_names_of(made.promotes() ? named_after_hosts(made.cluster) : made.cluster);
-    check_feasible(made);
-    return made;
+    setup.node_names =
+        node_names_of(setup.promotes() ? named_after_hosts(setup.cluster) : setup.cluster);
+    check_feasible(setup);
+    return setup;
 }
 
 }  // namespace pgtorii::admin::init

@@ -37,7 +37,7 @@ check_times check_times_for(std::chrono::seconds detection_time);
 inline constexpr const char* rejoin_pcp_user = "rejoin";
 
 struct plan {
-    request asked;
+    request opts;
     target where;
     survey cluster;
     site_layout site{};  ///< Empty without --hosts.
@@ -47,7 +47,7 @@ struct plan {
     /// Whether pgtorii is to promote standbys.
     bool promotes() const;
     /// Whether the database hosts get the files for `pgtorii rejoin`.
-    bool rejoins() const { return promotes() && asked.is_site(); }
+    bool rejoins() const { return promotes() && opts.is_site(); }
     bool rejoins(const site_host& on) const { return rejoins() && on.servers.size() == 1; }
     std::string failover_role() const { return cluster.role + "_failover"; }
     std::string rejoin_role() const { return cluster.role + "_rejoin"; }
@@ -58,6 +58,6 @@ struct plan {
 };
 
 /// Throws `failure` if the cluster or the user's privileges do not allow what is requested.
-plan make_plan(request asked, target where, survey cluster);
+plan make_plan(request opts, target where, survey cluster);
 
 }  // namespace pgtorii::admin::init

@@ -100,7 +100,7 @@ std::string unit_of(const found_server& server)
 std::string_view install_options(file_access access)
 {
     switch (access) {
-    case file_access::everybody: return "-m 644";
+    case file_access::world_readable: return "-m 644";
     case file_access::service: return "-m 640";
     case file_access::script: return "-m 755";
     case file_access::owner: break;
@@ -131,7 +131,7 @@ std::string rejoin_script(const plan& setup, std::size_t node)
     return fmt::format(
         rejoin_template, fmt::arg("etc", core::own_directory),
         fmt::arg("directory", ha::shell_word(setup.cluster.servers[node].config_directory)),
-        fmt::arg("hosts", fmt::to_string(fmt::join(setup.asked.hosts, ","))),
+        fmt::arg("hosts", fmt::to_string(fmt::join(setup.opts.hosts, ","))),
         fmt::arg("port", setup.host.pcp_port), fmt::arg("user", rejoin_pcp_user),
         fmt::arg("conninfo", ha::shell_word(rejoin_conninfo(setup))));
 }

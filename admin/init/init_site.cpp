@@ -80,29 +80,28 @@ std::optional<local_network> find_network(const ip_address& address)
     return std::nullopt;
 }
 
-void place_virtual_ip(site_layout& site, const request& asked)
+void place_virtual_ip(site_layout& site, const request& opts)
 {
-    const auto slash = asked.virtual_ip.find('/');
-    const auto name = asked.virtual_ip.substr(0, slash);
+    const auto slash = opts.virtual_ip.find('/');
+    const auto name = opts.virtual_ip.substr(0, slash);
     if (const auto* const owner = find_host(site, name))
         throw failure{fmt::format("--virtual-ip must be an unused address, but {} belongs to {}",
                                   name, owner->name)};
     site.virtual_ip = resolve_host(name).front();
     const auto address = *ip_address::parse(site.virtual_ip);
     const auto network = find_network(address);
-    if (!network && asked.interfaces.empty())
+    if (!network && opts.interfaces.empty())
         throw failure{fmt::format("this host has no interface in the network of {}: correct "
                                   "--virtual-ip, or specify the hosts' interface with --interface",
                                   site.virtual_ip)};
     const int bits_max = address.is_ipv4() ? 32 : 128;
     site.prefix_bits = network ? network->prefix_bits : bits_max;
     if (slash != std::string::npos)
-        site.prefix_bits = ha::number_from<int>(asked.virtual_ip.substr(slash + 1), 10).value_or(0);
+        site.prefix_bits = ha::number_from<int>(opts.virtual_ip.substr(slash + 1), 10).value_or(0);
     if (site.prefix_bits < 1 || site.prefix_bits > bits_max)
         throw failure{"invalid prefix length in --virtual-ip"};
-    for (std::size_t i = 0; i < asked.hosts.size(); ++i)
-        site.hosts[i].interface =
-            asked.interfaces.empty() ? network->interface : asked.interfaces[i];
+    for (std::size_t i = 0; i < opts.hosts.size(); ++i)
+        site.hosts[i].interface = opts.interfaces.empty() ? network->interface : opts.interfaces[i];
     site.client_names = {name, site.virtual_ip};
     for (const auto& each : host_names_of(site.virtual_ip, name)) {
         if (is_plain_name(each)) site.client_names.push_back(each);
@@ -111,10 +110,10 @@ void place_virtual_ip(site_layout& site, const request& asked)
 
 }  // namespace
 
-site_layout lay_out_site(const request& asked, const survey& cluster)
+site_layout lay_out_site(const request& opts, const survey& cluster)
 {
     site_layout site;
-    for (const auto& name : asked.hosts) {
+    for (const auto& name : opts.hosts) {
         if (const auto* const same = find_host(site, name))
             throw failure{fmt::format("{} and {} in --hosts are the same host", same->name, name)};
         site.hosts.push_back({.name = name, .watchdog_id = site.hosts.size()});
@@ -124,8 +123,8 @@ site_layout lay_out_site(const request& asked, const survey& cluster)
         auto* const host = find_host(site, name);
         (host ? *host : site.hosts.emplace_back(site_host{name})).servers.push_back(node);
     }
-    if (!asked.virtual_ip.empty()) place_virtual_ip(site, asked);
-    site.client_names.insert(site.client_names.end(), asked.hosts.begin(), asked.hosts.end());
+    if (!opts.virtual_ip.empty()) place_virtual_ip(site, opts);
+    site.client_names.insert(site.client_names.end(), opts.hosts.begin(), opts.hosts.end());
     return site;
 }
 

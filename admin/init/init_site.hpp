@@ -26,6 +26,6 @@ struct site_layout {
 };
 
 /// Resolves the host names, and finds the interface for the virtual IP. Throws `failure`.
-site_layout lay_out_site(const request& asked, const survey& cluster);
+site_layout lay_out_site(const request& opts, const survey& cluster);
 
 }  // namespace pgtorii::admin::init

@@ -16,7 +16,7 @@ namespace init {
 
 namespace {
 
-void tell_cluster(const survey& cluster, std::ostream& terminal)
+void print_cluster(const survey& cluster, std::ostream& terminal)
 {
     for (std::size_t i = 0; i < cluster.servers.size(); ++i) {
         terminal << fmt::format("node {}: {}, {}\n", i, cluster.servers[i].where.text(),
@@ -41,9 +41,9 @@ bool change_settings(const plan& setup, std::ostream& terminal)
                                                   setup.node_names[node]
                                             : config::printable(each));
             }
-        } catch (const failure& wrong) {
+        } catch (const failure& error) {
             terminal << fmt::format("ERROR: {}\nCorrect this, and run {} on that server.\n",
-                                    wrong.what(), settings_file_name(node));
+                                    error.what(), settings_file_name(node));
             is_complete = false;
         }
     }
@@ -54,35 +54,34 @@ bool change_settings(const plan& setup, std::ostream& terminal)
 
 int check_written(const plan& setup, std::ostream& terminal)
 {
-    const auto& asked = setup.asked;
-    const auto file =
-        asked.directory / (asked.is_site() ? asked.hosts.front() : "") / "pgpool.conf";
+    const auto& opts = setup.opts;
+    const auto file = opts.directory / (opts.is_site() ? opts.hosts.front() : "") / "pgpool.conf";
     const char* const arguments[] = {"pgtorii", "check", "-f", file.c_str()};
     return run_check(core::parse_command_line(arguments, core::read_surroundings()), terminal,
-                     asked.is_site() ? check_scope::servers : check_scope::everything);
+                     opts.is_site() ? check_scope::servers : check_scope::everything);
 }
 
-int initialize(const request& asked, const secret_prompt& ask, std::ostream& out,
+int initialize(const request& opts, const secret_prompt& prompt, std::ostream& out,
                std::ostream& terminal)
 {
-    auto where = read_target(asked.conninfo, terminal);
+    auto where = read_target(opts.conninfo, terminal);
     std::vector<address> named;
-    for (const auto& each : asked.standbys)
+    for (const auto& each : opts.standbys)
         named.push_back(address_from(each, where.servers.front().port));
-    const auto cluster = survey_cluster(where, named, asked.hosts, ask);
-    tell_cluster(cluster, terminal);
-    const auto setup = make_plan(asked, where, cluster);
+    const auto cluster = survey_cluster(where, named, opts.hosts, prompt);
+    print_cluster(cluster, terminal);
+    const auto setup = make_plan(opts, where, cluster);
     const auto files = make_files(setup);
-    created_files created{asked.directory};
+    created_files created{opts.directory};
     created.write(files);
     const std::string sql{files.back().content.view()};
-    if (asked.applies) apply_sql(where, cluster, sql);
+    if (opts.applies) apply_sql(where, cluster, sql);
     created.keep();
     out << sql << std::flush;
-    const bool is_applied = asked.applies && change_settings(setup, terminal);
-    terminal << fmt::format("The files are in {}{}.\n", config::printable(asked.directory.string()),
+    const bool is_applied = opts.applies && change_settings(setup, terminal);
+    terminal << fmt::format("The files are in {}{}.\n", config::printable(opts.directory.string()),
                             is_applied ? ", and the SQL has been run" : "");
-    const int code = is_applied ? check_written(setup, terminal) : int{asked.applies};
+    const int code = is_applied ? check_written(setup, terminal) : int{opts.applies};
     print_advice(setup, terminal);
     return code;
 }
@@ -91,16 +90,16 @@ int initialize(const request& asked, const secret_prompt& ask, std::ostream& out
 
 }  // namespace init
 
-int run_init(std::span<const std::string> arguments, const secret_prompt& ask, std::ostream& out,
+int run_init(std::span<const std::string> arguments, const secret_prompt& prompt, std::ostream& out,
              std::ostream& terminal)
 {
     try {
-        const auto asked = init::read_request(arguments);
-        if (!asked.wants_help) return init::initialize(asked, ask, out, terminal);
+        const auto opts = init::read_request(arguments);
+        if (!opts.wants_help) return init::initialize(opts, prompt, out, terminal);
         out << init::help;
         return 0;
-    } catch (const init::failure& wrong) {
-        terminal << "pgtorii init: " << wrong.what() << '\n';
+    } catch (const init::failure& error) {
+        terminal << "pgtorii init: " << error.what() << '\n';
         return 1;
     }
 }

@@ -24,7 +24,7 @@ namespace pgtorii::admin::init {
 
 namespace {
 
-constexpr std::chrono::seconds server_limit{10};
+constexpr std::chrono::seconds server_timeout{10};
 
 /// Lists the physical standbys, one per line: address, tab, name. A logical WAL sender is excluded
 /// because it has a database, and a base backup because it is not streaming.
@@ -72,12 +72,12 @@ public:
     {
         try {
             tls_ = runtime::make_tls_contexts(where.tls).servers;
-        } catch (const runtime::tls_failure& wrong) {
-            throw failure{wrong.what()};
+        } catch (const runtime::tls_failure& error) {
+            throw failure{error.what()};
         }
     }
 
-    ha::observation look(const address& at) const
+    ha::observation probe(const address& at) const
     {
         const auto node = node_at(at);
         return run_blocking<ha::observation>([&](runtime::executor executor) {
@@ -89,7 +89,7 @@ public:
     std::vector<std::string> ask(const address& at, const std::string& sql) const
     {
         auto row = run_blocking<std::vector<std::string>>(
-            [&](runtime::executor executor) { return ask_once(executor, at, sql); });
+            [&](runtime::executor executor) { return run_query(executor, at, sql); });
         row.resize(4);
         return row;
     }
@@ -113,18 +113,18 @@ private:
         node.hostname = at.host;
         node.port = at.port;
         node.login = node.health_login = where_.login;
-        node.connect_timeout = node.check_timeout = server_limit;
+        node.connect_timeout = node.check_timeout = server_timeout;
         return node;
     }
 
     runtime::awaitable<std::vector<std::string>>
-    ask_once(runtime::executor executor, const address& at, const std::string& sql) const
+    run_query(runtime::executor executor, const address& at, const std::string& sql) const
     {
-        ha::sql_connection visit(executor, node_at(at), tls_, server_limit);
-        co_await visit.ask(sql);
-        if (!visit.cause().empty())
-            throw failure{fmt::format("{}: {}", at.text(), config::printable(visit.cause()))};
-        co_return visit.row();
+        ha::sql_connection connection(executor, node_at(at), tls_, server_timeout);
+        co_await connection.ask(sql);
+        if (!connection.cause().empty())
+            throw failure{fmt::format("{}: {}", at.text(), config::printable(connection.cause()))};
+        co_return connection.row();
     }
 
     const target& where_;
@@ -192,7 +192,7 @@ private:
     struct visited {
         ha::server_facts facts;
         std::string socket_directories;
-        bool is_claimed = false;  ///< The server is matched to a pg_stat_replication row.
+        bool is_matched = false;  ///< The server is matched to a pg_stat_replication row.
     };
 
     void read_privileges(const address& primary)
@@ -221,11 +221,12 @@ private:
         const auto row = servers_.ask(primary.where, own_name_sql);
         auto options = ha::read_conninfo(ha::without_seal(row[0])).value_or(ha::conninfo_options{});
         for (const auto& name : {options["application_name"], row[1]}) {
-            const auto has_it = [&](const auto& each) {
+            const auto has_name = [&](const auto& each) {
                 return ha::normalized_name(each.application_name) == ha::normalized_name(name);
             };
-            if (primary.application_name.empty() && std::ranges::none_of(found_.servers, has_it) &&
-                std::ranges::none_of(visited_.front().facts.receivers, has_it))
+            if (primary.application_name.empty() &&
+                std::ranges::none_of(found_.servers, has_name) &&
+                std::ranges::none_of(visited_.front().facts.receivers, has_name))
                 primary.application_name = name;
         }
     }
@@ -234,23 +235,23 @@ private:
     {
         std::string why;
         for (const auto& at : where_.servers) {
-            auto seen = servers_.look(at);
-            if (seen.failure == ha::errc::password_missing) {
+            auto observed = servers_.probe(at);
+            if (observed.failure == ha::errc::password_missing) {
                 const auto typed = ask(fmt::format("Password for user {}: ", where_.login.user));
                 if (!typed || typed->empty())
                     throw failure{
                         "server requires a password: enter it at the prompt, or set PGPASSWORD"};
                 where_.login.password = typed->view();
-                seen = servers_.look(at);
+                observed = servers_.probe(at);
             }
-            if (seen.verdict == ha::verdict::answered && !seen.facts.in_recovery) {
-                add(at, seen.facts);
+            if (observed.verdict == ha::verdict::answered && !observed.facts.in_recovery) {
+                add(at, observed.facts);
                 return at;
             }
             why += fmt::format("\n{}: {}", at.text(),
-                               seen.verdict == ha::verdict::answered
+                               observed.verdict == ha::verdict::answered
                                    ? "server is a standby; specify its primary"
-                                   : config::printable(check::cause_of(seen)));
+                                   : config::printable(check::cause_of(observed)));
         }
         throw failure{"could not connect to a primary" + why};
     }
@@ -260,7 +261,7 @@ private:
         const auto row = servers_.ask(at, settings_sql);
         if (found_.servers.empty()) {
             found_.is_superuser = row[1] == "on";
-            found_.keeps_md5 = row[2] == "md5";
+            found_.uses_md5 = row[2] == "md5";
         } else if (servers_.ask(at, "SHOW hot_standby_feedback")[0] == "off") {
             found_.warnings.push_back(fmt::format(
                 "hot_standby_feedback is off on {}, so long reads and cursors there can fail with "
@@ -279,15 +280,16 @@ private:
     std::string try_standby(const address& at)
     {
         if (std::ranges::count(found_.servers, at, &found_server::where) > 0) return {};
-        const auto seen = servers_.look(at);
-        if (seen.verdict != ha::verdict::answered) return config::printable(check::cause_of(seen));
-        if (seen.facts.system_identifier != visited_.front().facts.system_identifier)
+        const auto observed = servers_.probe(at);
+        if (observed.verdict != ha::verdict::answered)
+            return config::printable(check::cause_of(observed));
+        if (observed.facts.system_identifier != visited_.front().facts.system_identifier)
             return "server belongs to another cluster";
-        if (!seen.facts.in_recovery) return "server is not a standby";
+        if (!observed.facts.in_recovery) return "server is not a standby";
         const bool is_known = std::ranges::any_of(visited_, [&](const visited& each) {
-            return each.facts.start_time == seen.facts.start_time;
+            return each.facts.start_time == observed.facts.start_time;
         });
-        if (!is_known) add(at, seen.facts);
+        if (!is_known) add(at, observed.facts);
         return {};
     }
 
@@ -299,14 +301,14 @@ private:
 
     /// Matches a name from pg_stat_replication to a known standby that has this name, or else to
     /// one whose name is unknown. Returns false if there is neither.
-    bool claim(std::string_view name)
+    bool match_standby(std::string_view name)
     {
-        for (const bool must_fit : {true, false}) {
+        for (const bool must_match : {true, false}) {
             for (std::size_t i = 1; i < visited_.size(); ++i) {
                 const auto& own = visited_[i].facts.standby_name;
-                if (visited_[i].is_claimed || (must_fit ? own != name : !own.empty())) continue;
-                visited_[i].is_claimed = true;
-                if (must_fit) found_.servers[i].application_name = name;
+                if (visited_[i].is_matched || (must_match ? own != name : !own.empty())) continue;
+                visited_[i].is_matched = true;
+                if (must_match) found_.servers[i].application_name = name;
                 return true;
             }
         }
@@ -315,17 +317,17 @@ private:
 
     /// Returns the addresses to try for a standby, whose port the sender does not know. The ports
     /// are the sender's own, 5432 and, on this host, those of the Unix sockets beside the sender's.
-    std::vector<address> places_of(std::string_view host, std::size_t sender) const
+    std::vector<address> candidate_addresses(std::string_view host, std::size_t sender) const
     {
         const auto& from = found_.servers[sender].where;
-        const std::string there{is_local(host) ? std::string_view{from.host} : host};
+        const std::string standby_host{is_local(host) ? std::string_view{from.host} : host};
         std::vector<int> ports{from.port};
         if (is_local(host)) {
             std::ranges::copy(neighbour_ports(visited_[sender].socket_directories, from.port),
                               std::back_inserter(ports));
         }
-        if (!is_local(there) && std::ranges::count(ports, 5432) == 0) ports.push_back(5432);
-        std::vector<address> places;
+        if (!is_local(standby_host) && std::ranges::count(ports, 5432) == 0) ports.push_back(5432);
+        std::vector<address> addresses;
         // Prefer host names: certificates and password files usually contain names, and a failover
         // points the standbys at backend_hostname.
         if (!host.empty() && host != "127.0.0.1" && host != "::1") {
@@ -335,14 +337,14 @@ private:
             std::ranges::copy(host_names_of(std::string{host}, from.host),
                               std::back_inserter(names));
             for (const auto& name : names) {
-                for (const int port : ports) places.push_back({name, port});
+                for (const int port : ports) addresses.push_back({name, port});
             }
         }
         // A standby with another loopback address may listen only on that address.
-        if (host.starts_with("127.") && host != there && is_local(there))
-            places.push_back({std::string{host}, from.port});
-        for (const int port : ports) places.push_back({there, port});
-        return places;
+        if (host.starts_with("127.") && host != standby_host && is_local(standby_host))
+            addresses.push_back({std::string{host}, from.port});
+        for (const int port : ports) addresses.push_back({standby_host, port});
+        return addresses;
     }
 
     void add_receivers_of(std::size_t sender)
@@ -365,11 +367,11 @@ private:
 
     void add_receiver(std::string_view host, std::string_view name, std::size_t sender)
     {
-        if (claim(name)) return;
+        if (match_standby(name)) return;
         std::string tried;
-        for (const auto& at : places_of(host, sender)) {
+        for (const auto& at : candidate_addresses(host, sender)) {
             const auto why = try_standby(at);
-            if (claim(name)) return;
+            if (match_standby(name)) return;
             if (!why.empty()) tried += fmt::format(" ({}: {})", at.text(), why);
         }
         found_.warnings.push_back(fmt::format(
@@ -399,7 +401,7 @@ void apply_sql(const target& where, const survey& cluster, const std::string& sq
     servers.ask(cluster.servers.front().where, sql);
     const auto has_role = fmt::format("SELECT 'yes' FROM pg_catalog.pg_roles WHERE rolname = {}",
                                       quote_literal(cluster.role));
-    const auto until = clock::now() + server_limit;
+    const auto until = clock::now() + server_timeout;
     for (const auto& each : cluster.servers) servers.wait_for_row(each.where, has_role, until);
 }
 
@@ -407,7 +409,7 @@ void wait_for_names(const target& where, const survey& cluster,
                     const std::vector<std::string>& names)
 {
     const server_access servers{where};
-    const auto until = clock::now() + server_limit;
+    const auto until = clock::now() + server_timeout;
     for (std::size_t i = 1; i < names.size(); ++i) {
         if (names[i] == cluster.servers[i].application_name) continue;
         const auto streams = fmt::format("SELECT 'yes' FROM pg_catalog.pg_stat_wal_receiver"

@@ -25,7 +25,7 @@ struct survey {
     std::vector<std::string> warnings;  ///< About standbys that were not found or need a setting.
     std::string role;                   ///< An unused name for the monitoring role and its schema.
     bool is_superuser = false;          ///< The user in the connection string is a superuser.
-    bool keeps_md5 = false;             ///< password_encryption is md5.
+    bool uses_md5 = false;              ///< password_encryption is md5.
     bool creates_roles = false;
     bool reads_passwords = false;  ///< The user can create the function for auth_query.
     std::string synchronous_names;

@@ -100,19 +100,19 @@ config::settings tls_in(ha::conninfo_options& options, const std::string& home)
         return given.empty() || given == "system" ? given
                                                   : std::filesystem::absolute(given).string();
     };
-    config::settings made;
-    made.backend_ssl_ca_cert = path("sslrootcert");
-    made.backend_ssl_crl_file = path("sslcrl");
-    made.backend_ssl_cert = path("sslcert");
-    made.backend_ssl_key = path("sslkey");
+    config::settings parsed;
+    parsed.backend_ssl_ca_cert = path("sslrootcert");
+    parsed.backend_ssl_crl_file = path("sslcrl");
+    parsed.backend_ssl_cert = path("sslcert");
+    parsed.backend_ssl_key = path("sslkey");
     auto mode = options["sslmode"];
-    if (mode.empty() && made.backend_ssl_ca_cert == "system") mode = "verify-full";
+    if (mode.empty() && parsed.backend_ssl_ca_cert == "system") mode = "verify-full";
     if (mode.empty() || mode == "allow") mode = "prefer";
-    if (config::assign(made, *config::find_plain("backend_ssl_mode"), 0, "sslmode", mode))
+    if (config::assign(parsed, *config::find_plain("backend_ssl_mode"), 0, "sslmode", mode))
         throw failure{fmt::format("invalid sslmode value {}", config::in_quotes(mode))};
-    if (mode.starts_with("verify") && made.backend_ssl_ca_cert.empty())
-        made.backend_ssl_ca_cert = home + "/.postgresql/root.crt";
-    return made;
+    if (mode.starts_with("verify") && parsed.backend_ssl_ca_cert.empty())
+        parsed.backend_ssl_ca_cert = home + "/.postgresql/root.crt";
+    return parsed;
 }
 
 }  // namespace
@@ -141,23 +141,23 @@ target read_target(std::string_view conninfo, std::ostream& terminal)
     const auto own = own_account();
     const char* const named_home = std::getenv("HOME");
     const std::string home = named_home ? named_home : own.home;
-    const auto value_or = [&](const char* name, const std::string& usual) {
-        return options[name].empty() ? usual : options[name];
+    const auto value_or = [&](const char* name, const std::string& fallback) {
+        return options[name].empty() ? fallback : options[name];
     };
-    target made{.servers = servers_in(options),
-                .login = {.user = value_or("user", own.name),
-                          .database = value_or("dbname", "postgres"),
-                          .password = options["password"],
-                          .application_name = "pgtorii init"},
-                .tls = tls_in(options, home)};
-    if (!made.login.password.empty()) return made;
-    const auto& first = made.servers.front();
+    target parsed{.servers = servers_in(options),
+                  .login = {.user = value_or("user", own.name),
+                            .database = value_or("dbname", "postgres"),
+                            .password = options["password"],
+                            .application_name = "pgtorii init"},
+                  .tls = tls_in(options, home)};
+    if (!parsed.login.password.empty()) return parsed;
+    const auto& first = parsed.servers.front();
     const auto found =
         pcp_client::read_password(value_or("passfile", home + "/.pgpass"),
                                   first.host == config::socket_directory ? "localhost" : first.host,
-                                  first.port, made.login.user, terminal, made.login.database);
-    if (found) made.login.password = found->view();
-    return made;
+                                  first.port, parsed.login.user, terminal, parsed.login.database);
+    if (found) parsed.login.password = found->view();
+    return parsed;
 }
 
 }  // namespace pgtorii::admin::init

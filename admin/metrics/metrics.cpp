@@ -60,10 +60,10 @@ struct labelled_node {
     std::string id;
 };
 
-std::vector<labelled_node> nodes_of(const core::operations& gate)
+std::vector<labelled_node> nodes_of(const core::operations& proxy)
 {
     std::vector<labelled_node> found;
-    for (const auto& node : gate.cluster()->view()->nodes) {
+    for (const auto& node : proxy.cluster()->view()->nodes) {
         if (node.port != 0) found.push_back({&node, std::to_string(node.id)});
     }
     return found;
@@ -82,19 +82,19 @@ void add_process(metrics_page& page)
     ::getrusage(RUSAGE_SELF, &used);
     page.begin("process_cpu_seconds_total", "counter", "CPU time of all threads.");
     page.add({}, seconds_of(used.ru_utime) + seconds_of(used.ru_stime));
-    std::uint64_t whole = 0;
+    std::uint64_t total_pages = 0;
     std::uint64_t resident = 0;
-    if (std::ifstream file{"/proc/self/statm"}; file >> whole >> resident) {
+    if (std::ifstream file{"/proc/self/statm"}; file >> total_pages >> resident) {
         const auto page_bytes = static_cast<std::uint64_t>(::sysconf(_SC_PAGESIZE));
         page.begin("process_resident_memory_bytes", "gauge", "Resident memory size in bytes.");
         page.add({}, resident * page_bytes);
     }
 }
 
-void add_clients(metrics_page& page, const core::operations& gate)
+void add_clients(metrics_page& page, const core::operations& proxy)
 {
     using enum core::session_activity;
-    const auto& stats = gate.cluster()->figures();
+    const auto& stats = proxy.cluster()->figures();
     page.begin("pgtorii_clients", "gauge", "Connected clients by state.");
     page.add({{"state", "logging_in"}}, stats.session_count(logging_in));
     page.add({{"state", "active"}}, stats.session_count(serving));
@@ -113,25 +113,25 @@ void add_clients(metrics_page& page, const core::operations& gate)
     page.begin("pgtorii_proxy_headers_total", "counter", "PROXY protocol headers, by result.");
     for (std::uint8_t i = 0; const std::string_view name : core::proxy_result_names)
         page.add({{"result", name}}, stats.count_of(core::proxy_result{i++}));
-    const auto connections = gate.cluster()->count_links();
+    const auto connections = proxy.cluster()->count_links();
     page.begin("pgtorii_waiting_clients", "gauge", "Clients waiting for a server connection.");
     page.add({}, std::uint64_t{connections.waiting_sessions});
     page.begin("pgtorii_failed_checkouts_total", "counter",
                "Statements and logins that got no server connection from a full pool.");
     page.add({}, connections.failed_checkouts);
     page.begin("pgtorii_paused", "gauge", "Whether new transactions are held by PAUSE or KILL.");
-    page.add({}, std::uint64_t{gate.cluster()->paused() != nullptr});
+    page.add({}, std::uint64_t{proxy.cluster()->paused() != nullptr});
     page.begin("pgtorii_client_wait_seconds", "histogram",
                "Time spent waiting for a server connection, for checkouts that had to wait.");
-    page.add({}, stats.turn_waits());
+    page.add({}, stats.slot_waits());
     page.begin("pgtorii_pinned_clients", "gauge",
                "Clients pinned to a server connection in transaction or statement pooling.");
-    page.add({}, std::uint64_t{gate.cluster()->pins().size()});
+    page.add({}, std::uint64_t{proxy.cluster()->pins().size()});
 }
 
-void add_databases(metrics_page& page, const core::operations& gate)
+void add_databases(metrics_page& page, const core::operations& proxy)
 {
-    const auto all = gate.cluster()->figures().databases();
+    const auto all = proxy.cluster()->figures().databases();
     const auto add = [&](std::string_view name, std::string_view help,
                          std::uint64_t core::database_counts::* which) {
         page.begin(name, "counter", help);
@@ -144,24 +144,24 @@ void add_databases(metrics_page& page, const core::operations& gate)
     add("pgtorii_sent_bytes_total", "Bytes sent to clients.", &counts::sent_bytes);
 }
 
-void add_routes(metrics_page& page, const core::operations& gate)
+void add_routes(metrics_page& page, const core::operations& proxy)
 {
     page.begin("pgtorii_routed_queries_total", "counter", "Queries by routing reason.");
     for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
         const auto why = static_cast<routing::reason>(i);
-        page.add({{"reason", routing::name_of(why)}}, gate.cluster()->figures().reason_count(why));
+        page.add({{"reason", routing::name_of(why)}}, proxy.cluster()->figures().reason_count(why));
     }
     page.begin("pgtorii_interrupted_commits_total", "counter",
                "Commits whose answer was lost while resolve_commits was on, by outcome.");
     using enum core::commit_outcome;
     for (const auto& [outcome, name] :
          {std::pair{committed, "committed"}, {rolled_back, "rolled_back"}, {unknown, "unknown"}})
-        page.add({{"outcome", name}}, gate.cluster()->figures().commit_count(outcome));
+        page.add({{"outcome", name}}, proxy.cluster()->figures().commit_count(outcome));
     const auto add_purposes = [&](auto value_of) {
         for (std::size_t i = 0; i < core::query_purpose_names.size(); ++i)
             page.add(
                 {{"purpose", core::query_purpose_names.at(i)}},
-                value_of(gate.cluster()->internal_queries(static_cast<core::query_purpose>(i))));
+                value_of(proxy.cluster()->internal_queries(static_cast<core::query_purpose>(i))));
     };
     page.begin("pgtorii_internal_queries_total", "counter",
                "Round trips of pgtorii's own queries on pooled connections, by purpose.");
@@ -171,13 +171,13 @@ void add_routes(metrics_page& page, const core::operations& gate)
     add_purposes([](const core::internal_counts& each) { return each.time.count(); });
 }
 
-void add_states(metrics_page& page, const core::operations& gate,
+void add_states(metrics_page& page, const core::operations& proxy,
                 const std::vector<labelled_node>& nodes)
 {
     page.begin("pgtorii_server_info", "gauge", "Host and port of a server, as labels.");
     for (const auto& [node, id] : nodes) {
         const auto port = std::to_string(node->port);
-        const auto name = node_name_of(*gate.cluster()->view(), node->id);
+        const auto name = node_name_of(*proxy.cluster()->view(), node->id);
         if (node->is_discovered)
             page.add({{"server", id}, {"host", node->hostname}, {"port", port}, {"name", name}},
                      std::uint64_t{1});
@@ -189,8 +189,8 @@ void add_states(metrics_page& page, const core::operations& gate,
         page.add({{"server", id}}, std::uint64_t{node->is_valid() && !node->is_failing});
     page.begin("pgtorii_server_primary", "gauge", "Whether the server is the primary.");
     for (const auto& [node, id] : nodes)
-        page.add({{"server", id}}, std::uint64_t{node->id == gate.cluster()->view()->primary});
-    const bool is_time = ha::measures_delay_by_time(*gate.settings());
+        page.add({{"server", id}}, std::uint64_t{node->id == proxy.cluster()->view()->primary});
+    const bool is_time = ha::measures_delay_by_time(*proxy.settings());
     if (is_time) {
         page.begin("pgtorii_server_replication_delay_seconds", "gauge",
                    "Replication lag of a standby in seconds.");
@@ -206,10 +206,10 @@ void add_states(metrics_page& page, const core::operations& gate,
     }
 }
 
-void add_connections(metrics_page& page, const core::operations& gate,
+void add_connections(metrics_page& page, const core::operations& proxy,
                      const std::vector<labelled_node>& nodes)
 {
-    const auto connections = gate.cluster()->count_links();
+    const auto connections = proxy.cluster()->count_links();
     page.begin("pgtorii_server_connections", "gauge", "Open connections to a server.");
     for (const auto& [node, id] : nodes) {
         const auto found = connections.open.find(node->id);
@@ -219,14 +219,14 @@ void add_connections(metrics_page& page, const core::operations& gate,
     page.begin("pgtorii_server_busy_connections", "gauge",
                "Server connections that are executing a client request.");
     for (const auto& [node, id] : nodes)
-        page.add({{"server", id}}, gate.cluster()->figures().busy_count(node->id));
+        page.add({{"server", id}}, proxy.cluster()->figures().busy_count(node->id));
     page.begin("pgtorii_server_connections_limit", "gauge",
                "Maximum number of connections per server: num_init_children * max_pool.");
     page.add({}, std::uint64_t{connections.open_max});
 }
 
-void add_work(metrics_page& page, const core::operations& gate,
-              const std::vector<labelled_node>& nodes)
+void add_statement_metrics(metrics_page& page, const core::operations& proxy,
+                           const std::vector<labelled_node>& nodes)
 {
     using core::error_severity;
     using routing::statement_class;
@@ -238,7 +238,7 @@ void add_work(metrics_page& page, const core::operations& gate,
         {"error", error_severity::error},
         {"fatal", error_severity::fatal},
         {"panic", error_severity::panic}};
-    const auto counters = gate.cluster()->counters();
+    const auto counters = proxy.cluster()->counters();
     page.begin("pgtorii_server_statements_total", "counter", "Statements sent to a server.");
     for (const auto& [node, id] : nodes) {
         const auto& counts = counters[static_cast<std::size_t>(node->id)];
@@ -254,17 +254,17 @@ void add_work(metrics_page& page, const core::operations& gate,
     page.begin("pgtorii_server_query_seconds", "histogram", "Query duration by server and route.");
     for (const auto& [node, id] : nodes) {
         for (const auto where : {routing::target::primary, routing::target::balanced}) {
-            const auto lengths = gate.cluster()->figures().units(node->id, where);
-            if (lengths.total() > 0)
-                page.add({{"server", id}, {"route", routing::name_of(where)}}, lengths);
+            const auto durations = proxy.cluster()->figures().units(node->id, where);
+            if (durations.total() > 0)
+                page.add({{"server", id}, {"route", routing::name_of(where)}}, durations);
         }
     }
 }
 
-void add_checks(metrics_page& page, const core::operations& gate,
+void add_checks(metrics_page& page, const core::operations& proxy,
                 const std::vector<labelled_node>& nodes)
 {
-    const auto all = gate.cluster()->check_statistics();
+    const auto all = proxy.cluster()->check_statistics();
     page.begin("pgtorii_health_checks_total", "counter", "Health checks by result.");
     for (const auto& [node, id] : nodes) {
         const auto index = static_cast<std::size_t>(node->id);
@@ -273,7 +273,7 @@ void add_checks(metrics_page& page, const core::operations& gate,
         page.add({{"server", id}, {"result", "failure"}}, checks.fail_count);
         page.add({{"server", id}, {"result", "skipped"}}, checks.skip_count);
     }
-    const auto events = gate.cluster()->failovers();
+    const auto events = proxy.cluster()->failovers();
     const auto count_of = [&events](std::string_view outcome) {
         return static_cast<std::uint64_t>(
             std::ranges::count(events, outcome, &ha::failover_record::outcome));
@@ -288,7 +288,7 @@ void add_checks(metrics_page& page, const core::operations& gate,
         "pgtorii_failover_blocked", "gauge",
         "Failover events waiting for a server or an administrator. See SHOW POOL_FAILOVERS.");
     page.add({}, count_of(ha::failover_record::blocked));
-    auto totals = gate.cluster()->failover_totals();
+    auto totals = proxy.cluster()->failover_totals();
     // Export zeros, because Prometheus' increase() misses the first event of a new series.
     for (const auto kind : ha::failover_kinds) {
         for (const bool is_done : {false, true})
@@ -306,7 +306,7 @@ void add_checks(metrics_page& page, const core::operations& gate,
         page.add({{"kind", key.first}, {"result", key.second ? "done" : "failed"}}, count);
     page.begin("pgtorii_failover_step_seconds", "histogram",
                "Duration of failover and switchover steps.");
-    for (const auto& [name, lengths] : totals.steps) page.add({{"step", name}}, lengths);
+    for (const auto& [name, durations] : totals.steps) page.add({{"step", name}}, durations);
 }
 
 void add_cache(metrics_page& page, const core::cache_report& cache)
@@ -332,25 +332,25 @@ void add_cache(metrics_page& page, const core::cache_report& cache)
 
 }  // namespace
 
-std::string metrics_of(const core::operations& gate, const std::vector<problems::problem>& current,
+std::string metrics_of(const core::operations& proxy, const std::vector<problems::problem>& current,
                        bool includes_pools)
 {
     metrics_page page;
-    const auto nodes = nodes_of(gate);
+    const auto nodes = nodes_of(proxy);
     add_process(page);
     add_problems(page, current);
-    add_clients(page, gate);
-    add_databases(page, gate);
-    const auto loads = gate.cluster()->pool_loads();
+    add_clients(page, proxy);
+    add_databases(page, proxy);
+    const auto loads = proxy.cluster()->pool_loads();
     add_longest_wait(page, loads);
-    if (includes_pools) add_pools(page, gate.cluster()->figures().pools(), loads);
-    add_states(page, gate, nodes);
-    add_connections(page, gate, nodes);
-    add_routes(page, gate);
-    add_work(page, gate, nodes);
-    add_checks(page, gate, nodes);
-    add_watchdog(page, gate.watchdog());
-    add_cache(page, core::report_of(gate.cluster()->cache()));
+    if (includes_pools) add_pools(page, proxy.cluster()->figures().pools(), loads);
+    add_states(page, proxy, nodes);
+    add_connections(page, proxy, nodes);
+    add_routes(page, proxy);
+    add_statement_metrics(page, proxy, nodes);
+    add_checks(page, proxy, nodes);
+    add_watchdog(page, proxy.watchdog());
+    add_cache(page, core::report_of(proxy.cluster()->cache()));
     return page.take();
 }
 

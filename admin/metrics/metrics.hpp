@@ -10,7 +10,7 @@ namespace pgtorii::admin {
 /// Returns all metrics in Prometheus' text format. Does not wait for the workers, so a scrape
 /// delays no session. Pool metrics have user names as labels, and are omitted unless
 /// `includes_pools` is true.
-std::string metrics_of(const core::operations& gate, const std::vector<problems::problem>& current,
+std::string metrics_of(const core::operations& proxy, const std::vector<problems::problem>& current,
                        bool includes_pools);
 
 /// One request for the metrics of pgpool2_exporter.
@@ -20,7 +20,7 @@ struct scrape {
 };
 
 /// Returns the metrics under the names of pgpool2_exporter, for existing dashboards.
-std::string pgpool2_metrics_of(const core::operations& gate, const core::census& snapshot,
-                               const scrape& this_one);
+std::string pgpool2_metrics_of(const core::operations& proxy, const core::census& snapshot,
+                               const scrape& current_scrape);
 
 }  // namespace pgtorii::admin

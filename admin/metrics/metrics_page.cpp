@@ -33,27 +33,27 @@ void metrics_page::begin(std::string_view name, std::string_view type, std::stri
     text_ += fmt::format("# HELP {} {}\n# TYPE {} {}\n", name, help, name, type);
 }
 
-void metrics_page::add(labels of, double value)
+void metrics_page::add(labels label_set, double value)
 {
-    add_sample({}, of, {}, fmt::format("{}", value));
+    add_sample({}, label_set, {}, fmt::format("{}", value));
 }
 
-void metrics_page::add(labels of, const duration_counts& lengths)
+void metrics_page::add(labels label_set, const duration_counts& durations)
 {
     std::uint64_t count = 0;
-    for (std::size_t i = 0; i < lengths.of_class.size(); ++i) {
-        count += lengths.of_class[i];
+    for (std::size_t i = 0; i < durations.buckets.size(); ++i) {
+        count += durations.buckets[i];
         const std::chrono::duration<double> end = duration_counts::end_of(i);
-        const bool is_last = i + 1 == lengths.of_class.size();
-        add_sample("_bucket", of, is_last ? "+Inf" : fmt::format("{}", end.count()),
+        const bool is_last = i + 1 == durations.buckets.size();
+        add_sample("_bucket", label_set, is_last ? "+Inf" : fmt::format("{}", end.count()),
                    std::to_string(count));
     }
-    const std::chrono::duration<double> sum = lengths.sum;
-    add_sample("_sum", of, {}, fmt::format("{}", sum.count()));
-    add_sample("_count", of, {}, std::to_string(count));
+    const std::chrono::duration<double> sum = durations.sum;
+    add_sample("_sum", label_set, {}, fmt::format("{}", sum.count()));
+    add_sample("_count", label_set, {}, std::to_string(count));
 }
 
-void metrics_page::add_sample(std::string_view suffix, labels of, std::string_view end,
+void metrics_page::add_sample(std::string_view suffix, labels label_set, std::string_view end,
                               std::string value)
 {
     text_ += name_;
@@ -66,7 +66,7 @@ void metrics_page::add_sample(std::string_view suffix, labels of, std::string_vi
         add_escaped(text_, text);
         text_ += '"';
     };
-    for (const auto& [name, text] : of) add_label(name, text);
+    for (const auto& [name, text] : label_set) add_label(name, text);
     if (!end.empty()) add_label("le", end);
     if (before == ',') text_ += '}';
     text_ += ' ';

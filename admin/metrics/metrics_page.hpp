@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/base/tally.hpp"
+#include "core/base/counters.hpp"
 
 #include <cstdint>
 #include <initializer_list>
@@ -18,14 +18,18 @@ public:
     /// Begins a metric family, to which the following samples belong. `type` is "gauge", "counter"
     /// or "histogram".
     void begin(std::string_view name, std::string_view type, std::string_view help);
-    void add(labels of, std::uint64_t value) { add_sample({}, of, {}, std::to_string(value)); }
-    void add(labels of, double value);
-    void add(labels of, const duration_counts& lengths);
+    void add(labels label_set, std::uint64_t value)
+    {
+        add_sample({}, label_set, {}, std::to_string(value));
+    }
+    void add(labels label_set, double value);
+    void add(labels label_set, const duration_counts& durations);
 
     std::string take() { return std::move(text_); }
 
 private:
-    void add_sample(std::string_view suffix, labels of, std::string_view end, std::string value);
+    void add_sample(std::string_view suffix, labels label_set, std::string_view end,
+                    std::string value);
 
     std::string text_;
     std::string name_;

@@ -19,7 +19,7 @@ namespace {
 /// Gives access to the cells of a result_table by column name.
 class table_view {
 public:
-    explicit table_view(const result_table& of) : table_(of) {}
+    explicit table_view(const result_table& source_table) : table_(source_table) {}
 
     std::string_view at(const std::vector<std::string>& row, std::string_view column) const
     {
@@ -33,12 +33,12 @@ private:
 };
 
 /// Adds metrics for the status and the numeric `columns` of a table with one row per server.
-void add_servers(metrics_page& page, std::string_view prefix, const result_table& of,
+void add_servers(metrics_page& page, std::string_view prefix, const result_table& source_table,
                  const std::vector<std::string_view>& columns, std::string_view type)
 {
-    const table_view table{of};
-    const auto add = [&](std::string_view column, std::string_view type_of_it, auto value_of) {
-        page.begin(fmt::format("{}_{}", prefix, column), type_of_it,
+    const table_view table{source_table};
+    const auto add = [&](std::string_view column, std::string_view metric_type, auto value_of) {
+        page.begin(fmt::format("{}_{}", prefix, column), metric_type,
                    fmt::format("Column {} of SHOW {}.", column, prefix.substr(8)));
         for (const auto& row : table.rows()) {
             const std::optional<double> value = value_of(table.at(row, column));
@@ -55,9 +55,9 @@ void add_servers(metrics_page& page, std::string_view prefix, const result_table
     for (const auto column : columns) add(column, type, ha::fraction_from);
 }
 
-void add_frontends(metrics_page& page, const result_table& of)
+void add_frontends(metrics_page& page, const result_table& source_table)
 {
-    const table_view table{of};
+    const table_view table{source_table};
     std::map<std::pair<std::string_view, std::string_view>, std::uint64_t> used;
     std::uint64_t used_count = 0;
     for (const auto& row : table.rows()) {
@@ -69,8 +69,8 @@ void add_frontends(metrics_page& page, const result_table& of)
     page.begin("pgpool2_frontend_total", "gauge", "Number of client slots.");
     page.add({}, std::uint64_t{table.rows().size()});
     page.begin("pgpool2_frontend_used", "gauge", "Clients by user and database.");
-    for (const auto& [who, count] : used)
-        page.add({{"username", who.first}, {"database", who.second}}, count);
+    for (const auto& [key, count] : used)
+        page.add({{"username", key.first}, {"database", key.second}}, count);
     page.begin("pgpool2_frontend_used_ratio", "gauge", "Fraction of slots in use.");
     page.add({}, static_cast<double>(used_count) /
                      static_cast<double>(std::max<std::size_t>(table.rows().size(), 1)));
@@ -78,23 +78,23 @@ void add_frontends(metrics_page& page, const result_table& of)
 
 /// The label pool_pid is the session's index, not a process ID as in the exporter. Indexes are
 /// reused, so a new client does not create a new series.
-void add_backends(metrics_page& page, const result_table& of)
+void add_backends(metrics_page& page, const result_table& source_table)
 {
     struct process {
         std::uint64_t total = 0;
         std::uint64_t used = 0;
         std::size_t slot = 0;
     };
-    const table_view table{of};
+    const table_view table{source_table};
     std::map<std::string_view, process> processes;
     std::vector<std::string_view> order;
     std::uint64_t used_count = 0;
     for (const auto& row : table.rows()) {
         const auto pid = table.at(row, "pool_pid");
-        auto& of_it = processes[pid];
-        if (of_it.total++ == 0) order.push_back(pid);
+        auto& counts = processes[pid];
+        if (counts.total++ == 0) order.push_back(pid);
         if (table.at(row, "username").empty()) continue;
-        ++of_it.used;
+        ++counts.used;
         ++used_count;
     }
     page.begin("pgpool2_backend_total", "gauge", "Number of server connection slots.");
@@ -131,17 +131,17 @@ void add_backends(metrics_page& page, const result_table& of)
 
 }  // namespace
 
-std::string pgpool2_metrics_of(const core::operations& gate, const core::census& snapshot,
-                               const scrape& this_one)
+std::string pgpool2_metrics_of(const core::operations& proxy, const core::census& snapshot,
+                               const scrape& current_scrape)
 {
-    const auto counters = gate.cluster()->counters();
-    const auto checks = gate.cluster()->check_statistics();
-    const admin_source source{.view = gate.cluster()->view(),
-                              .settings = *gate.settings(),
+    const auto counters = proxy.cluster()->counters();
+    const auto checks = proxy.cluster()->check_statistics();
+    const admin_source source{.view = proxy.cluster()->view(),
+                              .settings = *proxy.settings(),
                               .counters = counters,
                               .checks = checks,
                               .everybody = &snapshot,
-                              .cache = core::report_of(gate.cluster()->cache())};
+                              .cache = core::report_of(proxy.cluster()->cache())};
     metrics_page page;
     page.begin("pgpool2_up", "gauge", "Whether pgtorii is running.");
     page.add({}, std::uint64_t{1});
@@ -178,12 +178,12 @@ std::string pgpool2_metrics_of(const core::operations& gate, const core::census&
         page.add({}, ha::fraction_from(cache.rows.front()[i]).value_or(0));
     }
     page.begin("pgpool2_scrapes_total", "counter", "Number of scrapes.");
-    page.add({}, this_one.number);
+    page.add({}, current_scrape.number);
     page.begin("pgpool2_last_scrape_error", "gauge",
                "Always 0, because a failed scrape returns no metrics.");
     page.add({}, std::uint64_t{0});
     page.begin("pgpool2_last_scrape_duration_seconds", "gauge", "Duration of this scrape.");
-    page.add({}, std::chrono::duration<double>{clock::now() - this_one.began}.count());
+    page.add({}, std::chrono::duration<double>{clock::now() - current_scrape.began}.count());
     return page.take();
 }
 

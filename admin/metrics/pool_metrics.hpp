@@ -2,7 +2,7 @@
 
 #include "admin/metrics/metrics_page.hpp"
 #include "core/links/link_pool.hpp"
-#include "core/statistics/session_figures.hpp"
+#include "core/statistics/session_stats.hpp"
 
 #include <span>
 

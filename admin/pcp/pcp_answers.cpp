@@ -31,7 +31,7 @@ void add_row(std::string& to, char letter, std::string_view tag, std::span<const
     std::string body{tag};
     body.push_back('\0');
     add_texts(body, row);
-    protocol::add_pcp_packet_of(to, letter, body);
+    protocol::add_raw_pcp_packet(to, letter, body);
 }
 
 void add_size(std::string& to, char letter, std::size_t row_count)
@@ -140,9 +140,9 @@ ha::outcome add_process_info(std::string& to, const admin_source& source, int pr
     if (process != 0) {
         const auto wanted = std::to_string(process);
         const auto processes = pool_processes_table(source).rows;
-        const bool is_there = std::ranges::any_of(
+        const bool exists = std::ranges::any_of(
             processes, [&wanted](const auto& each) { return each.front() == wanted; });
-        if (!is_there) {
+        if (!exists) {
             return ha::refusal{.message = "informing process info failed",
                                .detail = fmt::format("invalid process ID : {}", text)};
         }
@@ -193,7 +193,7 @@ void add_pool_status(std::string& to, const admin_source& source,
     size.push_back('\0');
     const auto count = static_cast<std::uint32_t>(rows.size());
     for (const int shift : {24, 16, 8, 0}) size += static_cast<char>(count >> shift & 0xff);
-    protocol::add_pcp_packet_of(to, 'b', size);
+    protocol::add_raw_pcp_packet(to, 'b', size);
     for (const auto& each : rows) add_row(to, 'b', "ProcessConfig", each);
     add_pcp_success(to, 'b');
 }

@@ -49,7 +49,7 @@ bool read_number(std::string_view text, int& into)
 /// Returns false if `body` is not a valid argument of this kind.
 bool read_argument(argument what, std::string_view body, pcp_request& into)
 {
-    const auto texts = protocol::pcp_texts(body);
+    const auto texts = protocol::pcp_strings(body);
     switch (what) {
     case argument::none: return true;
     case argument::letter:
@@ -106,9 +106,9 @@ pcp_conversation::step pcp_conversation::next(std::string& input, std::string& o
     input.erase(0, packet.size);
     switch (letter) {
     case 'M':
-        salt_ = around_.make_salt();
+        salt_ = env_.make_salt();
         has_salt_ = true;
-        protocol::add_pcp_packet_of(out, 'm', {salt_.data(), salt_.size()});
+        protocol::add_raw_pcp_packet(out, 'm', {salt_.data(), salt_.size()});
         return step::answer;
     case 'R': return log_in(body, out);
     default: break;
@@ -117,41 +117,42 @@ pcp_conversation::step pcp_conversation::next(std::string& input, std::string& o
         return refuse(out, "authentication failed for new PCP connection",
                       "connection not authorized");
     }
-    return letter == 'X' ? step::leave : read_command(letter, body, out);
+    return letter == 'X' ? step::disconnect : read_command(letter, body, out);
 }
 
 pcp_conversation::step pcp_conversation::refuse(std::string& out, std::string message,
-                                                std::string detail, step how)
+                                                std::string detail, step status)
 {
-    told_ = {.message = std::move(message), .detail = std::move(detail), .is_fatal = true};
-    add_pcp_error(out, told_);
-    return how;
+    last_error_ = {.message = std::move(message), .detail = std::move(detail), .is_fatal = true};
+    add_pcp_error(out, last_error_);
+    return status;
 }
 
 pcp_conversation::step pcp_conversation::log_in(std::string_view body, std::string& out)
 {
-    constexpr auto wrong = "username and/or password does not match";
-    const auto texts = protocol::pcp_texts(body);
+    constexpr auto mismatch_detail = "username and/or password does not match";
+    const auto texts = protocol::pcp_strings(body);
     if (texts.size() < 2) {
         return refuse(out, "failed to authenticate PCP user",
                       "error while reading authentication packet");
     }
-    if (!std::exchange(has_salt_, false)) return refuse(out, "authentication failed", wrong);
-    const auto known = around_.load_users();
+    if (!std::exchange(has_salt_, false))
+        return refuse(out, "authentication failed", mismatch_detail);
+    const auto known = env_.load_users();
     if (known.failure != 0) {
         return refuse(out, "failed to authenticate PCP user",
-                      fmt::format("could not open {}. reason: {}", around_.users_file,
+                      fmt::format("could not open {}. reason: {}", env_.users_file,
                                   std::strerror(known.failure)));
     }
     const auto user = texts[0];
     const auto answer = texts[1];
-    const auto fits = [&](std::string_view hash) {
+    const auto matches = [&](std::string_view hash) {
         const auto wanted = protocol::pcp_digest(hash, user, {salt_.data(), salt_.size()});
         return !wanted.empty() && protocol::equal_in_constant_time(wanted, answer);
     };
-    if (user.empty() || !std::ranges::any_of(known.users.hashes_of(user), fits)) {
-        return refuse(out, fmt::format("authentication failed for user \"{}\"", user), wrong,
-                      step::deny);
+    if (user.empty() || !std::ranges::any_of(known.users.hashes_of(user), matches)) {
+        return refuse(out, fmt::format("authentication failed for user \"{}\"", user),
+                      mismatch_detail, step::deny);
     }
     user_ = user;
     protocol::add_pcp_packet(out, 'r', {"AuthenticationOK"});

@@ -31,21 +31,21 @@ void add_pcp_error(std::string& to, const ha::refusal& error);
 class pcp_conversation {
 public:
     using salt = std::array<char, 4>;
-    struct surroundings {
+    struct environment {
         std::function<config::pcp_users_outcome()> load_users;  ///< Called at every login.
         std::function<salt()> make_salt;
         std::string users_file;  ///< The path of pcp.conf, for error messages.
     };
     enum class step {
-        wait,     ///< The next packet is incomplete.
-        answer,   ///< The response is in `out`, and the next packet may be read.
-        command,  ///< The caller must execute request().
-        leave,    ///< The client has ended the session.
-        refuse,   ///< An error is in `out`. The caller sends it and closes the connection.
-        deny,     ///< Like `refuse`, but after auth_delay, because the password was wrong.
+        wait,        ///< The next packet is incomplete.
+        answer,      ///< The response is in `out`, and the next packet may be read.
+        command,     ///< The caller must execute request().
+        disconnect,  ///< The client has ended the session.
+        refuse,      ///< An error is in `out`. The caller sends it and closes the connection.
+        deny,        ///< Like `refuse`, but after auth_delay, because the password was wrong.
     };
 
-    explicit pcp_conversation(surroundings around) : around_(std::move(around)) {}
+    explicit pcp_conversation(environment env) : env_(std::move(env)) {}
 
     /// Processes the first packet of `input` and removes it. Must not be called again after a step
     /// that closes the connection.
@@ -56,16 +56,17 @@ public:
     bool is_logged_in() const { return !user_.empty(); }
     const std::string& user() const { return user_; }
     /// Returns the last error that was sent to the client, for the log.
-    const ha::refusal& told() const { return told_; }
+    const ha::refusal& last_error() const { return last_error_; }
 
 private:
-    step refuse(std::string& out, std::string message, std::string detail, step how = step::refuse);
+    step refuse(std::string& out, std::string message, std::string detail,
+                step status = step::refuse);
     step log_in(std::string_view body, std::string& out);
     step read_command(char letter, std::string_view body, std::string& out);
 
-    surroundings around_;
+    environment env_;
     pcp_request request_;
-    ha::refusal told_;
+    ha::refusal last_error_;
     std::string user_;
     salt salt_{};
     bool has_salt_ = false;  // a salt is valid for one login attempt

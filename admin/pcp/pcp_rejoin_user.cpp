@@ -17,26 +17,26 @@ bool is_read_by_rejoin(std::string_view parameter)
 
 }  // namespace
 
-runtime::awaitable<ha::outcome> serve_rejoin_user(core::operations& gate, const pcp_request& asked,
-                                                  std::string& out)
+runtime::awaitable<ha::outcome> serve_rejoin_user(core::operations& proxy,
+                                                  const pcp_request& command, std::string& out)
 {
-    switch (asked.letter) {
+    switch (command.letter) {
     case 'I':  // the nodes
     case 'Y':  // the failover history
     case 'S':  // record a standby's replication slot
-        co_return co_await carry_out(gate, asked, out);
+        co_return co_await execute_pcp_command(proxy, command, out);
     case 'B':
         add_pool_status(out,
-                        {.view = gate.cluster() ? gate.cluster()->view()
-                                                : std::make_shared<const ha::cluster_view>(),
-                         .settings = *gate.settings(),
+                        {.view = proxy.cluster() ? proxy.cluster()->view()
+                                                 : std::make_shared<const ha::cluster_view>(),
+                         .settings = *proxy.settings(),
                          .counters = {}},
                         is_read_by_rejoin);
         co_return std::nullopt;
     default: break;
     }
     co_return ha::refusal{.message = fmt::format("permission denied for PCP user \"{}\"",
-                                                 gate.settings()->pcp_rejoin_user),
+                                                 proxy.settings()->pcp_rejoin_user),
                           .detail = "pcp_rejoin_user may make only the requests of pgtorii rejoin"};
 }
 

@@ -21,7 +21,7 @@ using runtime::awaitable;
 using runtime::tuple_token;
 
 /// Applies if authentication_timeout is 0.
-constexpr std::chrono::seconds login_limit{60};
+constexpr std::chrono::seconds default_pcp_login_timeout{60};
 
 std::string too_many_pcp_clients()
 {
@@ -32,10 +32,10 @@ std::string too_many_pcp_clients()
 
 pcp_conversation::salt random_salt()
 {
-    pcp_conversation::salt made{};
-    if (::getrandom(made.data(), made.size(), 0) != static_cast<ssize_t>(made.size()))
+    pcp_conversation::salt salt{};
+    if (::getrandom(salt.data(), salt.size(), 0) != static_cast<ssize_t>(salt.size()))
         throw std::runtime_error{"could not generate random salt"};
-    return made;
+    return salt;
 }
 
 }  // namespace
@@ -48,8 +48,8 @@ struct pcp_server::client_state {
     std::string out{};
 };
 
-pcp_server::pcp_server(core::operations& gate, std::string users_file)
-    : gate_(gate),
+pcp_server::pcp_server(core::operations& proxy, std::string users_file)
+    : proxy_(proxy),
       users_file_(std::move(users_file)),
       listener_({.name = "PCP",
                  .origin = {.application = "pcp_main", .process_kind = "PCP CHILD"},
@@ -60,11 +60,11 @@ pcp_server::pcp_server(core::operations& gate, std::string users_file)
 
 void pcp_server::start()
 {
-    const auto& settings = *gate_.settings();
+    const auto& settings = *proxy_.settings();
     for (const auto& directory : settings.pcp_socket_dir)
         listener_.open_unix(directory, settings.pcp_port);
     listener_.open_tcp(settings.pcp_listen_addresses.items, settings.pcp_port);
-    listener_.start(gate_.admin_tasks());
+    listener_.start(proxy_.admin_tasks());
 }
 
 awaitable<> pcp_server::serve(admin_listener::client& admitted)
@@ -74,18 +74,19 @@ awaitable<> pcp_server::serve(admin_listener::client& admitted)
         pcp_conversation{{.load_users = [this] { return config::load_pcp_conf(users_file_); },
                           .make_salt = random_salt,
                           .users_file = users_file_}}};
-    const auto settings = gate_.settings();
+    const auto settings = proxy_.settings();
     if (settings->log_pcp_processes) {
         log_client(client, message_level::log,
                    {.message = "new PCP connection", .is_asked_for = true});
     }
     const bool has_limit = settings->authentication_timeout.count() > 0;
-    client.connection.arm(has_limit ? settings->authentication_timeout : login_limit);
-    for (bool goes_on = true; goes_on;) {
-        goes_on = co_await take_step(client);
+    client.connection.set_timeout(has_limit ? settings->authentication_timeout
+                                            : default_pcp_login_timeout);
+    for (bool keeps_open = true; keeps_open;) {
+        keeps_open = co_await process_input(client);
         admitted.refresh();
         // Yield, so that a client that keeps sending does not starve other tasks.
-        co_await asio::post(gate_.admin_tasks().home(), asio::deferred);
+        co_await asio::post(proxy_.admin_tasks().home(), asio::deferred);
     }
     if (settings->log_pcp_processes) {
         log_client(client, message_level::log,
@@ -95,53 +96,53 @@ awaitable<> pcp_server::serve(admin_listener::client& admitted)
 
 /// Processes the client's next packet, or waits for more input. Returns false to close the
 /// connection.
-awaitable<bool> pcp_server::take_step(client_state& client)
+awaitable<bool> pcp_server::process_input(client_state& client)
 {
     const auto step = client.conversation.next(client.input, client.out);
     client.connection.is_authenticated = client.conversation.is_logged_in();
-    if (client.connection.is_authenticated) client.connection.disarm();
+    if (client.connection.is_authenticated) client.connection.clear_timeout();
     switch (step) {
     case pcp_conversation::step::wait: co_return co_await client.connection.receive(client.input);
     case pcp_conversation::step::answer: co_return co_await client.connection.send(client.out);
     case pcp_conversation::step::command: {
-        const bool goes_on = co_await obey(client);
+        const bool keeps_open = co_await execute(client);
         if (!co_await client.connection.send(client.out)) co_return false;
-        co_return goes_on;
+        co_return keeps_open;
     }
-    case pcp_conversation::step::leave: co_return false;
+    case pcp_conversation::step::disconnect: co_return false;
     case pcp_conversation::step::refuse:
     case pcp_conversation::step::deny: break;
     }
-    co_await tell_refusal(client, step == pcp_conversation::step::deny);
-    const bool is_told = co_await client.connection.send(client.out);
-    static_cast<void>(is_told);
+    co_await log_rejection(client, step == pcp_conversation::step::deny);
+    const bool is_delivered = co_await client.connection.send(client.out);
+    static_cast<void>(is_delivered);
     co_return false;
 }
 
 /// Logs why the client is disconnected. After a wrong password, waits for auth_delay.
-awaitable<> pcp_server::tell_refusal(client_state& client, bool is_denial)
+awaitable<> pcp_server::log_rejection(client_state& client, bool is_denial)
 {
-    const auto& error = client.conversation.told();
+    const auto& error = client.conversation.last_error();
     log_client(client, message_level::fatal, {.message = error.message, .detail = error.detail});
     if (!is_denial) co_return;
-    runtime::timer pause{gate_.admin_tasks().home(), gate_.settings()->auth_delay};
+    runtime::timer pause{proxy_.admin_tasks().home(), proxy_.settings()->auth_delay};
     const auto passed = co_await pause.async_wait(tuple_token);
     static_cast<void>(passed);
 }
 
 /// Executes a command and appends the response. Returns false to close the connection.
-awaitable<bool> pcp_server::obey(client_state& client)
+awaitable<bool> pcp_server::execute(client_state& client)
 {
-    const auto asked = client.conversation.request();
-    if (const auto deed = deed_of(asked); !deed.empty()) {
+    const auto command = client.conversation.request();
+    if (const auto action = describe_action(command); !action.empty()) {
         log_client(client, message_level::log,
                    {.message = fmt::format("PCP user \"{}\" asks to {}", client.conversation.user(),
-                                           deed)});
+                                           action)});
     }
     client.connection.is_busy = true;
-    const bool is_restricted = client.conversation.user() == gate_.settings()->pcp_rejoin_user;
-    const auto handler = is_restricted ? serve_rejoin_user : carry_out;
-    const auto refused = co_await handler(gate_, asked, client.out);
+    const bool is_restricted = client.conversation.user() == proxy_.settings()->pcp_rejoin_user;
+    const auto handler = is_restricted ? serve_rejoin_user : execute_pcp_command;
+    const auto refused = co_await handler(proxy_, command, client.out);
     client.connection.is_busy = false;
     if (refused) {
         log_client(client, refused->is_fatal ? message_level::fatal : message_level::error,
@@ -149,10 +150,10 @@ awaitable<bool> pcp_server::obey(client_state& client)
         add_pcp_error(client.out, *refused);
         co_return !refused->is_fatal;
     }
-    if (const auto mode = stop_wanted_by(asked)) {
+    if (const auto mode = requested_stop_mode(command)) {
         // Send the response first, because the shutdown cancels this task.
         const bool is_sent = co_await client.connection.send(client.out);
-        gate_.stop(*mode);
+        proxy_.stop(*mode);
         co_return is_sent;
     }
     co_return true;

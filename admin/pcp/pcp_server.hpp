@@ -15,7 +15,7 @@ namespace pgtorii::admin {
 class pcp_server {
 public:
     /// `users_file` is pcp.conf, which is read at every login. `proxy` must outlive this object.
-    pcp_server(core::operations& gate, std::string users_file);
+    pcp_server(core::operations& proxy, std::string users_file);
 
     /// Opens the sockets, and serves clients until pgtorii stops.
     void start();
@@ -24,13 +24,13 @@ private:
     struct client_state;
 
     runtime::awaitable<> serve(admin_listener::client& admitted);
-    runtime::awaitable<bool> take_step(client_state& client);
-    runtime::awaitable<bool> obey(client_state& client);
-    runtime::awaitable<> tell_refusal(client_state& client, bool is_denial);
+    runtime::awaitable<bool> process_input(client_state& client);
+    runtime::awaitable<bool> execute(client_state& client);
+    runtime::awaitable<> log_rejection(client_state& client, bool is_denial);
     static void log_client(const client_state& client, config::message_level level,
                            runtime::log::entry what);
 
-    core::operations& gate_;
+    core::operations& proxy_;
     std::string users_file_;
     admin_listener listener_;
 };

@@ -54,7 +54,7 @@ ha::outcome add_watchdog_info(std::string& to, const ha::watchdog_report& report
         {"MemberRemoteNodeCount", others},
         {"NodesRequireForQuorum", report.votes_needed},
         {"QuorumStatus", static_cast<int>(report.quorum)},
-        {"AliveNodeCount", leader ? report.there_count - 1 : 0},
+        {"AliveNodeCount", leader ? report.alive_count - 1 : 0},
         {"Escalated", report.is_escalated ? 1 : 0},
         {"LeaderNodeName", json_text(leader ? std::string_view{leader->name} : no_leader)},
         {"LeaderHostName", json_text(leader ? std::string_view{leader->hostname} : no_leader)},

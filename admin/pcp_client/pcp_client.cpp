@@ -21,39 +21,38 @@ namespace {
 
 /// Searches the pcppass file that pgtorii init writes beside pgpool.conf. That password is sent
 /// only to the local host.
-std::optional<config::secret> generated_password(const call& asked, const connection& server,
+std::optional<config::secret> generated_password(const parsed_args& args, const connection& server,
                                                  std::ostream& terminal)
 {
     const auto& host = server.host;
     const bool is_socket = host.starts_with('/');
     if (!is_socket && host != "localhost" && host != "127.0.0.1" && host != "::1")
         return std::nullopt;
-    const auto around = core::read_surroundings();
-    std::vector directories{around.current_directory, around.configuration};
+    const auto environment = core::read_surroundings();
+    std::vector directories{environment.current_directory, environment.configuration};
     if (is_socket) directories.insert(directories.begin(), host);
     for (const auto& each : directories) {
         const auto file = each / "pcppass";
         if (is_absent_file(each / "pgpool.conf") || ::access(file.c_str(), R_OK) != 0) continue;
-        if (auto found = read_password(file, host, asked.port, asked.user, terminal)) return found;
+        if (auto found = read_password(file, host, args.port, args.user, terminal)) return found;
     }
     return std::nullopt;
 }
 
-std::optional<config::secret> password_for(const call& asked, const connection& server,
-                                           const secret_prompt& ask, std::ostream& terminal)
+std::optional<config::secret> password_for(const parsed_args& args, const connection& server,
+                                           const secret_prompt& prompt, std::ostream& terminal)
 {
-    if (!asked.always_asks) {
+    if (!args.always_prompts) {
         auto known =
-            read_password(password_file_path(), server.host, asked.port, asked.user, terminal);
-        if (!known && !is_password_file_named())
-            known = generated_password(asked, server, terminal);
+            read_password(password_file_path(), server.host, args.port, args.user, terminal);
+        if (!known && !is_password_file_named()) known = generated_password(args, server, terminal);
         if (known) return known;
     }
-    return asked.never_asks ? std::nullopt : ask("Password: ");
+    return args.never_prompts ? std::nullopt : prompt("Password: ");
 }
 
 /// Scripts that bring their own password file get Pgpool-II's output unchanged.
-std::string missing_password_text(const call& asked)
+std::string missing_password_text(const parsed_args& args)
 {
     const auto file = password_file_path();
     if (is_password_file_named() && !is_absent_file(file)) return {};
@@ -62,52 +61,52 @@ std::string missing_password_text(const call& asked)
                        "HINT:  Set PCPPASSFILE, or omit -w. \"pgtorii init\" writes the password "
                        "of user \"admin\" "
                        "(-U admin) to the file pcppass beside pgpool.conf.",
-                       config::in_quotes(asked.user), file,
+                       config::in_quotes(args.user), file,
                        is_absent_file(file) ? "does not exist" : "has no usable line");
 }
 
-void ask_server(const program& prog, const call& asked, const secret_prompt& ask, std::ostream& out,
-                std::ostream& terminal)
+void run_request(const program& prog, const parsed_args& args, const secret_prompt& prompt,
+                 std::ostream& out, std::ostream& terminal)
 {
-    const auto server = connect_to(asked.host, asked.port);
-    auto* const trace = asked.is_debug ? &out : nullptr;
-    const auto password = password_for(asked, server, ask, terminal);
+    const auto server = connect_to(args.host, args.port);
+    auto* const trace = args.is_debug ? &out : nullptr;
+    const auto password = password_for(args, server, prompt, terminal);
     const config::secret empty;  // pcp.conf may allow an empty password
-    conversation exchange{asked.user, password ? *password : empty, make_request(prog, asked)};
+    conversation exchange{args.user, password ? *password : empty, make_request(prog, args)};
     run_conversation(exchange, server.socket, trace);
     std::ostringstream answer;  // buffered, so that an invalid response prints nothing
-    if (exchange.failure().empty()) prog.print(exchange.rows(), asked, answer);
+    if (exchange.failure().empty()) prog.print(exchange.rows(), args, answer);
     out << answer.view();
     send_terminate(server.socket, trace);
     if (exchange.failure().empty()) return;
     const auto missing =
-        !password && exchange.is_login_refused() ? missing_password_text(asked) : "";
+        !password && exchange.is_login_refused() ? missing_password_text(args) : "";
     throw refused{missing.empty() ? exchange.failure() : missing};
 }
 
 }  // namespace
 
-int run(const program& prog, std::span<const char* const> arguments, const secret_prompt& ask,
+int run(const program& prog, std::span<const char* const> arguments, const secret_prompt& prompt,
         std::ostream& out, std::ostream& terminal)
 {
     try {
-        const auto asked = parse_call(prog, arguments);
-        if (asked.wants_help) {
+        const auto args = parse_args(prog, arguments);
+        if (args.wants_help) {
             terminal << help_text(prog);
             return 0;
         }
-        if (asked.wants_version) {
+        if (args.wants_version) {
             terminal << fmt::format("{} (pgpool-II) {}\n", prog.name, core::pgpool_version);
             return 0;
         }
-        for (const auto& each : asked.ignored)
+        for (const auto& each : args.ignored)
             terminal << fmt::format("{}: Warning: extra command-line argument \"{}\" ignored\n",
                                     prog.name, each);
-        ask_server(prog, asked, ask, out, terminal);
+        run_request(prog, args, prompt, out, terminal);
         return out.flush() ? 0 : 1;
-    } catch (const refused& wrong) {
+    } catch (const refused& error) {
         out.flush();
-        terminal << wrong.what() << '\n';
+        terminal << error.what() << '\n';
         return 1;
     }
 }

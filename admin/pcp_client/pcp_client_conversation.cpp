@@ -24,9 +24,9 @@ struct server_error {
 server_error read_error(std::string_view body)
 {
     server_error read;
-    for (const auto field : protocol::pcp_texts(body)) {
+    for (const auto field : protocol::pcp_strings(body)) {
         if (field.empty()) break;
-        const auto text = fit_for_terminal(field.substr(1));
+        const auto text = escape_for_terminal(field.substr(1));
         switch (field.front()) {
         case 'S': read.severity = text; break;
         case 'M': read.message = text; break;
@@ -50,18 +50,17 @@ std::string error_text(std::string_view body)
     return to_text(read_error(body));
 }
 
-request make_request(const program& prog, const call& asked)
+request make_request(const program& prog, const parsed_args& args)
 {
-    const bool is_special =
-        prog.special_request != 0 && (asked.is_graceful || asked.is_for_cluster);
+    const bool is_special = prog.special_request != 0 && (args.is_graceful || args.is_for_cluster);
     return {.type = is_special ? prog.special_request : prog.request,
-            .body = prog.body(asked),
+            .body = prog.body(args),
             .answer = prog.answer};
 }
 
 conversation::conversation(std::string user, const config::secret& password, request to_send)
     : user_(std::move(user)),
-      asked_(std::move(to_send))
+      request_(std::move(to_send))
 {
     auto hash = protocol::pcp_stored_hash(password.view());
     stored_hash_ = config::secret{hash};
@@ -81,7 +80,7 @@ conversation::state conversation::take(std::string_view bytes)
         } else if (!*next) {
             break;
         } else {
-            state_ = take_packet(**next);
+            state_ = on_packet(**next);
             taken += (*next)->size;
         }
     }
@@ -89,7 +88,7 @@ conversation::state conversation::take(std::string_view bytes)
     return state_;
 }
 
-conversation::state conversation::take_packet(const protocol::pcp_packet& packet)
+conversation::state conversation::on_packet(const protocol::pcp_packet& packet)
 {
     const auto letter = config::printable({&packet.type, 1});
     trace_ += fmt::format("DEBUG: recv: tos=\"{}\", len={}\n", letter, packet.size - 1);
@@ -98,14 +97,14 @@ conversation::state conversation::take_packet(const protocol::pcp_packet& packet
         trace_ += "BACKEND " + error_text(packet.body);
         return state_;
     }
-    if (state_ == state::wants_salt && packet.type == 'm') return take_salt(packet.body);
-    if (state_ == state::wants_login && packet.type == 'r') return take_login(packet.body);
-    if (state_ == state::wants_answer && packet.type == asked_.answer)
-        return take_answer(packet.body);
+    if (state_ == state::wants_salt && packet.type == 'm') return on_salt(packet.body);
+    if (state_ == state::wants_login && packet.type == 'r') return on_login(packet.body);
+    if (state_ == state::wants_answer && packet.type == request_.answer)
+        return on_response(packet.body);
     return fail(fmt::format("ERROR: invalid PCP packet type =\"{}\"", letter));
 }
 
-conversation::state conversation::take_salt(std::string_view salt)
+conversation::state conversation::on_salt(std::string_view salt)
 {
     const auto digest = protocol::pcp_digest(stored_hash_.view(), user_, salt);
     if (digest.empty()) return fail(invalid_response().what());
@@ -113,18 +112,19 @@ conversation::state conversation::take_salt(std::string_view salt)
     return state::wants_login;
 }
 
-conversation::state conversation::take_login(std::string_view body)
+conversation::state conversation::on_login(std::string_view body)
 {
     const auto verdict = body.substr(0, body.find('\0'));
     if (verdict != "AuthenticationOK")
         return fail(
             fmt::format("ERROR: authentication failed. reason=\"{}\"", config::printable(verdict)));
-    protocol::add_pcp_packet_of(output_, asked_.type, asked_.body);
-    trace_ += fmt::format("DEBUG: send: tos=\"{}\", len={}\n", asked_.type, asked_.body.size() + 4);
+    protocol::add_raw_pcp_packet(output_, request_.type, request_.body);
+    trace_ +=
+        fmt::format("DEBUG: send: tos=\"{}\", len={}\n", request_.type, request_.body.size() + 4);
     return state::wants_answer;
 }
 
-conversation::state conversation::take_answer(std::string_view body)
+conversation::state conversation::on_response(std::string_view body)
 {
     constexpr std::array row_tags{"NodeInfo", "ProcessInfo", "ProcessConfig", "Failover"};
     const auto tag = body.substr(0, body.find('\0'));

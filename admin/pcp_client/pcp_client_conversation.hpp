@@ -17,7 +17,7 @@ struct request {
     char answer;  ///< The type of the response packets.
 };
 
-request make_request(const program& prog, const call& asked);
+request make_request(const program& prog, const parsed_args& args);
 
 /// The client side of PCP, without I/O: logs in, sends one request and collects the response. It
 /// handles arbitrary bytes from the server safely.
@@ -40,25 +40,25 @@ public:
     std::string take_output() { return std::exchange(output_, {}); }
     /// Returns a line for each packet since the last call, as --debug shows them.
     std::string take_trace() { return std::exchange(trace_, {}); }
-    const answer_rows& rows() const { return rows_; }
+    const response_rows& rows() const { return rows_; }
     const std::string& failure() const { return failure_; }
     bool is_login_refused() const { return is_login_refused_; }
 
 private:
-    state take_packet(const protocol::pcp_packet& packet);
-    state take_salt(std::string_view salt);
-    state take_login(std::string_view body);
-    state take_answer(std::string_view body);
+    state on_packet(const protocol::pcp_packet& packet);
+    state on_salt(std::string_view salt);
+    state on_login(std::string_view body);
+    state on_response(std::string_view body);
     state fail(std::string why);
 
     std::string user_;
     config::secret stored_hash_;
-    request asked_;
+    request request_;
     state state_ = state::wants_salt;
     std::string input_;
     std::string output_;
     std::string trace_;
-    answer_rows rows_;
+    response_rows rows_;
     std::size_t row_bytes_ = 0;
     std::string failure_;
     bool is_login_refused_ = false;

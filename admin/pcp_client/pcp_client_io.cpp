@@ -24,28 +24,28 @@ using runtime::descriptor;
 
 constexpr std::size_t read_bytes = 64 << 10;
 // Debian's directory comes first, because any user can create a socket in /tmp.
-constexpr std::array usual_directories{config::socket_directory, "/tmp"};
+constexpr std::array default_socket_directories{config::socket_directory, "/tmp"};
 
 /// On failure, returns a closed descriptor and sets errno.
-descriptor connected(int family, const sockaddr* address, socklen_t size,
-                     std::chrono::seconds limit)
+descriptor connect_socket(int family, const sockaddr* address, socklen_t size,
+                          std::chrono::seconds limit)
 {
-    descriptor made{::socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0)};
-    if (!made.is_open()) return made;
+    descriptor opened{::socket(family, SOCK_STREAM | SOCK_CLOEXEC, 0)};
+    if (!opened.is_open()) return opened;
     const timeval timeout{.tv_sec = limit.count(), .tv_usec = 0};
     for (const int option : {SO_SNDTIMEO, SO_RCVTIMEO})
-        ::setsockopt(made.get(), SOL_SOCKET, option, &timeout, sizeof timeout);
-    while (::connect(made.get(), address, size) != 0) {
+        ::setsockopt(opened.get(), SOL_SOCKET, option, &timeout, sizeof timeout);
+    while (::connect(opened.get(), address, size) != 0) {
         if (errno == EINTR) continue;
         const int cause = errno == EINPROGRESS ? ETIMEDOUT : errno;
-        made.close();
+        opened.close();
         errno = cause;
         break;
     }
-    return made;
+    return opened;
 }
 
-descriptor connect_in(const std::string& path, std::chrono::seconds limit)
+descriptor connect_unix(const std::string& path, std::chrono::seconds limit)
 {
     sockaddr_un address{};
     address.sun_family = AF_UNIX;
@@ -54,7 +54,8 @@ descriptor connect_in(const std::string& path, std::chrono::seconds limit)
         return {};
     }
     path.copy(address.sun_path, path.size());
-    return connected(AF_UNIX, reinterpret_cast<const sockaddr*>(&address), sizeof address, limit);
+    return connect_socket(AF_UNIX, reinterpret_cast<const sockaddr*>(&address), sizeof address,
+                          limit);
 }
 
 std::string socket_path(std::string_view directory, int port)
@@ -71,13 +72,13 @@ std::string socket_path(std::string_view directory, int port)
 connection connect_locally(int port, std::chrono::seconds limit)
 {
     int cause = 0;
-    for (const auto* const directory : usual_directories) {
-        connection made{.socket = connect_in(socket_path(directory, port), limit),
-                        .host = "localhost"};
-        if (made.socket.is_open()) return made;
+    for (const auto* const directory : default_socket_directories) {
+        connection opened{.socket = connect_unix(socket_path(directory, port), limit),
+                          .host = "localhost"};
+        if (opened.socket.is_open()) return opened;
         if (cause == 0) cause = errno;
     }
-    refuse("socket", socket_path(usual_directories.front(), port), std::strerror(cause));
+    refuse("socket", socket_path(default_socket_directories.front(), port), std::strerror(cause));
 }
 
 /// Connects to the first address of `host` that accepts the connection.
@@ -91,10 +92,10 @@ connection connect_by_tcp(const std::string& host, int port, std::chrono::second
     const std::unique_ptr<addrinfo, void (*)(addrinfo*)> addresses{found, &::freeaddrinfo};
     int cause = 0;
     for (const auto* each = found; each != nullptr; each = each->ai_next) {
-        connection made{.socket =
-                            connected(each->ai_family, each->ai_addr, each->ai_addrlen, limit),
-                        .host = host};
-        if (made.socket.is_open()) return made;
+        connection opened{
+            .socket = connect_socket(each->ai_family, each->ai_addr, each->ai_addrlen, limit),
+            .host = host};
+        if (opened.socket.is_open()) return opened;
         cause = errno;
     }
     refuse("host", host, std::strerror(cause));
@@ -119,11 +120,11 @@ connection connect_to(const std::string& host, int port, std::chrono::seconds li
     if (host.empty()) return connect_locally(port, limit);
     if (!host.starts_with('/')) return connect_by_tcp(host, port, limit);
     const auto path = socket_path(host, port);
-    const bool is_usual =
-        std::ranges::find(usual_directories, std::string_view{host}) != usual_directories.end();
-    connection made{.socket = connect_in(path, limit), .host = is_usual ? "localhost" : host};
-    if (!made.socket.is_open()) refuse("socket", path, std::strerror(errno));
-    return made;
+    const bool is_default = std::ranges::find(default_socket_directories, std::string_view{host}) !=
+                            default_socket_directories.end();
+    connection opened{.socket = connect_unix(path, limit), .host = is_default ? "localhost" : host};
+    if (!opened.socket.is_open()) refuse("socket", path, std::strerror(errno));
+    return opened;
 }
 
 void run_conversation(conversation& exchange, const descriptor& socket, std::ostream* trace)

@@ -56,7 +56,7 @@ std::vector<option_row> options_of(const program& prog)
     return own;
 }
 
-std::string advice(const program& prog)
+std::string help_hint(const program& prog)
 {
     return fmt::format("Try \"{} --help\" for more information.\n", prog.name);
 }
@@ -66,55 +66,55 @@ std::int64_t read_number(const program& prog, const number_rule& rule, const std
     const auto value = ha::number_from<std::int64_t>(text, 10);
     if (!value || *value < rule.min || *value > rule.max)
         throw refused{
-            fmt::format("{}: Invalid {} \"{}\", {}", prog.name, rule.name, text, rule.must)};
+            fmt::format("{}: Invalid {} \"{}\", {}", prog.name, rule.name, text, rule.requirement)};
     return *value;
 }
 
 /// Accepts one of `words` or its first letter, and returns that letter.
 char read_word(const program& prog, std::string_view name, const std::string& text,
-               std::initializer_list<std::string_view> words, std::string_view must)
+               std::initializer_list<std::string_view> words, std::string_view requirement)
 {
     for (const auto each : words) {
         if (text == each || text == each.substr(0, 1)) return each.front();
     }
-    throw refused{fmt::format("{}: Invalid {} \"{}\", {}", prog.name, name, text, must)};
+    throw refused{fmt::format("{}: Invalid {} \"{}\", {}", prog.name, name, text, requirement)};
 }
 
-void apply(const program& prog, char key, const std::string& value, call& asked)
+void apply(const program& prog, char key, const std::string& value, parsed_args& args)
 {
     constexpr number_rule port{.name = "port number",
                                .min = port_min,
                                .max = port_max,
-                               .must = "must be between 1024 and 65535"};
+                               .requirement = "must be between 1024 and 65535"};
     switch (key) {
-    case 'U': asked.user = value; break;
-    case 'h': asked.host = value; break;
-    case 'p': asked.port = static_cast<int>(read_number(prog, port, value)); break;
-    case 'w': asked.never_asks = true; break;
-    case 'W': asked.always_asks = true; break;
+    case 'U': args.user = value; break;
+    case 'h': args.host = value; break;
+    case 'p': args.port = static_cast<int>(read_number(prog, port, value)); break;
+    case 'w': args.never_prompts = true; break;
+    case 'W': args.always_prompts = true; break;
     case 'n':
     case 'N':
-    case 'P': asked.number = read_number(prog, *prog.number, value); break;
+    case 'P': args.number = read_number(prog, *prog.number, value); break;
     case 'a':
-    case 'A': asked.shows_all = true; break;
+    case 'A': args.shows_all = true; break;
     case 'm':
-        asked.stop_mode = read_word(prog, "shutdown mode", value, {"smart", "fast", "immediate"},
-                                    "must be either \"smart\" \"immediate\" or \"fast\"");
+        args.stop_mode = read_word(prog, "shutdown mode", value, {"smart", "fast", "immediate"},
+                                   "must be either \"smart\" \"immediate\" or \"fast\"");
         break;
     case 's':
-        asked.is_for_cluster = read_word(prog, "command scope", value, {"cluster", "local"},
-                                         "must be either \"cluster\" or \"local\"") == 'c';
+        args.is_for_cluster = read_word(prog, "command scope", value, {"cluster", "local"},
+                                        "must be either \"cluster\" or \"local\"") == 'c';
         break;
-    case 'g': asked.is_graceful = true; break;
-    case 'S': asked.is_switchover = true; break;
-    case 'd': asked.is_debug = true; break;
-    case 'v': asked.is_verbose = true; break;
-    case 'V': asked.wants_version = true; break;
-    default: asked.wants_help = true; break;
+    case 'g': args.is_graceful = true; break;
+    case 'S': args.is_switchover = true; break;
+    case 'd': args.is_debug = true; break;
+    case 'v': args.is_verbose = true; break;
+    case 'V': args.wants_version = true; break;
+    default: args.wants_help = true; break;
     }
 }
 
-void read_options(const program& prog, std::vector<char*>& words, call& asked)
+void read_options(const program& prog, std::vector<char*>& words, parsed_args& args)
 {
     const auto own = options_of(prog);
     std::string short_options;
@@ -134,40 +134,40 @@ void read_options(const program& prog, std::vector<char*>& words, call& asked)
         const int found =
             ::getopt_long(count, words.data(), short_options.c_str(), long_options.data(), &index);
         if (found == -1) return;
-        if (found == '?' && index < 0) throw refused{advice(prog)};
+        if (found == '?' && index < 0) throw refused{help_hint(prog)};
         const auto row =
             index >= 0 ? own.begin() + index
                        : std::ranges::find(own, static_cast<char>(found), &option_row::letter);
-        apply(prog, row->key, optarg != nullptr ? optarg : "", asked);
+        apply(prog, row->key, optarg != nullptr ? optarg : "", args);
     }
 }
 
 }  // namespace
 
-call parse_call(const program& prog, std::span<const char* const> arguments)
+parsed_args parse_args(const program& prog, std::span<const char* const> arguments)
 {
     std::vector<char*> words;  // getopt_long reorders the pointers, but never changes the strings
     for (const char* each : arguments) words.push_back(const_cast<char*>(each));
     words.push_back(nullptr);
-    call asked;
-    asked.program_name = prog.name;
-    asked.wants_help = arguments.size() > 1 && arguments[1] == std::string_view{"-?"};
-    if (asked.wants_help) return asked;
-    read_options(prog, words, asked);
-    if (asked.wants_help || asked.wants_version) return asked;
+    parsed_args args;
+    args.program_name = prog.name;
+    args.wants_help = arguments.size() > 1 && arguments[1] == std::string_view{"-?"};
+    if (args.wants_help) return args;
+    read_options(prog, words, args);
+    if (args.wants_help || args.wants_version) return args;
     for (auto word = words.begin() + optind; *word != nullptr; ++word) {
-        if (prog.number != nullptr && !asked.number)
-            asked.number = read_number(prog, *prog.number, *word);
+        if (prog.number != nullptr && !args.number)
+            args.number = read_number(prog, *prog.number, *word);
         else
-            asked.ignored.emplace_back(*word);
+            args.ignored.emplace_back(*word);
     }
-    if (prog.needs_number && !asked.number)
+    if (prog.needs_number && !args.number)
         throw refused{
-            fmt::format("{}: missing {}\n{}", prog.name, prog.number->name, advice(prog))};
-    if (asked.user.empty()) asked.user = own_account().name;
-    if (asked.user.size() > user_bytes_max)
+            fmt::format("{}: missing {}\n{}", prog.name, prog.number->name, help_hint(prog))};
+    if (args.user.empty()) args.user = own_account().name;
+    if (args.user.size() > user_bytes_max)
         throw refused{"ERROR: PCP authorization failed. username too long."};
-    return asked;
+    return args;
 }
 
 std::string help_text(const program& prog)

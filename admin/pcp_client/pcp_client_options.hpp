@@ -9,7 +9,7 @@ namespace pgtorii::admin::pcp_client {
 
 /// Parses a command line that begins with the program name. As in Pgpool-II, getopt_long reports
 /// invalid options on standard error. Throws `refused`. Not thread-safe.
-call parse_call(const program& prog, std::span<const char* const> arguments);
+parsed_args parse_args(const program& prog, std::span<const char* const> arguments);
 
 std::string help_text(const program& prog);
 

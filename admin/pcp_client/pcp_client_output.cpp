@@ -14,7 +14,7 @@ namespace pgtorii::admin::pcp_client {
 
 namespace {
 
-constexpr double weight_whole = 2'147'483'647;  // the sum of all weights on the wire
+constexpr double weight_total = 2'147'483'647;  // the sum of all weights on the wire
 constexpr std::int64_t seconds_max =
     9'000'000'000;  // the year 2255, near the end of system_clock's range
 
@@ -137,7 +137,7 @@ std::array<std::string, node_titles.size()> node_values(row_reader fields, bool 
     values[2] = std::to_string(status);
     values[4] = status_word(status, has_quarantine && fields.next() == "1");
     values[5] = fields.next();
-    values[3] = fmt::format("{:.6f}", fields.next_real() / weight_whole);
+    values[3] = fmt::format("{:.6f}", fields.next_real() / weight_total);
     values[6] = role_word(fields.next_number());
     values[7] = fields.next();
     const bool is_time = has_delay_by_time && fields.next() == "1";
@@ -148,7 +148,7 @@ std::array<std::string, node_titles.size()> node_values(row_reader fields, bool 
     return values;
 }
 
-const std::string& only(const answer_rows& rows)
+const std::string& single_row(const response_rows& rows)
 {
     if (rows.size() != 1) throw invalid_response();
     return rows.front();
@@ -156,36 +156,36 @@ const std::string& only(const answer_rows& rows)
 
 }  // namespace
 
-void print_done(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_done(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
     for (const auto& each : rows) out << "WARNING: " << row_reader{each}[0] << '\n';
-    out << asked.program_name << " -- Command Successful\n";
+    out << args.program_name << " -- Command Successful\n";
 }
 
-void print_node_count(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_node_count(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
-    const auto count = row_reader{only(rows)}.next_number();
-    out << (asked.is_verbose ? "Node Count\n____________\n " : "") << count << '\n';
+    const auto count = row_reader{single_row(rows)}.next_number();
+    out << (args.is_verbose ? "Node Count\n____________\n " : "") << count << '\n';
 }
 
-void print_nodes(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_nodes(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
     for (const auto& each : rows)
-        print_record(node_titles, node_values(row_reader{each}, asked.is_verbose), asked.is_verbose,
+        print_record(node_titles, node_values(row_reader{each}, args.is_verbose), args.is_verbose,
                      out);
     if (rows.empty()) out << "No node information available\n\n";
 }
 
-void print_health_check(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_health_check(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
-    const row_reader fields{only(rows)};
+    const row_reader fields{single_row(rows)};
     std::vector<std::string> values;
     for (std::size_t index = 0; index < health_check_titles.size(); ++index)
         values.push_back(fields[index]);
-    print_record(health_check_titles, values, asked.is_verbose, out);
+    print_record(health_check_titles, values, args.is_verbose, out);
 }
 
-void print_failovers(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_failovers(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
     constexpr std::array<std::string_view, 12> titles{
         "Epoch",  "Kind",    "Node",  "New Primary", "Started", "Duration ms",
@@ -194,19 +194,19 @@ void print_failovers(const answer_rows& rows, const call& asked, std::ostream& o
         const row_reader fields{each};
         std::vector<std::string> values;
         for (std::size_t index = 0; index < titles.size(); ++index) values.push_back(fields[index]);
-        print_record(titles, values, asked.is_verbose, out);
+        print_record(titles, values, args.is_verbose, out);
     }
     if (rows.empty())
         out << "No failover has occurred\n"
                "\n";
 }
 
-void print_settings(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_settings(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
     std::size_t number = 0;
     for (const auto& each : rows) {
         const row_reader fields{each};
-        if (asked.is_verbose)
+        if (args.is_verbose)
             out << fmt::format("Name [{:3}]:\t{}\nValue:      \t{}\nDescription:\t{}\n\n", number++,
                                fields[0], fields[1], fields[2]);
         else
@@ -215,22 +215,22 @@ void print_settings(const answer_rows& rows, const call& asked, std::ostream& ou
     }
 }
 
-void print_process_ids(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_process_ids(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
-    const row_reader fields{only(rows)};
+    const row_reader fields{single_row(rows)};
     if (fields.size() == 0) throw invalid_response();
-    if (asked.is_verbose) out << "No \t | \t PID\n_____________________\n";
+    if (args.is_verbose) out << "No \t | \t PID\n_____________________\n";
     for (std::size_t index = 1; index < fields.size(); ++index) {  // field 0 is the count
-        if (asked.is_verbose)
+        if (args.is_verbose)
             out << index - 1 << " \t | \t " << fields[index] << '\n';
         else
             out << fields[index] << ' ';
     }
-    if (asked.is_verbose) out << "\nTotal Processes:" << fields.size() - 1;
+    if (args.is_verbose) out << "\nTotal Processes:" << fields.size() - 1;
     out << '\n';
 }
 
-void print_processes(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_processes(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
     std::array<std::string_view, process_columns.size()> titles;
     std::ranges::transform(process_columns, titles.begin(), &process_column::title);
@@ -239,12 +239,12 @@ void print_processes(const answer_rows& rows, const call& asked, std::ostream& o
         const row_reader fields{each};
         if (fields.size() < process_fields_min) throw invalid_response();
         if (fields[process_id_field].empty()) continue;
-        if (fields[database_field].empty() && !asked.shows_all) continue;
+        if (fields[database_field].empty() && !args.shows_all) continue;
         std::vector<std::string> values;
         for (const auto& column : process_columns) {
             if (column.field < fields.size()) values.push_back(fields[column.field]);
         }
-        print_record(titles, values, asked.is_verbose, out);
+        print_record(titles, values, args.is_verbose, out);
         is_empty = false;
     }
     if (is_empty) out << "No process information available\n\n";

@@ -9,14 +9,14 @@
 /// are escaped. All functions throw `refused` if the response is invalid.
 namespace pgtorii::admin::pcp_client {
 
-void print_done(const answer_rows& rows, const call& asked, std::ostream& out);
-void print_node_count(const answer_rows& rows, const call& asked, std::ostream& out);
-void print_nodes(const answer_rows& rows, const call& asked, std::ostream& out);
-void print_health_check(const answer_rows& rows, const call& asked, std::ostream& out);
-void print_failovers(const answer_rows& rows, const call& asked, std::ostream& out);
-void print_settings(const answer_rows& rows, const call& asked, std::ostream& out);
-void print_process_ids(const answer_rows& rows, const call& asked, std::ostream& out);
-void print_processes(const answer_rows& rows, const call& asked, std::ostream& out);
-void print_watchdog(const answer_rows& rows, const call& asked, std::ostream& out);
+void print_done(const response_rows& rows, const parsed_args& args, std::ostream& out);
+void print_node_count(const response_rows& rows, const parsed_args& args, std::ostream& out);
+void print_nodes(const response_rows& rows, const parsed_args& args, std::ostream& out);
+void print_health_check(const response_rows& rows, const parsed_args& args, std::ostream& out);
+void print_failovers(const response_rows& rows, const parsed_args& args, std::ostream& out);
+void print_settings(const response_rows& rows, const parsed_args& args, std::ostream& out);
+void print_process_ids(const response_rows& rows, const parsed_args& args, std::ostream& out);
+void print_processes(const response_rows& rows, const parsed_args& args, std::ostream& out);
+void print_watchdog(const response_rows& rows, const parsed_args& args, std::ostream& out);
 
 }  // namespace pgtorii::admin::pcp_client

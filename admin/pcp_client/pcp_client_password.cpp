@@ -34,7 +34,7 @@ config::secret take_field(std::string_view& line)
 }
 
 /// Removes the first field from `line`, and returns true if it matches.
-bool fits(std::string_view& line, std::string_view wanted)
+bool field_matches(std::string_view& line, std::string_view wanted)
 {
     const bool is_any = line.starts_with("*:");
     return take_field(line).view() == wanted || is_any;
@@ -50,8 +50,8 @@ std::optional<config::secret> find_password(std::string_view file, std::string_v
         auto line = file.substr(0, file.find('\n'));
         file.remove_prefix(std::min(line.size() + 1, file.size()));
         if (line.ends_with('\r')) line.remove_suffix(1);  // Windows line ending
-        if (fits(line, host) && fits(line, port_text) &&
-            (database.empty() || fits(line, database)) && fits(line, user))
+        if (field_matches(line, host) && field_matches(line, port_text) &&
+            (database.empty() || field_matches(line, database)) && field_matches(line, user))
             return take_field(line);
     }
     return std::nullopt;

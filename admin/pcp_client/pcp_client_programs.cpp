@@ -14,39 +14,40 @@ using namespace std::string_literals;
 
 // Pgpool-II supports 128 nodes. Its programs accept the ID 128, which its server then rejects.
 constexpr number_rule node{
-    .name = "node-id", .min = 0, .max = 128, .must = "must be between 0 and 128"};
+    .name = "node-id", .min = 0, .max = 128, .requirement = "must be between 0 and 128"};
 constexpr number_rule watchdog{.name = "watchdog-id",
                                .min = 0,
-                               .must =
+                               .requirement =
                                    "must be a positive number or zero for a local watchdog node"};
-constexpr number_rule process{.name = "process-id", .min = 1, .must = "must be greater than 0"};
+constexpr number_rule process{
+    .name = "process-id", .min = 1, .requirement = "must be greater than 0"};
 
-std::string nothing(const call&)
+std::string empty_body(const parsed_args&)
 {
     return {};
 }
 
 /// Returns the numeric argument as a request body, or `All` if none was given.
 template <int All>
-std::string number(const call& asked)
+std::string number(const parsed_args& args)
 {
-    return std::to_string(asked.number.value_or(All)) + '\0';
+    return std::to_string(args.number.value_or(All)) + '\0';
 }
 
 /// In Pgpool-II, "s" also promotes the server, and "n" changes only the recorded role.
-std::string promotion(const call& asked)
+std::string promotion(const parsed_args& args)
 {
-    return fmt::format("{} ", asked.number.value_or(0)) + '\0' + (asked.is_switchover ? 's' : 'n');
+    return fmt::format("{} ", args.number.value_or(0)) + '\0' + (args.is_switchover ? 's' : 'n');
 }
 
-std::string scope(const call& asked)
+std::string scope(const parsed_args& args)
 {
-    return asked.is_for_cluster ? "c" : "l";
+    return args.is_for_cluster ? "c" : "l";
 }
 
-std::string mode(const call& asked)
+std::string mode(const parsed_args& args)
 {
-    return {asked.stop_mode};
+    return {args.stop_mode};
 }
 
 constexpr program programs[] = {
@@ -55,23 +56,23 @@ constexpr program programs[] = {
     {"pcp_detach_node", "detach a backend node", "ng", &node, true,  //
      'D', 'd', 'd', number<0>, print_done},
     {"pcp_failover_history", "show failovers and switchovers", "", nullptr, false,  //
-     'Y', 0, 'y', nothing, print_failovers},
+     'Y', 0, 'y', empty_body, print_failovers},
     {"pcp_health_check_stats", "show the health check statistics of a node", "n", &node, true,  //
      'H', 0, 'h', number<0>, print_health_check},
     {"pcp_invalidate_query_cache", "invalidate the query cache", "", nullptr, false,  //
-     'G', 0, 'g', nothing, print_done},
+     'G', 0, 'g', empty_body, print_done},
     {"pcp_log_rotate", "rotate the log file", "s", nullptr, false,  //
      'V', 0, 'v', scope, print_done},
     {"pcp_node_count", "show the number of backend nodes", "", nullptr, false,  //
-     'L', 0, 'l', nothing, print_node_count},
+     'L', 0, 'l', empty_body, print_node_count},
     {"pcp_node_info", "show information about one or all backend nodes", "na", &node, false,  //
      'I', 0, 'i', number<-1>, print_nodes},
     {"pcp_pause_failover", "pause automatic failover", "", nullptr, false,  //
-     'U', 0, 'u', nothing, print_done},
+     'U', 0, 'u', empty_body, print_done},
     {"pcp_pool_status", "show the configuration", "", nullptr, false,  //
-     'B', 0, 'b', nothing, print_settings},
+     'B', 0, 'b', empty_body, print_settings},
     {"pcp_proc_count", "list the processes that serve clients", "", nullptr, false,  //
-     'N', 0, 'n', nothing, print_process_ids},
+     'N', 0, 'n', empty_body, print_process_ids},
     {"pcp_proc_info", "show the connections of one or all processes", "PA", &process, false,  //
      'P', 0, 'p', number<0>, print_processes},
     {"pcp_promote_node", "promote a node to primary", "ngS", &node, true,  //
@@ -81,9 +82,9 @@ constexpr program programs[] = {
     {"pcp_reload_config", "reload the configuration", "s", nullptr, false,  //
      'Z', 0, 'z', scope, print_done},
     {"pcp_resume_failover", "resume automatic failover", "", nullptr, false,  //
-     'u', 0, 'u', nothing, print_done},
+     'u', 0, 'u', empty_body, print_done},
     {"pcp_serve_alone", "let a watchdog node serve writes without a quorum", "", nullptr, false,  //
-     'K', 0, 'k', nothing, print_done},
+     'K', 0, 'k', empty_body, print_done},
     {"pcp_stop_pgpool", "stop the server", "ms", nullptr, false,  //
      'T', 't', 't', mode, print_done},
     {"pcp_watchdog_info", "show the watchdog nodes", "N", &watchdog, false,  //

@@ -21,13 +21,13 @@ public:
 };
 
 /// The parsed command line.
-struct call {
+struct parsed_args {
     std::string_view program_name;
     std::string host;  ///< -h; with a leading slash, a socket directory. Empty if not given.
     int port = 9'898;
     std::string user;
-    bool never_asks = false;   ///< -w
-    bool always_asks = false;  ///< -W
+    bool never_prompts = false;   ///< -w
+    bool always_prompts = false;  ///< -W
     bool is_debug = false;
     bool is_verbose = false;
     bool shows_all = false;              ///< -a
@@ -46,11 +46,11 @@ struct number_rule {
     std::string_view name;
     std::int64_t min = 0;
     std::int64_t max = std::numeric_limits<std::int32_t>::max();
-    std::string_view must;  ///< The requirement, for the error message.
+    std::string_view requirement;  ///< The requirement, for the error message.
 };
 
 /// The bodies of the response packets, without their tags: one per row, or a single one.
-using answer_rows = std::vector<std::string>;
+using response_rows = std::vector<std::string>;
 
 struct program {
     std::string_view name;
@@ -61,9 +61,9 @@ struct program {
     char request;          ///< The type of the request packet.
     char special_request;  ///< The request type with --gracefully or --scope=cluster.
     char answer;           ///< The type of the response packets.
-    std::string (*body)(const call& asked);
+    std::string (*body)(const parsed_args& args);
     /// Prints the response. Throws `refused` if it is invalid.
-    void (*print)(const answer_rows& rows, const call& asked, std::ostream& out);
+    void (*print)(const response_rows& rows, const parsed_args& args, std::ostream& out);
 };
 
 /// Returns null if there is no program of that name.

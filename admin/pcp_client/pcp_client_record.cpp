@@ -28,7 +28,7 @@ refused invalid_response()
     return refused{"command failed. invalid response"};
 }
 
-std::string fit_for_terminal(std::string_view text)
+std::string escape_for_terminal(std::string_view text)
 {
     std::string shown;
     for (;;) {
@@ -42,7 +42,7 @@ std::string fit_for_terminal(std::string_view text)
 
 row_reader::row_reader(std::string_view row)
 {
-    for (const auto each : protocol::pcp_texts(row)) fields_.push_back(fit_for_terminal(each));
+    for (const auto each : protocol::pcp_strings(row)) fields_.push_back(escape_for_terminal(each));
 }
 
 const std::string& row_reader::operator[](std::size_t index) const

@@ -13,7 +13,7 @@ namespace pgtorii::admin::pcp_client {
 
 /// Escapes the control characters in `text`, except tabs and newlines. Those occur in statements,
 /// and in one value of Pgpool-II's pcp_pool_status.
-std::string fit_for_terminal(std::string_view text);
+std::string escape_for_terminal(std::string_view text);
 
 /// Reads the fields of a response row, with control characters escaped.
 class row_reader {

@@ -29,7 +29,7 @@ std::string text_at(const object& from, std::string_view key)
 {
     std::string_view value;
     if (from[key].get(value) != simdjson::SUCCESS) throw invalid_response();
-    return fit_for_terminal(value);
+    return escape_for_terminal(value);
 }
 
 std::string_view quorum_text(std::int64_t status)
@@ -44,7 +44,7 @@ std::string_view quorum_text(std::int64_t status)
 }
 
 /// Returns `count` + 1 as text. The count comes from the server, so overflow is checked.
-std::string one_more(std::int64_t count)
+std::string plus_one_text(std::int64_t count)
 {
     if (count == std::numeric_limits<std::int64_t>::max()) throw invalid_response();
     return std::to_string(count + 1);
@@ -58,8 +58,8 @@ void print_cluster(const object& cluster, bool is_verbose, std::ostream& out)
     const auto leader = text_at(cluster, "LeaderNodeName");
     const auto leader_host = text_at(cluster, "LeaderHostName");
     if (!is_verbose) {
-        out << fmt::format("{} {} {} {} {}\n\n", one_more(others), one_more(members), escalated,
-                           leader, leader_host);
+        out << fmt::format("{} {} {} {} {}\n\n", plus_one_text(others), plus_one_text(members),
+                           escalated, leader, leader_host);
         return;
     }
     out << fmt::format("Watchdog Cluster Information \n"
@@ -73,7 +73,7 @@ void print_cluster(const object& cluster, bool is_verbose, std::ostream& out)
                        "Leader Node Name         : {}\n"
                        "Leader Host Name         : {}\n\n"
                        "Watchdog Node Information \n",
-                       one_more(others), others, members, number_at(cluster, "AliveNodeCount"),
+                       plus_one_text(others), others, members, number_at(cluster, "AliveNodeCount"),
                        number_at(cluster, "NodesRequireForQuorum", -1),
                        quorum_text(number_at(cluster, "QuorumStatus")), escalated, leader,
                        leader_host);
@@ -108,7 +108,7 @@ void print_node(const object& node, bool is_verbose, std::ostream& out)
 
 }  // namespace
 
-void print_watchdog(const answer_rows& rows, const call& asked, std::ostream& out)
+void print_watchdog(const response_rows& rows, const parsed_args& args, std::ostream& out)
 {
     if (rows.size() != 1) throw invalid_response();
     const auto text = rows.front().substr(0, rows.front().find('\0'));
@@ -118,11 +118,11 @@ void print_watchdog(const answer_rows& rows, const call& asked, std::ostream& ou
     if (parser.parse(text).get(cluster) != simdjson::SUCCESS ||
         cluster["WatchdogNodes"].get(nodes) != simdjson::SUCCESS)
         throw invalid_response();
-    print_cluster(cluster, asked.is_verbose, out);
+    print_cluster(cluster, args.is_verbose, out);
     for (const auto each : nodes) {
         object node;
         if (each.get(node) != simdjson::SUCCESS) throw invalid_response();
-        print_node(node, asked.is_verbose, out);
+        print_node(node, args.is_verbose, out);
     }
 }
 

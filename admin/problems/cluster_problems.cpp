@@ -93,45 +93,45 @@ std::optional<problem> find_lag(const ha::delay_config& limits, const ha::node_v
 
 class cluster_inspector {
 public:
-    cluster_inspector(const configuration& of, const ha::cluster_view& view,
+    cluster_inspector(const configuration& conf, const ha::cluster_view& view,
                       const ha::cluster_evidence& evidence, const ha::cluster_record& record)
-        : of_(of),
+        : conf_(conf),
           view_(view),
-          seen_(evidence),
+          evidence_(evidence),
           record_(record)
     {
     }
 
-    std::vector<problem> take()
+    std::vector<problem> run()
     {
         inspect_outage();
-        append(found_, find_paused_failover(of_, record_));
+        append(problems_, find_paused_failover(conf_, record_));
         for (const auto& each : record_.events) {
             // inspect_outage() has already reported the event "no primary".
             if (each.outcome == ha::failover_record::blocked && each.kind != "no primary")
-                found_.push_back(problem_of_event(each));
+                problems_.push_back(problem_of_event(each));
         }
-        if (of_.cluster.compares_histories()) inspect_roles();
+        if (conf_.cluster.compares_histories()) inspect_roles();
         for (const auto& node : view_.nodes) {
-            const auto* const server = seen_.find(node.id);
+            const auto* const server = evidence_.find(node.id);
             if (server && (server->was_probed() || !node.is_valid())) inspect_server(node, *server);
         }
         inspect_replication();
-        for (auto& each : found_) {
-            each.hint = hint_for_manager(of_, each.hint);
-            if (!of_.values.pcp_rejoin_user.empty() &&
+        for (auto& each : problems_) {
+            each.hint = hint_for_manager(conf_, each.hint);
+            if (!conf_.values.pcp_rejoin_user.empty() &&
                 each.hint.find("pgtorii rejoin") != std::string::npos)
                 each.hint += " On a host that pgtorii init has set up, each start of PostgreSQL "
                              "runs rejoin, and pgtorii-rejoin.service restarts a former primary.";
         }
         // A switchover passes through states that would be problems if they lasted.
         if (record_.plan.is_active() && record_.plan.is_switchover) {
-            for (auto& each : found_) {
+            for (auto& each : problems_) {
                 if (each.code != "failover_blocked")
                     each.grace = std::max<clock::duration>(each.grace, switchover_grace);
             }
         }
-        return std::move(found_);
+        return std::move(problems_);
     }
 
 private:
@@ -141,24 +141,24 @@ private:
     {
         const auto& outage = view_.outage;
         if (outage.detail.empty()) return;
-        const auto* const primary = seen_.find(record_.primary);
+        const auto* const primary = evidence_.find(record_.primary);
         const bool is_certain = outage.stalled_since && primary && primary->is_lost;
-        found_.push_back({.code = "no_primary",
-                          .level = severity::error,
-                          .message = "no primary is available, so writes wait or fail",
-                          .detail = outage.detail,
-                          .hint = outage.hint.empty()
-                                      ? "See pgtorii history, and run pgtorii check."
-                                      : outage.hint,
-                          .grace = is_certain ? clock::duration{} : ha::outage::grace});
+        problems_.push_back({.code = "no_primary",
+                             .level = severity::error,
+                             .message = "no primary is available, so writes wait or fail",
+                             .detail = outage.detail,
+                             .hint = outage.hint.empty()
+                                         ? "See pgtorii history, and run pgtorii check."
+                                         : outage.hint,
+                             .grace = is_certain ? clock::duration{} : ha::outage::grace});
     }
 
     void inspect_roles()
     {
-        auto members = seen_;
+        auto members = evidence_;
         for (auto& each : members.servers)
             each.answers = each.answers && !ha::is_foreign(record_, each.facts);
-        append(found_, find_extra_primaries(members, record_));
+        append(problems_, find_extra_primaries(members, record_));
     }
 
     problem down_discovered(const ha::node_view& node, const ha::server_evidence& server) const
@@ -166,21 +166,21 @@ private:
         auto found = down_node(node, server);
         if (server.is_detached) return found;
         if (server.answers && node.id != record_.primary)
-            found = find_unverified(server, seen_.find(record_.primary)).value_or(found);
+            found = find_unverified(server, evidence_.find(record_.primary)).value_or(found);
         // A server that is removed on purpose may stop before its source reports that.
-        found.grace = std::chrono::seconds{1} + 4 * of_.cluster.discovery_period;
+        found.grace = std::chrono::seconds{1} + 4 * conf_.cluster.discovery_period;
         return found;
     }
 
     void inspect_server(const ha::node_view& node, const ha::server_evidence& server)
     {
-        const bool is_explained = std::ranges::count(found_, node.id, &problem::node) > 0;
+        const bool is_explained = std::ranges::count(problems_, node.id, &problem::node) > 0;
         if (!is_explained &&
             (node.status == ha::node_status::down || node.is_failing || server.stays_closed))
-            found_.push_back(node.is_discovered ? down_discovered(node, server)
-                                                : down_node(node, server));
+            problems_.push_back(node.is_discovered ? down_discovered(node, server)
+                                                   : down_node(node, server));
         else if (server.is_absent && server.is_unverified)
-            found_.push_back(
+            problems_.push_back(
                 {.code = "sr_check_failed",
                  .level = severity::error,
                  .node = node.id,
@@ -190,41 +190,41 @@ private:
                  .hint = "Run pgtorii check, and look for the sessions of sr_check_user in "
                          "pg_stat_activity."});
         if (server.rejection)
-            found_.push_back(rejected_login(of_, node.id, {purpose::role, server.config.login},
-                                            *server.rejection));
+            problems_.push_back(rejected_login(conf_, node.id, {purpose::role, server.config.login},
+                                               *server.rejection));
         if (server.health_rejection)
-            found_.push_back(rejected_login(of_, node.id,
-                                            {purpose::health, server.config.health_login},
-                                            *server.health_rejection));
-        append(found_, find_slot_problems(of_, server, record_));
+            problems_.push_back(rejected_login(conf_, node.id,
+                                               {purpose::health, server.config.health_login},
+                                               *server.health_rejection));
+        append(problems_, find_slot_problems(conf_, server, record_));
     }
 
     void inspect_replication()
     {
-        const auto* const primary = seen_.find(record_.primary);
+        const auto* const primary = evidence_.find(record_.primary);
         // No standby streams from a primary that is down.
-        if (of_.cluster.mode != config::clustering_mode::streaming_replication || !primary ||
+        if (conf_.cluster.mode != config::clustering_mode::streaming_replication || !primary ||
             !primary->has_facts || primary->is_absent || primary->is_closed)
             return;
-        if (primary->answers) append(found_, find_missing_privilege(of_, *primary));
-        append(found_, find_read_only_primary(*primary));
+        if (primary->answers) append(problems_, find_missing_privilege(conf_, *primary));
+        append(problems_, find_read_only_primary(*primary));
         for (const auto& node : view_.nodes) {
-            const auto* const standby = seen_.find(node.id);
+            const auto* const standby = evidence_.find(node.id);
             if (!standby || standby == primary || !standby->is_standby()) continue;
-            append(found_, find_broken_stream(*standby, &primary->config));
-            append(found_, find_replay_problems(*standby, record_));
-            append(found_, find_wrong_standby_name(of_, *standby));
-            if (node.is_valid()) append(found_, find_lag(of_.cluster.delay, node));
-            if (of_.cluster.compares_histories()) inspect_sender(*standby, *primary);
+            append(problems_, find_broken_stream(*standby, &primary->config));
+            append(problems_, find_replay_problems(*standby, record_));
+            append(problems_, find_wrong_standby_name(conf_, *standby));
+            if (node.is_valid()) append(problems_, find_lag(conf_.cluster.delay, node));
+            if (conf_.cluster.compares_histories()) inspect_sender(*standby, *primary);
         }
-        if (of_.cluster.failover.promotes() && primary->answers) inspect_candidates();
+        if (conf_.cluster.failover.promotes() && primary->answers) inspect_candidates();
     }
 
     void inspect_sender(const ha::server_evidence& standby, const ha::server_evidence& primary)
     {
-        const auto* const sender = ha::sender_of(record_, seen_, standby);
+        const auto* const sender = ha::sender_of(record_, evidence_, standby);
         if (!sender || sender == &primary || !sender->is_writable()) return;
-        found_.push_back(
+        problems_.push_back(
             {.code = "standby_not_streaming",
              .level = severity::error,
              .node = standby.id(),
@@ -238,9 +238,9 @@ private:
 
     void inspect_candidates()
     {
-        if (auto none = find_zero_priorities(seen_)) return append(found_, std::move(none));
+        if (auto none = find_zero_priorities(evidence_)) return append(problems_, std::move(none));
         bool has_others = false;
-        for (const auto& each : seen_.servers) {
+        for (const auto& each : evidence_.servers) {
             if (!each.config.is_configured || each.id() == record_.primary) continue;
             has_others = true;
             const bool has_diverged = record_.node(each.id()).history == ha::node_history::diverged;
@@ -248,27 +248,28 @@ private:
                 return;
         }
         if (!has_others) return;
-        found_.push_back({.code = "no_failover_candidate",
-                          .message = "no standby will be promoted automatically",
-                          .detail = "Each other server is unavailable, detached, diverged or not a "
-                                    "standby, or has priority 0.",
-                          .hint = "Start, attach or rejoin a standby."});
+        problems_.push_back({.code = "no_failover_candidate",
+                             .message = "no standby will be promoted automatically",
+                             .detail =
+                                 "Each other server is unavailable, detached, diverged or not a "
+                                 "standby, or has priority 0.",
+                             .hint = "Start, attach or rejoin a standby."});
     }
 
-    const configuration& of_;
+    const configuration& conf_;
     const ha::cluster_view& view_;
-    const ha::cluster_evidence& seen_;
+    const ha::cluster_evidence& evidence_;
     const ha::cluster_record& record_;
-    std::vector<problem> found_;
+    std::vector<problem> problems_;
 };
 
 }  // namespace
 
-std::vector<problem> find_cluster_problems(const configuration& of, const ha::cluster_view& view,
+std::vector<problem> find_cluster_problems(const configuration& conf, const ha::cluster_view& view,
                                            const ha::cluster_evidence& evidence,
                                            const ha::cluster_record& record)
 {
-    return cluster_inspector{of, view, evidence, record}.take();
+    return cluster_inspector{conf, view, evidence, record}.run();
 }
 
 }  // namespace pgtorii::admin::problems

@@ -13,7 +13,7 @@ namespace pgtorii::admin::problems {
 /// Returns the problems of the servers, as the running process sees them. Applies the rules of
 /// server_problems.hpp and login_problems.hpp, and adds problems from the node statuses and from
 /// blocked failovers.
-std::vector<problem> find_cluster_problems(const configuration& of, const ha::cluster_view& view,
+std::vector<problem> find_cluster_problems(const configuration& conf, const ha::cluster_view& view,
                                            const ha::cluster_evidence& evidence,
                                            const ha::cluster_record& record);
 

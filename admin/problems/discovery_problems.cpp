@@ -6,20 +6,20 @@
 
 namespace pgtorii::admin::problems {
 
-std::optional<problem> find_failed_discovery(const configuration& of, const std::string& failure)
+std::optional<problem> find_failed_discovery(const configuration& conf, const std::string& failure)
 {
     using enum config::discovery_source;
     if (failure.empty()) return std::nullopt;
-    const auto source = of.values.backend_discovery;
+    const auto source = conf.values.backend_discovery;
     return problem{.code = "discovery_failed",
-                   .level = of.values.backends.empty() ? severity::error : severity::warning,
+                   .level = conf.values.backends.empty() ? severity::error : severity::warning,
                    .message = "could not discover the standbys",
                    .detail = shortened(failure),
                    .hint = fmt::format("Check {}. Nodes that were discovered before stay in use.",
                                        source == dns     ? "backend_discovery_hostname"
                                        : source == query ? "backend_discovery_query"
                                                          : "patroni_urls"),
-                   .grace = of.values.backend_discovery_period * 3 / 2};
+                   .grace = conf.values.backend_discovery_period * 3 / 2};
 }
 
 std::optional<problem> find_unverified(const ha::server_evidence& server,

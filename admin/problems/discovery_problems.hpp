@@ -10,7 +10,7 @@
 namespace pgtorii::admin::problems {
 
 /// `failure` is empty if the last result of backend_discovery was applied.
-std::optional<problem> find_failed_discovery(const configuration& of, const std::string& failure);
+std::optional<problem> find_failed_discovery(const configuration& conf, const std::string& failure);
 
 /// Explains why a discovered server that responds is not used as a standby. `primary` may be null.
 std::optional<problem> find_unverified(const ha::server_evidence& server,

@@ -32,30 +32,30 @@ constexpr login_parameters health_parameters{"health_check_user", "health_check_
                                              "health_check_database"};
 constexpr login_parameters recovery_parameters{"recovery_user", "recovery_password",
                                                "recovery_database"};
-constexpr login_parameters directory_parameters{"auth_user", "auth_password", "auth_dbname"};
+constexpr login_parameters auth_query_parameters{"auth_user", "auth_password", "auth_dbname"};
 
-login_parameters parameters_of(const configuration& of, purpose what)
+login_parameters parameters_of(const configuration& conf, purpose what)
 {
     switch (what) {
     case purpose::role:
-        return of.values.sr_check_user.empty() && !of.values.health_check_user.empty()
+        return conf.values.sr_check_user.empty() && !conf.values.health_check_user.empty()
                    ? health_parameters
                    : role_parameters;
     case purpose::health: return health_parameters;
     case purpose::recovery: return recovery_parameters;
-    case purpose::directory: return directory_parameters;
+    case purpose::directory: return auth_query_parameters;
     }
     return role_parameters;
 }
 
 /// Whether pgpool.conf itself has the password.
-bool is_written(const configuration& of, purpose what)
+bool has_password_in_conf(const configuration& conf, purpose what)
 {
     switch (what) {
-    case purpose::role: return !of.written.sr_check_password.empty();
-    case purpose::health: return !of.written.health_check_password.empty();
-    case purpose::recovery: return !of.written.recovery_password.empty();
-    case purpose::directory: return !of.written.auth_password.empty();
+    case purpose::role: return !conf.written.sr_check_password.empty();
+    case purpose::health: return !conf.written.health_check_password.empty();
+    case purpose::recovery: return !conf.written.recovery_password.empty();
+    case purpose::directory: return !conf.written.auth_password.empty();
     }
     return false;
 }
@@ -84,68 +84,71 @@ std::string hba_name(std::string_view name)
 
 /// Returns a pg_hba.conf record that accepts this login. pgtorii's address is taken from the
 /// server's error message.
-std::string hba_record(const ha::check_login& as, std::string_view words)
+std::string hba_record(const ha::check_login& as, std::string_view server_message)
 {
-    const auto who = fmt::format("{} {}", hba_name(as.database), hba_name(as.user));
-    if (words.find("[local]") != std::string_view::npos)
-        return fmt::format("local {} scram-sha-256", who);
-    const auto from = address_in(words);
-    if (!from) return fmt::format("host {} ADDRESS-OF-PGTORII/32 scram-sha-256", who);
-    return fmt::format("host {} {}/{} scram-sha-256", who, from->to_text(),
+    const auto database_and_user = fmt::format("{} {}", hba_name(as.database), hba_name(as.user));
+    if (server_message.find("[local]") != std::string_view::npos)
+        return fmt::format("local {} scram-sha-256", database_and_user);
+    const auto from = address_in(server_message);
+    if (!from) return fmt::format("host {} ADDRESS-OF-PGTORII/32 scram-sha-256", database_and_user);
+    return fmt::format("host {} {}/{} scram-sha-256", database_and_user, from->to_text(),
                        from->is_ipv4() ? 32 : 128);
 }
 
-std::string advice_on_hba(const ha::check_login& as, const ha::login_rejection& seen)
+std::string advice_on_hba(const ha::check_login& as, const ha::login_rejection& rejection)
 {
     return fmt::format("Add this line to the node's pg_hba.conf, above any line that rejects the "
                        "connection, and reload: {}",
-                       hba_record(as, seen.message));
+                       hba_record(as, rejection.message));
 }
 
-std::string advice_on_password(const configuration& of, const login& by)
+std::string advice_on_password(const configuration& conf, const login& by)
 {
-    if (ha::has_password_command(of.values, by.as.user)) return password_command_advice;
-    const auto names = parameters_of(of, by.what);
-    if (is_written(of, by.what))
+    if (ha::has_password_command(conf.values, by.as.user)) return password_command_advice;
+    const auto names = parameters_of(conf, by.what);
+    if (has_password_in_conf(conf, by.what))
         return fmt::format("Set the correct password: {} = '...'", names.password);
-    return fmt::format("Run {}, or set {} = '...'", passwd_call(of, by.as.user), names.password);
+    return fmt::format("Run {}, or set {} = '...'", passwd_command(conf, by.as.user),
+                       names.password);
 }
 
-std::string advice_on_refusal(const configuration& of, const login& by,
-                              const ha::login_rejection& seen)
+std::string advice_on_refusal(const configuration& conf, const login& by,
+                              const ha::login_rejection& rejection)
 {
     const auto& as = by.as;
-    const auto names = parameters_of(of, by.what);
-    if (seen.failure == ha::errc::password_missing) return advice_on_password(of, by);
-    if (seen.failure == ha::errc::password_command_failed) return advice_on_password(of, by) + '.';
-    if (seen.failure == ha::errc::password_needs_tls) return "Set backend_ssl_mode to verify-full.";
+    const auto names = parameters_of(conf, by.what);
+    if (rejection.failure == ha::errc::password_missing) return advice_on_password(conf, by);
+    if (rejection.failure == ha::errc::password_command_failed)
+        return advice_on_password(conf, by) + '.';
+    if (rejection.failure == ha::errc::password_needs_tls)
+        return "Set backend_ssl_mode to verify-full.";
     // The server reports an expired password as a wrong one.
-    if (seen.sqlstate == "28P01")
-        return advice_on_password(of, by) + ". Also check the role's VALID UNTIL.";
-    if (seen.failure == ha::errc::authentication_unsupported) {
+    if (rejection.sqlstate == "28P01")
+        return advice_on_password(conf, by) + ". Also check the role's VALID UNTIL.";
+    if (rejection.failure == ha::errc::authentication_unsupported) {
         return as.password.starts_with("md5")
                    ? fmt::format(
                          "An MD5 hash cannot be used for SCRAM-SHA-256 authentication. Run {}",
-                         passwd_call(of, as.user))
+                         passwd_command(conf, as.user))
                    : "Use the method scram-sha-256 for this user in the node's pg_hba.conf.";
     }
-    if (is_hba_refusal(seen)) return advice_on_hba(as, seen);
+    if (is_hba_refusal(rejection)) return advice_on_hba(as, rejection);
     // PAM, which verifies the tokens of Amazon RDS, reports a wrong one as 28000.
-    if (seen.sqlstate == "28000" && ha::has_password_command(of.values, as.user))
-        return advice_on_password(of, by) + ". Also check that the role has LOGIN.";
-    if (seen.sqlstate == "28000") {
+    if (rejection.sqlstate == "28000" && ha::has_password_command(conf.values, as.user))
+        return advice_on_password(conf, by) + ". Also check that the role has LOGIN.";
+    if (rejection.sqlstate == "28000") {
         return fmt::format("Run CREATE ROLE {0} LOGIN on the primary (ALTER ROLE {0} LOGIN if the "
                            "role exists), or change {1}.",
                            sql_name(as.user), names.user);
     }
-    if (seen.sqlstate == "3D000")
+    if (rejection.sqlstate == "3D000")
         return fmt::format("Set {} = 'postgres', or name another existing database.",
                            names.database);
-    if (seen.sqlstate == "42501") {
+    if (rejection.sqlstate == "42501") {
         return fmt::format("Run GRANT CONNECT ON DATABASE {} TO {} on the primary.",
                            sql_name(as.database), sql_name(as.user));
     }
-    if (seen.sqlstate == "53300") return "Increase max_connections on this node.";
+    if (rejection.sqlstate == "53300") return "Increase max_connections on this node.";
     return "See the node's server log for details.";
 }
 
@@ -175,7 +178,7 @@ bool has_stored_clients(const config::settings& values, const core::login_rules&
     });
 }
 
-std::string advice_on_lookup(const configuration& of, std::string_view error)
+std::string advice_on_lookup(const configuration& conf, std::string_view error)
 {
     // A permission error names the catalog in every message language.
     if (error.find(" pg_authid") != error.npos || error.find(" pg_shadow") != error.npos)
@@ -187,30 +190,32 @@ std::string advice_on_lookup(const configuration& of, std::string_view error)
     return fmt::format(
         "Correct auth_query, or create its function in database {} and grant auth_user "
         "permission to execute it. Until then, only users in pool_passwd can log in.",
-        sql_name(core::login_of_directory(of.values).database));
+        sql_name(core::login_of_directory(conf.values).database));
 }
 
 }  // namespace
 
-bool is_hba_refusal(const ha::login_rejection& seen)
+bool is_hba_refusal(const ha::login_rejection& rejection)
 {
-    return seen.sqlstate == "28000" && seen.message.find("pg_hba.conf") != std::string::npos;
+    return rejection.sqlstate == "28000" &&
+           rejection.message.find("pg_hba.conf") != std::string::npos;
 }
 
-problem rejected_login(const configuration& of, int node, const login& by,
-                       const ha::login_rejection& seen)
+problem rejected_login(const configuration& conf, int node, const login& by,
+                       const ha::login_rejection& rejection)
 {
     // Without auth_user, users are looked up with the login of the replication check.
     auto source = by;
-    if (by.what == purpose::directory && of.values.auth_user.empty()) source.what = purpose::role;
+    if (by.what == purpose::directory && conf.values.auth_user.empty()) source.what = purpose::role;
     return {.code = code_of(by.what),
             .level = severity::error,
             .node = node,
             .message = fmt::format(
-                "{} {} could not log in to database {}", parameters_of(of, source.what).user,
+                "{} {} could not log in to database {}", parameters_of(conf, source.what).user,
                 config::in_quotes(by.as.user), config::in_quotes(by.as.database)),
-            .detail = seen.message.empty() ? seen.failure.message() : shortened(seen.message),
-            .hint = advice_on_refusal(of, source, seen)};
+            .detail = rejection.message.empty() ? rejection.failure.message()
+                                                : shortened(rejection.message),
+            .hint = advice_on_refusal(conf, source, rejection)};
 }
 
 problem password_command_problem(const ha::password_fault& fault)
@@ -231,25 +236,25 @@ problem password_command_problem(const ha::password_fault& fault)
     return found;
 }
 
-problem failed_auth_query(const configuration& of, int node, const std::string& error)
+problem failed_auth_query(const configuration& conf, int node, const std::string& error)
 {
     return {.code = "auth_query_failed",
             .level = severity::error,
             .node = node,
             .message = "auth_query failed",
             .detail = shortened(error),
-            .hint = advice_on_lookup(of, error)};
+            .hint = advice_on_lookup(conf, error)};
 }
 
-std::optional<problem> find_lookup_problem(const configuration& of, const lookup_test& test)
+std::optional<problem> find_lookup_problem(const configuration& conf, const lookup_test& test)
 {
     if (test.rejection)
-        return rejected_login(of, test.node,
-                              {purpose::directory, core::login_of_directory(of.values)},
+        return rejected_login(conf, test.node,
+                              {purpose::directory, core::login_of_directory(conf.values)},
                               *test.rejection);
     // A PL/pgSQL function may raise an error on purpose for the name that the test looks up.
     if (test.query_sqlstate.empty() || test.query_sqlstate.starts_with("P0")) return std::nullopt;
-    return failed_auth_query(of, test.node, test.query_error);
+    return failed_auth_query(conf, test.node, test.query_error);
 }
 
 std::optional<problem> find_closed_hba(const config::settings& values,

@@ -35,16 +35,16 @@ struct lookup_test {
     std::string query_error{};
 };
 
-bool is_hba_refusal(const ha::login_rejection& seen);
+bool is_hba_refusal(const ha::login_rejection& rejection);
 
-problem rejected_login(const configuration& of, int node, const login& by,
-                       const ha::login_rejection& seen);
+problem rejected_login(const configuration& conf, int node, const login& by,
+                       const ha::login_rejection& rejection);
 
 problem password_command_problem(const ha::password_fault& fault);
 
-problem failed_auth_query(const configuration& of, int node, const std::string& error);
+problem failed_auth_query(const configuration& conf, int node, const std::string& error);
 
-std::optional<problem> find_lookup_problem(const configuration& of, const lookup_test& test);
+std::optional<problem> find_lookup_problem(const configuration& conf, const lookup_test& test);
 
 /// Reports a pool_hba.conf in which no record admits a client.
 std::optional<problem> find_closed_hba(const config::settings& values,

@@ -13,12 +13,12 @@ namespace pgtorii::admin::problems {
 
 namespace {
 
-constexpr std::chrono::seconds lookup_test_limit{8};
+constexpr std::chrono::seconds lookup_test_timeout{8};
 
 /// Runs auth_query, and discards its result.
-class lookup_talk final : public ha::server_talk {
+class lookup_exchange final : public ha::server_talk {
 public:
-    explicit lookup_talk(ha::check_login as) : server_talk(std::move(as)) {}
+    explicit lookup_exchange(ha::check_login as) : server_talk(std::move(as)) {}
 
     void ask(std::string_view query, std::string_view user)
     {
@@ -40,7 +40,7 @@ private:
     {
         const auto& state = login_state();
         if (reached == ha::server_login::outcome::refused && !state.is_server_broken() &&
-            !protocol::speaks_of_server(state.sqlstate()))
+            !protocol::is_server_unavailable(state.sqlstate()))
             rejection_ = ha::login_rejection{failure(), state.sqlstate(), state.message()};
     }
     void on_answer_message(char type, std::span<const std::byte> body) override
@@ -67,23 +67,23 @@ runtime::awaitable<lookup_test> test_lookup(runtime::executor executor,
     lookup_test test;
     for (const auto& server : servers) {
         const auto connection = std::make_shared<runtime::control_connection>(executor);
-        lookup_talk talk{as};
+        lookup_exchange exchange{as};
         const ha::login_target target{server.addresses,       server.hostname, server.port, tls,
                                       server.connect_timeout, server.ssl_name};
-        const auto failure = co_await ha::connect_and_log_in(*connection, talk, target,
-                                                             clock::now() + lookup_test_limit);
-        if (!failure && !talk.failure() && !auth_query.empty()) {
-            talk.ask(auth_query, as.user);
-            static_cast<void>(co_await ha::converse(*connection, talk));
-            test.query_sqlstate = talk.query_sqlstate();
-            test.query_error = talk.refusal();
+        const auto failure = co_await ha::connect_and_log_in(*connection, exchange, target,
+                                                             clock::now() + lookup_test_timeout);
+        if (!failure && !exchange.failure() && !auth_query.empty()) {
+            exchange.ask(auth_query, as.user);
+            static_cast<void>(co_await ha::converse(*connection, exchange));
+            test.query_sqlstate = exchange.query_sqlstate();
+            test.query_error = exchange.refusal();
         }
         ha::disconnect(*connection);
         if (test.node < 0) {
             test.node = server.id;
-            test.rejection = talk.rejection();
+            test.rejection = exchange.rejection();
         }
-        test.is_rejected_by_all = talk.rejection().has_value();
+        test.is_rejected_by_all = exchange.rejection().has_value();
         if (!test.is_rejected_by_all) break;
     }
     co_return test;

@@ -10,7 +10,7 @@
 #include "admin/problems/wording.hpp"
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/client/password_source_io.hpp"
 #include "ha/orders/sql_action_io.hpp"
@@ -191,7 +191,7 @@ runtime::awaitable<> problem_monitor::test_pcp_conf()
     const auto executor = process_.admin_tasks().home();
     runtime::timer pause{executor};
     for (;;) {
-        runtime::errand<std::optional<problem>> reading{
+        runtime::background_job<std::optional<problem>> reading{
             executor, [path = pcp_file_] { return find_unreadable_pcp_conf(path); }};
         co_await reading.wait(clock::time_point::max());
         if (auto found = reading.take()) pcp_file_error_ = std::move(*found);
@@ -205,7 +205,7 @@ runtime::awaitable<> problem_monitor::test_pcp_conf()
 runtime::awaitable<> problem_monitor::test_server_files()
 {
     constexpr std::chrono::seconds period_min{10};
-    constexpr std::chrono::seconds query_limit{5};
+    constexpr std::chrono::seconds query_timeout{5};
     const auto executor = process_.admin_tasks().home();
     runtime::timer pause{executor};
     for (;;) {
@@ -219,7 +219,7 @@ runtime::awaitable<> problem_monitor::test_server_files()
         for (const auto& each : servers) {
             if (!each.config.is_configured || !each.answers || !each.facts.may_alter_system)
                 continue;
-            ha::sql_connection server{executor, each.config, process_.tls().servers, query_limit};
+            ha::sql_connection server{executor, each.config, process_.tls().servers, query_timeout};
             const auto error = co_await server.ask(ha::reload_error_query);
             if (!error.empty()) found.push_back(unreloadable_server(each.id(), shortened(error)));
         }

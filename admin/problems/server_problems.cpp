@@ -63,10 +63,10 @@ problem extra_primary(const ha::server_evidence& extra, const ha::server_evidenc
 }
 
 /// Whether PostgreSQL, a cluster manager or pgtorii advances an inactive slot of a standby.
-bool is_maintained(const configuration& of, int node, const ha::replication_slot& slot,
+bool is_maintained(const configuration& conf, int node, const ha::replication_slot& slot,
                    const ha::cluster_record& record)
 {
-    return slot.is_synced || of.cluster.failover.has_manager ||
+    return slot.is_synced || conf.cluster.failover.has_manager ||
            std::ranges::any_of(record.slots, [&](const ha::created_slot& each) {
                return each.node == node && each.name == slot.name;
            });
@@ -112,11 +112,11 @@ std::vector<problem> find_extra_primaries(const ha::cluster_evidence& evidence,
     return found;
 }
 
-std::optional<problem> find_missing_privilege(const configuration& of,
+std::optional<problem> find_missing_privilege(const configuration& conf,
                                               const ha::server_evidence& server)
 {
     const auto& user = server.config.login.user;
-    const auto& failover = of.cluster.failover;
+    const auto& failover = conf.cluster.failover;
     if (failover.is_managed && failover.auto_promote && server.facts.is_superuser == false)
         return problem{
             .code = "missing_privilege",
@@ -127,7 +127,7 @@ std::optional<problem> find_missing_privilege(const configuration& of,
             .hint =
                 fmt::format("Run ALTER ROLE {} SUPERUSER on the primary, or change sr_check_user.",
                             sql_name(user))};
-    if (server.facts.sees_statistics != false || of.cluster.nodes.size() < 2) return std::nullopt;
+    if (server.facts.sees_statistics != false || conf.cluster.nodes.size() < 2) return std::nullopt;
     return problem{
         .code = "missing_privilege",
         .node = server.id(),
@@ -187,7 +187,8 @@ std::vector<problem> find_replay_problems(const ha::server_evidence& standby,
     return found;
 }
 
-std::vector<problem> find_slot_problems(const configuration& of, const ha::server_evidence& server,
+std::vector<problem> find_slot_problems(const configuration& conf,
+                                        const ha::server_evidence& server,
                                         const ha::cluster_record& record)
 {
     std::vector<problem> found;
@@ -210,7 +211,7 @@ std::vector<problem> find_slot_problems(const configuration& of, const ha::serve
             continue;
         }
         if (slot.is_active || slot.restart_lsn == 0 ||
-            (is_standby && is_maintained(of, server.id(), slot, record)))
+            (is_standby && is_maintained(conf, server.id(), slot, record)))
             continue;
         const int owner = server.id() == record.primary ? ha::slot_owner(record, slot.name) : -1;
         const auto bytes = std::max(server.facts.lsn, slot.restart_lsn) - slot.restart_lsn;
@@ -226,7 +227,7 @@ std::vector<problem> find_slot_problems(const configuration& of, const ha::serve
                          ? fmt::format("Make node {} stream again. {} if it is gone for good.",
                                        owner, drop)
                          : drop + ", unless its consumer will return."});
-        if (of.cluster.failover.has_manager && slot.is_physical) {
+        if (conf.cluster.failover.has_manager && slot.is_physical) {
             // The standbys' slots are inactive for a while after each promotion.
             found.back().grace = std::chrono::minutes{1};
             found.back().hint = "Make its standby stream again. Drop the slot only if the cluster "
@@ -236,12 +237,12 @@ std::vector<problem> find_slot_problems(const configuration& of, const ha::serve
     return found;
 }
 
-std::optional<problem> find_wrong_standby_name(const configuration& of,
+std::optional<problem> find_wrong_standby_name(const configuration& conf,
                                                const ha::server_evidence& standby)
 {
     const auto& name = standby.config.application_name;
     const auto& used = standby.facts.standby_name;
-    if (of.cluster.failover.synchronous_mode == config::sync_mode::off || name.empty() ||
+    if (conf.cluster.failover.synchronous_mode == config::sync_mode::off || name.empty() ||
         used.empty() || ha::normalized_name(used) == ha::normalized_name(name))
         return std::nullopt;
     return problem{
@@ -279,10 +280,10 @@ std::optional<problem> find_zero_priorities(const ha::cluster_evidence& evidence
                    .hint = "Set backend_failover_priorityN above 0 for a standby."};
 }
 
-std::optional<problem> find_paused_failover(const configuration& of,
+std::optional<problem> find_paused_failover(const configuration& conf,
                                             const ha::cluster_record& record)
 {
-    if (!of.cluster.failover.is_managed || !record.is_paused) return std::nullopt;
+    if (!conf.cluster.failover.is_managed || !record.is_paused) return std::nullopt;
     return problem{.code = "failover_paused",
                    .message = "automatic failover is paused",
                    .detail = "An administrator has paused it.",

@@ -20,7 +20,7 @@ std::vector<problem> find_extra_primaries(const ha::cluster_evidence& evidence,
                                           const ha::cluster_record& record);
 
 /// Roles are the same on all servers of a cluster, so one server is enough.
-std::optional<problem> find_missing_privilege(const configuration& of,
+std::optional<problem> find_missing_privilege(const configuration& conf,
                                               const ha::server_evidence& server);
 
 /// Ignores a primary that a switchover has made read-only.
@@ -31,20 +31,21 @@ std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
                                           const ha::node_config* primary);
 
 /// Reports a standby that synchronous_mode cannot list.
-std::optional<problem> find_wrong_standby_name(const configuration& of,
+std::optional<problem> find_wrong_standby_name(const configuration& conf,
                                                const ha::server_evidence& standby);
 
 /// Reports a standby that has diverged, or whose replay is paused.
 std::vector<problem> find_replay_problems(const ha::server_evidence& standby,
                                           const ha::cluster_record& record);
 
-std::vector<problem> find_slot_problems(const configuration& of, const ha::server_evidence& server,
+std::vector<problem> find_slot_problems(const configuration& conf,
+                                        const ha::server_evidence& server,
                                         const ha::cluster_record& record);
 
 /// Reports that all running standbys have failover priority 0.
 std::optional<problem> find_zero_priorities(const ha::cluster_evidence& evidence);
 
-std::optional<problem> find_paused_failover(const configuration& of,
+std::optional<problem> find_paused_failover(const configuration& conf,
                                             const ha::cluster_record& record);
 
 /// `error` is the result of ha::reload_error_query.

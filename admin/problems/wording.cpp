@@ -6,10 +6,10 @@
 
 namespace pgtorii::admin::problems {
 
-std::string shortened(const std::string& words)
+std::string shortened(const std::string& message)
 {
     constexpr std::size_t length_max = 300;
-    return words.size() > length_max ? words.substr(0, length_max) + "..." : words;
+    return message.size() > length_max ? message.substr(0, length_max) + "..." : message;
 }
 
 std::string sql_name(std::string_view name)
@@ -19,16 +19,16 @@ std::string sql_name(std::string_view name)
     return quoted + '"';
 }
 
-std::string passwd_call(const configuration& of, std::string_view user)
+std::string passwd_command(const configuration& conf, std::string_view user)
 {
     return fmt::format("pgtorii passwd -m -u {} -f {}", ha::shell_word(user),
-                       ha::shell_word(of.file));
+                       ha::shell_word(conf.file));
 }
 
-std::string hint_for_manager(const configuration& of, std::string_view hint)
+std::string hint_for_manager(const configuration& conf, std::string_view hint)
 {
     constexpr std::string_view command = "pgtorii rejoin";
-    if (!of.cluster.failover.has_manager || hint.find(command) == hint.npos)
+    if (!conf.cluster.failover.has_manager || hint.find(command) == hint.npos)
         return std::string{hint};
     std::string kept;
     while (!hint.empty()) {
@@ -38,7 +38,7 @@ std::string hint_for_manager(const configuration& of, std::string_view hint)
         hint.remove_prefix(sentence.size());
     }
     if (kept.ends_with('.')) kept += ' ';
-    return kept + (of.values.cluster_manager == config::failover_manager::patroni
+    return kept + (conf.values.cluster_manager == config::failover_manager::patroni
                        ? "Use Patroni to start or rebuild a server: see patronictl list."
                        : "Use the cluster manager to start or rebuild a server.");
 }

@@ -8,15 +8,15 @@
 namespace pgtorii::admin::problems {
 
 /// Truncates a server message to fit on a line.
-std::string shortened(const std::string& words);
+std::string shortened(const std::string& message);
 
 /// Returns `name` as a quoted SQL identifier.
 std::string sql_name(std::string_view name);
 
 /// Returns the shell command that stores a user's password in pool_passwd.
-std::string passwd_call(const configuration& of, std::string_view user);
+std::string passwd_command(const configuration& conf, std::string_view user);
 
 /// Under a cluster manager, replaces the sentences of `hint` that recommend pgtorii rejoin.
-std::string hint_for_manager(const configuration& of, std::string_view hint);
+std::string hint_for_manager(const configuration& conf, std::string_view hint);
 
 }  // namespace pgtorii::admin::problems

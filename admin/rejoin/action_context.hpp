@@ -10,7 +10,7 @@ namespace pgtorii::admin::rejoin {
 
 /// The inputs of a rejoin action (follow, rewind or base backup).
 struct action_context {
-    const options& asked;
+    const options& opts;
     const local_server& server;
     const local_facts& local;
     primary_server& source;

@@ -15,7 +15,7 @@ namespace {
 
 /// Limits both the time that one command may produce no output and the total time of failed
 /// commands.
-constexpr std::chrono::seconds archive_limit{60};
+constexpr std::chrono::seconds archive_timeout{60};
 
 std::string archive_obstacle(const local_server& server)
 {
@@ -78,7 +78,7 @@ void archive_backlog::clear()
         "DETAIL:  They are saved in \"{}\". Recovery from an earlier base backup needs them.\n"
         "HINT:  Move them to the archive, or correct archive_command and run this command again.\n",
         left.size(), left.front().filename().string(),
-        pcp_client::fit_for_terminal(config::without_passwords(obstacle_ + first_error_)),
+        pcp_client::escape_for_terminal(config::without_passwords(obstacle_ + first_error_)),
         unarchived_.c_str());
 }
 
@@ -86,19 +86,19 @@ void archive_backlog::clear()
 /// server crashed.
 bool archive_backlog::archive(const fs::path& file)
 {
-    if (!obstacle_.empty() || time_lost_ >= archive_limit) return false;
+    if (!obstacle_.empty() || time_lost_ >= archive_timeout) return false;
     const auto& server = context_.server;
     const auto line = expand_archive_command(server.setting("archive_command"), file.string());
     const auto began = clock::now();
     try {
         run_checked({.words = {"/bin/sh", "-c", line},
                      .environment = {{"PGDATA", server.directory()}},
-                     .silence_max = archive_limit,
+                     .idle_timeout = archive_timeout,
                      .directory = server.directory(),
                      .name = "archive_command"});
         return true;
-    } catch (const failure& wrong) {
-        if (first_error_.empty()) first_error_ = wrong.what();
+    } catch (const failure& error) {
+        if (first_error_.empty()) first_error_ = error.what();
         time_lost_ += clock::now() - began;
         return false;
     }
@@ -126,11 +126,11 @@ void archive_backlog::save(const std::string& name) const
         copy_flushed(context_.server.directory() / "pg_wal" / name, incomplete);
         fs::rename(incomplete, unarchived_ / name);
         flush_path(unarchived_);
-    } catch (const std::exception& wrong) {
+    } catch (const std::exception& error) {
         std::error_code ignored;
         fs::remove(incomplete, ignored);
         throw failure{fmt::format("could not archive or save WAL file {}: {}{}; {}", name,
-                                  obstacle_, first_error_, wrong.what()),
+                                  obstacle_, first_error_, error.what()),
                       "Correct archive_command, or specify another place with --save-dir."};
     }
 }

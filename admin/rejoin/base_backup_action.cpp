@@ -38,20 +38,20 @@ std::string escape_mapping(std::string_view path)
 command pg_basebackup(const action_context& context)
 {
     const auto& server = context.server;
-    auto made =
+    auto cmd =
         with_connection({server.program("pg_basebackup"), "-D", staging_in(server.directory()),
                          "--waldir", staging_in(server.directory() / "pg_wal"), "--checkpoint=fast",
                          "--progress", "--no-password", "--no-manifest", "-d"},
                         context.standby.conninfo);
-    made.environment.try_emplace("PGPASSWORD");  // as in replication_error()
+    cmd.environment.try_emplace("PGPASSWORD");  // as in replication_error()
     for (const auto& [oid, location] : tablespace_locations(context)) {
-        made.words.push_back(fmt::format("--tablespace-mapping={}={}",
-                                         escape_mapping(context.primary.tablespaces.at(oid)),
-                                         escape_mapping(staging_in(location).string())));
+        cmd.words.push_back(fmt::format("--tablespace-mapping={}={}",
+                                        escape_mapping(context.primary.tablespaces.at(oid)),
+                                        escape_mapping(staging_in(location).string())));
     }
-    if (server.setting("fsync") == "off") made.words.emplace_back("--no-sync");
-    made.progress = &context.terminal;
-    return made;
+    if (server.setting("fsync") == "off") cmd.words.emplace_back("--no-sync");
+    cmd.progress = &context.terminal;
+    return cmd;
 }
 
 /// Replaces the contents of `to` with those of `from`. Keeps `to` itself, which may be a link or a

@@ -50,7 +50,7 @@ pid_t fork_into(pid_t group)
 
 /// Kills the process group when the parent closes the pipe or dies. PR_SET_PDEATHSIG would not
 /// reach grandchildren, such as the WAL receiver of pg_basebackup.
-[[noreturn]] void kill_group_at_end_of(pipe_ends& lifeline)
+[[noreturn]] void kill_group_on_eof(pipe_ends& lifeline)
 {
     lifeline.write.close();
     char ignored = 0;
@@ -105,7 +105,7 @@ child_process::child_process(command cmd) : command_(std::move(cmd))
 {
     auto lifeline = open_pipe();
     supervisor_ = fork_into(0);
-    if (supervisor_ == 0) kill_group_at_end_of(lifeline);
+    if (supervisor_ == 0) kill_group_on_eof(lifeline);
     lifeline_ = std::move(lifeline.write);
     auto input = open_pipe();
     auto output = open_pipe();
@@ -131,7 +131,7 @@ child_process::~child_process()
 
 bool child_process::read_until(std::string_view marker)
 {
-    const auto limit = static_cast<int>(std::chrono::milliseconds{command_.silence_max}.count());
+    const auto limit = static_cast<int>(std::chrono::milliseconds{command_.idle_timeout}.count());
     while (output_.is_open() || errors_.is_open()) {
         std::array<pollfd, 2> pipes{{{output_.get(), POLLIN, 0}, {errors_.get(), POLLIN, 0}}};
         if (::poll(pipes.data(), pipes.size(), limit == 0 ? -1 : limit) == 0)
@@ -142,7 +142,7 @@ bool child_process::read_until(std::string_view marker)
         if (pipes[1].revents != 0) {
             const auto text = read_available(errors_);
             if (command_.progress)
-                *command_.progress << pcp_client::fit_for_terminal(text) << std::flush;
+                *command_.progress << pcp_client::escape_for_terminal(text) << std::flush;
             result_.errors += text;
             if (result_.errors.size() > error_bytes_max)
                 result_.errors.erase(0, result_.errors.size() - error_bytes_max);

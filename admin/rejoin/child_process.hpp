@@ -15,8 +15,8 @@ namespace pgtorii::admin::rejoin {
 struct command {
     std::vector<std::string> words;                    ///< The first is the path of the program.
     std::map<std::string, std::string> environment{};  ///< Added to the inherited environment.
-    std::ostream* progress = nullptr;     ///< Gets the program's standard error as it arrives.
-    std::chrono::seconds silence_max{0};  ///< The longest time without output; zero for no limit.
+    std::ostream* progress = nullptr;      ///< Gets the program's standard error as it arrives.
+    std::chrono::seconds idle_timeout{0};  ///< The longest time without output; zero for no limit.
     /// The owner of the data directory may have no access to the caller's working directory.
     std::string directory = "/";
     std::string name{};  ///< If set, replaces the program name in messages.
@@ -38,7 +38,7 @@ public:
     child_process& operator=(const child_process&) = delete;
 
     /// Reads until standard output ends with `marker`; an empty one never matches. Returns false if
-    /// the program has exited first. Throws `failure` after command::silence_max.
+    /// the program has exited first. Throws `failure` after command::idle_timeout.
     bool read_until(std::string_view marker);
     /// Closes the program's standard input, and waits for its exit.
     command_result finish();

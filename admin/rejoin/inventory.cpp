@@ -136,8 +136,11 @@ fs::path save_location(const action_context& context)
 {
     const auto& root = context.server.directory();
     const auto& location = context.server.save_directory();
-    const auto contains_it = [&](const fs::path& each) { return is_within(location, root / each); };
-    if (contains_it({}) || std::ranges::any_of(storage_directories(context), contains_it))
+    const auto contains_location = [&](const fs::path& each) {
+        return is_within(location, root / each);
+    };
+    if (contains_location({}) ||
+        std::ranges::any_of(storage_directories(context), contains_location))
         throw failure{"--save-dir must be outside the data directory, pg_wal and the tablespaces",
                       "Specify another directory."};
     return location;
@@ -149,7 +152,7 @@ void review_inventory(const action_context& context, std::ostream& out)
     const auto& chosen = context.chosen;
     if (local.unfinished || chosen.what == action::nothing) return;
     const auto print = [&](std::string_view label, const fs::path& path) {
-        out << label << ": " << pcp_client::fit_for_terminal(path.string()) << '\n';
+        out << label << ": " << pcp_client::escape_for_terminal(path.string()) << '\n';
     };
     if (chosen.copies() || local.has_wal_past_fork) {
         print("Directory for saved files", save_location(context));

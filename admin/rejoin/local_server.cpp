@@ -31,7 +31,7 @@ constexpr const char* setting_names[] = {
 
 /// Polls `condition` for up to a second. Processes that have just been killed need time to exit.
 template <class Condition>
-bool becomes_true(Condition condition)
+bool poll_until(Condition condition)
 {
     for (int i = 0; i < 50; ++i) {
         if (condition()) return true;
@@ -41,9 +41,9 @@ bool becomes_true(Condition condition)
 }
 
 /// Returns the directories that contain the program `postgres`, the most likely first.
-std::vector<fs::path> installations(const options& asked, const fs::path& last_program)
+std::vector<fs::path> installations(const options& opts, const fs::path& last_program)
 {
-    if (!asked.bin_directory.empty()) return {asked.bin_directory};
+    if (!opts.bin_directory.empty()) return {opts.bin_directory};
     std::vector<fs::path> candidates{last_program.parent_path()};
     const char* const path = std::getenv("PATH");
     for (const auto each : config::split_list(path ? path : "", ':')) candidates.emplace_back(each);
@@ -77,15 +77,14 @@ struct stat status_of(const fs::path& directory)
 
 }  // namespace
 
-fs::path find_data_directory(const options& asked)
+fs::path find_data_directory(const options& opts)
 {
-    if (fs::exists(asked.directory / "PG_VERSION")) return fs::canonical(asked.directory);
-    if (fs::exists(asked.directory / "postgresql.conf")) {
+    if (fs::exists(opts.directory / "PG_VERSION")) return fs::canonical(opts.directory);
+    if (fs::exists(opts.directory / "postgresql.conf")) {
         std::string errors;
-        for (const auto& bin : installations(asked, {})) {
+        for (const auto& bin : installations(opts, {})) {
             const auto shown =
-                child_process{show_setting(bin, {"-D", asked.directory}, "data_directory")}
-                    .finish();
+                child_process{show_setting(bin, {"-D", opts.directory}, "data_directory")}.finish();
             if (shown.succeeded && fs::exists(fs::path{shown.output} / "PG_VERSION"))
                 return fs::canonical(shown.output);
             errors = shown.errors;
@@ -94,7 +93,7 @@ fs::path find_data_directory(const options& asked)
             throw failure{"could not read data_directory from postgresql.conf: " + errors,
                           "Check that file, and --bindir."};
     }
-    throw failure{fmt::format("\"{}\" is not a data directory", asked.directory.c_str())};
+    throw failure{fmt::format("\"{}\" is not a data directory", opts.directory.c_str())};
 }
 
 /// After a restart of the host, the IDs in postmaster.pid may belong to anything.
@@ -140,9 +139,9 @@ void become_owner_of(const fs::path& directory)
         throw failure{fmt::format("could not become user \"{}\": {}", name, std::strerror(errno))};
 }
 
-local_server::local_server(const options& asked)
-    : directory_(find_data_directory(asked)),
-      save_directory_(asked.save_directory)
+local_server::local_server(const options& opts)
+    : directory_(find_data_directory(opts)),
+      save_directory_(opts.save_directory)
 {
     if (save_directory_.empty()) save_directory_ = directory_.string() + ".rejoin";
     const auto status = status_of(directory_);
@@ -150,10 +149,10 @@ local_server::local_server(const options& asked)
         throw failure{"the command must be run by the owner of the data directory, or by root"};
     ::umask(~status.st_mode & 077);
     lock();
-    reload(asked);
+    reload(opts);
 }
 
-void local_server::reload(const options& asked)
+void local_server::reload(const options& opts)
 {
     require_stopped();
     const auto before = unfinished();
@@ -168,8 +167,8 @@ void local_server::reload(const options& asked)
             "the configuration that an unfinished run saved in \"{}\" is gone", own_files.c_str())};
     }
     const auto last_start = parse_postmaster_opts(read_bytes(own_files / "postmaster.opts"));
-    find_programs(asked, last_start);
-    read_settings(asked, last_start);
+    find_programs(opts, last_start);
+    read_settings(opts, last_start);
 }
 
 std::string local_server::setting(const std::string& name) const
@@ -193,7 +192,7 @@ control_data local_server::read_control(const fs::path& root) const
 
 void local_server::require_stopped() const
 {
-    if (becomes_true([this] { return !has_processes(directory_); })) return;
+    if (poll_until([this] { return !has_processes(directory_); })) return;
     throw failure{fmt::format("a server is running in \"{}\"", directory_.c_str()),
                   "Stop it first, unless it is the current primary."};
 }
@@ -207,15 +206,15 @@ void local_server::lock()
         cause = ::flock(lock_.get(), LOCK_EX | LOCK_NB) == 0 ? 0 : errno;
         return cause == 0;
     };
-    if (becomes_true(try_lock)) return;
+    if (poll_until(try_lock)) return;
     throw failure{fmt::format("could not lock \"{}\": {}", directory_.c_str(),
                               cause == EWOULDBLOCK ? "another pgtorii rejoin is running"
                                                    : std::strerror(cause))};
 }
 
-void local_server::find_programs(const options& asked, const start_options& last_start)
+void local_server::find_programs(const options& opts, const start_options& last_start)
 {
-    for (const auto& bin : installations(asked, last_start.program)) {
+    for (const auto& bin : installations(opts, last_start.program)) {
         const auto version = child_process{{{bin / "pg_controldata", "--version"}}}.finish().output;
         if (std::atoi(std::string{word_after(version, "(PostgreSQL) ")}.c_str()) != major_)
             continue;
@@ -226,7 +225,7 @@ void local_server::find_programs(const options& asked, const start_options& last
                   "Specify their directory with --bindir."};
 }
 
-void local_server::read_settings(const options& asked, const start_options& last_start)
+void local_server::read_settings(const options& opts, const start_options& last_start)
 {
     if (const auto before = unfinished()) {
         settings_ =
@@ -246,11 +245,11 @@ void local_server::read_settings(const options& asked, const start_options& last
     };
     // Reuse the options in postmaster.opts, as `pg_ctl restart` does. That file may have been
     // copied from another server, so verify that they lead to this data directory.
-    arguments_ = {"-D", asked.directory};
+    arguments_ = {"-D", opts.directory};
     arguments_.insert(arguments_.end(), last_start.arguments.begin(), last_start.arguments.end());
     if (!leads_here(child_process{show("data_directory")}.finish())) {
         arguments_.resize(2);
-        if (!fs::exists(asked.directory / "postgresql.conf"))
+        if (!fs::exists(opts.directory / "postgresql.conf"))
             throw failure{"could not find postgresql.conf", "Specify its directory with -D."};
         if (!leads_here(run_checked(show("data_directory"))))
             throw failure{"data_directory in postgresql.conf names another directory"};

@@ -14,7 +14,7 @@ namespace pgtorii::admin::rejoin {
 void become_owner_of(const fs::path& directory);
 
 /// Returns the data directory for the option -D. Throws `failure`.
-fs::path find_data_directory(const options& asked);
+fs::path find_data_directory(const options& opts);
 
 /// Whether any process of the server in this data directory exists.
 bool has_processes(const fs::path& directory);
@@ -24,9 +24,9 @@ bool has_processes(const fs::path& directory);
 class local_server {
 public:
     /// Throws `failure` if the server is running, or if another run has locked it.
-    explicit local_server(const options& asked);
+    explicit local_server(const options& opts);
     /// Reads the settings again, after a change of the directory.
-    void reload(const options& asked);
+    void reload(const options& opts);
 
     const fs::path& directory() const { return directory_; }
     const fs::path& save_directory() const { return save_directory_; }
@@ -49,8 +49,8 @@ public:
 
 private:
     void lock();
-    void find_programs(const options& asked, const start_options& last_start);
-    void read_settings(const options& asked, const start_options& last_start);
+    void find_programs(const options& opts, const start_options& last_start);
+    void read_settings(const options& opts, const start_options& last_start);
 
     fs::path directory_;
     fs::path save_directory_;

@@ -14,7 +14,7 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-constexpr std::chrono::seconds query_limit{30};
+constexpr std::chrono::seconds query_timeout{30};
 
 /// Each row is a name and a value. The WAL files are listed after the position has been read.
 constexpr const char* facts_sql = R"(
@@ -87,26 +87,26 @@ std::string slot_row(const std::string& name)
 
 command with_connection(std::vector<std::string> words, ha::conninfo_options conninfo)
 {
-    command made{std::move(words)};
+    command cmd{std::move(words)};
     if (auto password = conninfo.extract("password"))
-        made.environment["PGPASSWORD"] = std::move(password.mapped());
+        cmd.environment["PGPASSWORD"] = std::move(password.mapped());
     conninfo.erase("sslpassword");  // libpq has no environment variable for this option
     // Under any other name, pgtorii could take a replication connection for a synchronous standby.
     const bool replicates =
-        conninfo.contains("replication") || made.words.front().ends_with("/pg_basebackup");
+        conninfo.contains("replication") || cmd.words.front().ends_with("/pg_basebackup");
     conninfo["application_name"] = replicates ? "pg_basebackup" : "pgtorii rejoin";
     conninfo.insert({{"connect_timeout", "5"},
                      {"keepalives_idle", "10"},
                      {"keepalives_interval", "5"},
                      {"tcp_user_timeout", "60000"}});
-    made.words.push_back(format_conninfo(conninfo));
-    return made;
+    cmd.words.push_back(format_conninfo(conninfo));
+    return cmd;
 }
 
-primary_server::primary_server(std::string psql_path, const options& asked,
+primary_server::primary_server(std::string psql_path, const options& opts,
                                const init::address& address)
     : psql_(std::move(psql_path)),
-      conninfo_(asked.source)
+      conninfo_(opts.source)
 {
     conninfo_.insert(
         {{"host", address.host}, {"port", std::to_string(address.port)}, {"dbname", "postgres"}});
@@ -116,12 +116,12 @@ command primary_server::psql(const std::vector<std::string>& statements,
                              ha::conninfo_options overrides) const
 {
     overrides.insert(conninfo_.begin(), conninfo_.end());
-    auto made = with_connection({psql_, "-XqAtw", "-v", "ON_ERROR_STOP=1", "-c",
-                                 "SET search_path = pg_catalog; SET statement_timeout = 0", "-d"},
-                                overrides);
-    for (const auto& each : statements) made.words.insert(made.words.end(), {"-c", each});
-    made.silence_max = query_limit;
-    return made;
+    auto cmd = with_connection({psql_, "-XqAtw", "-v", "ON_ERROR_STOP=1", "-c",
+                                "SET search_path = pg_catalog; SET statement_timeout = 0", "-d"},
+                               overrides);
+    for (const auto& each : statements) cmd.words.insert(cmd.words.end(), {"-c", each});
+    cmd.idle_timeout = query_timeout;
+    return cmd;
 }
 
 primary_facts primary_server::read_facts() const
@@ -159,7 +159,7 @@ bool primary_server::is_slot_in_use(const std::string& name, const std::string& 
                              quote_literal(own_name), quote_literal(name))) == "t";
 }
 
-bool primary_server::has_room_for(const std::string& slot) const
+bool primary_server::can_create_slot(const std::string& slot) const
 {
     return query("SELECT count(*) < current_setting('max_replication_slots')::int"
                  " FROM pg_replication_slots WHERE NOT temporary AND slot_name <> " +
@@ -173,7 +173,7 @@ std::optional<std::string> primary_server::replication_error(ha::conninfo_option
     standby["dbname"] = "replication";  // for the password file, as in the WAL receiver
     auto identify = with_connection({psql_, "-XqAtw", "-c", "IDENTIFY_SYSTEM", "-d"}, standby);
     identify.environment.try_emplace("PGPASSWORD");  // the server will not inherit this password
-    identify.silence_max = query_limit;
+    identify.idle_timeout = query_timeout;
     const auto answer = child_process{identify}.finish();
     return answer.succeeded ? std::nullopt : std::optional{answer.errors};
 }
@@ -181,7 +181,7 @@ std::optional<std::string> primary_server::replication_error(ha::conninfo_option
 std::string primary_server::find_unreadable_file() const
 {
     auto open = psql({open_files_sql});
-    open.silence_max = {};
+    open.idle_timeout = {};
     const auto answer = child_process{open}.finish();
     return answer.succeeded ? "" : answer.errors;
 }
@@ -222,11 +222,11 @@ void primary_server::checkpoint() const
                                 " WHERE nspname = CURRENT_USER AND proname = 'checkpoint'"
                                 " AND rolsuper AND pronargs = 0");
     auto request = psql({function.empty() ? "CHECKPOINT" : "SELECT " + function});
-    request.silence_max = {};
+    request.idle_timeout = {};
     run_checked(request);
 }
 
-void primary_server::provide_slot(const std::string& name)
+void primary_server::ensure_slot(const std::string& name)
 {
     if (name.empty() || has_slot(name)) return;
     query("SELECT pg_drop_replication_slot(slot_name) " + slot_row(name));

@@ -17,7 +17,7 @@ command with_connection(std::vector<std::string> words, ha::conninfo_options con
 /// functions throw `failure`.
 class primary_server {
 public:
-    primary_server(std::string psql_path, const options& asked, const init::address& address);
+    primary_server(std::string psql_path, const options& opts, const init::address& address);
 
     const ha::conninfo_options& conninfo() const { return conninfo_; }
     /// Throws no_primary if the server does not answer, or is in recovery.
@@ -29,7 +29,7 @@ public:
     /// Whether the slot is logical, or active for a client that is not named `own_name`.
     bool is_slot_in_use(const std::string& name, const std::string& own_name) const;
     /// Whether the slot exists, or max_replication_slots allows another one.
-    bool has_room_for(const std::string& slot) const;
+    bool can_create_slot(const std::string& slot) const;
     /// Returns nullopt if a standby with this primary_conninfo is admitted.
     std::optional<std::string> replication_error(ha::conninfo_options standby) const;
     /// Returns the error for a socket or other file at which pg_rewind would stop halfway; empty if
@@ -43,7 +43,7 @@ public:
     void hold_wal();
     void checkpoint() const;
     /// Creates the slot unless it exists. An invalidated one is replaced.
-    void provide_slot(const std::string& name);
+    void ensure_slot(const std::string& name);
 
 private:
     command psql(const std::vector<std::string>& statements,

@@ -18,14 +18,14 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-constexpr std::chrono::seconds pcp_limit{3};
+constexpr std::chrono::seconds pcp_timeout{3};
 
 /// Returns the rows of the answer.
 std::vector<pcp_client::row_reader>
 send_request(pcp_client::request wanted, const init::address& proxy, const std::string& user)
 {
     using namespace pcp_client;
-    const auto server = connect_to(proxy.host, proxy.port, pcp_limit);
+    const auto server = connect_to(proxy.host, proxy.port, pcp_timeout);
     std::ostringstream warnings;
     const auto file = password_file_path();
     const auto password = read_password(file, server.host, proxy.port, user, warnings);
@@ -39,28 +39,29 @@ send_request(pcp_client::request wanted, const init::address& proxy, const std::
 }
 
 /// Sends the request of one of the pcp_* programs.
-std::vector<pcp_client::row_reader> ask_as(std::string_view program, const init::address& proxy,
-                                           const std::string& user)
+std::vector<pcp_client::row_reader>
+send_program_request(std::string_view program, const init::address& proxy, const std::string& user)
 {
     return send_request(pcp_client::make_request(*pcp_client::find_program(program), {}), proxy,
                         user);
 }
 
-proxy_report ask_proxy(const init::address& proxy, const std::string& user)
+proxy_report query_proxy(const init::address& proxy, const std::string& user)
 {
     proxy_report report{.proxy = proxy, .user = user};
     // Read the history before the nodes, so that a failover that ends in between shows its new
     // primary.
-    for (const auto& event : ask_as("pcp_failover_history", proxy, user)) {
+    for (const auto& event : send_program_request("pcp_failover_history", proxy, user)) {
         if ((event[1] == "failover" || event[1] == "switchover") && event[7] == "in progress")
             report.is_changing = true;
         if (event[1] == "pause" && event[7] == "in progress") report.is_paused = true;
     }
     std::map<std::string, std::string> settings;
-    for (const auto& row : ask_as("pcp_pool_status", proxy, user)) settings[row[0]] = row[1];
+    for (const auto& row : send_program_request("pcp_pool_status", proxy, user))
+        settings[row[0]] = row[1];
     const auto& mode = settings["synchronous_mode"];
     report.has_synchronous_mode = mode == "on" || mode == "strict";
-    for (const auto& node : ask_as("pcp_node_info", proxy, user)) {
+    for (const auto& node : send_program_request("pcp_node_info", proxy, user)) {
         // The field positions and codes are those of admin/pcp/pcp_answers.cpp.
         backend found{.address = {node[0], ha::number_from<int>(node[1], 10).value_or(0)},
                       .is_up = node[2] == "1" || node[2] == "2",
@@ -110,7 +111,7 @@ const backend* proxy_report::local_backend(const std::string& port) const
     return found;
 }
 
-bool proxy_report::hand_over_slot(const backend& standby) const
+bool proxy_report::register_slot(const backend& standby) const
 {
     try {
         send_request({.type = 'S', .body = standby.id + '\0', .answer = 's'}, proxy, user);
@@ -120,17 +121,17 @@ bool proxy_report::hand_over_slot(const backend& standby) const
     }
 }
 
-proxy_report ask_proxies(const options& asked)
+proxy_report query_proxies(const options& opts)
 {
-    const auto user = asked.pcp_user.empty() ? own_account().name : asked.pcp_user;
+    const auto user = opts.pcp_user.empty() ? own_account().name : opts.pcp_user;
     std::optional<proxy_report> report;
     std::string causes;
-    for (const auto& proxy : asked.proxies) {
+    for (const auto& proxy : opts.proxies) {
         try {
-            report = ask_proxy(proxy, user);
+            report = query_proxy(proxy, user);
             if (report->primary()) break;
-        } catch (const pcp_client::refused& wrong) {
-            causes += fmt::format("\n{}", wrong.what());
+        } catch (const pcp_client::refused& error) {
+            causes += fmt::format("\n{}", error.what());
         }
     }
     if (!report) throw no_primary{"could not ask pgtorii for the primary:" + causes};

@@ -23,11 +23,11 @@ struct proxy_report {
     const backend* local_backend(const std::string& port) const;
     /// Registers the standby's new slot with pgtorii, which drops it once it is obsolete. Returns
     /// false on failure.
-    bool hand_over_slot(const backend& standby) const;
+    bool register_slot(const backend& standby) const;
 };
 
 /// Returns the first report that names a primary, or else the last one. Throws no_primary if no
 /// pgtorii answers.
-proxy_report ask_proxies(const options& asked);
+proxy_report query_proxies(const options& opts);
 
 }  // namespace pgtorii::admin::rejoin

@@ -107,29 +107,29 @@ ha::conninfo_options source_from(std::string_view text)
 
 options parse_options(std::span<const std::string> arguments)
 {
-    options asked;
+    options opts;
     std::string hosts;
     int port = 9898;
     const auto apply = [&](int found, const std::string& value) {
         switch (found) {
-        case 'D': asked.directory = directory_from(value); break;
-        case 'n': asked.is_dry_run = true; break;
+        case 'D': opts.directory = directory_from(value); break;
+        case 'n': opts.is_dry_run = true; break;
         case 'h': hosts = value; break;
         case 'p': port = number_between(value, "--port", 1, 65535); break;
-        case 'U': asked.pcp_user = value; break;
+        case 'U': opts.pcp_user = value; break;
         case 't':
-            asked.wait = std::chrono::seconds{number_between(value, "--timeout", 0, 86'400)};
+            opts.wait = std::chrono::seconds{number_between(value, "--timeout", 0, 86'400)};
             break;
-        case 'd': asked.source = source_from(value); break;
-        case 'S': asked.slot = value; break;
-        case allow_basebackup: asked.allowed.allows_base_backup = true; break;
-        case discard_newer: asked.allowed.discards_newer = true; break;
-        case bindir: asked.bin_directory = directory_from(value); break;
-        case save_dir: asked.save_directory = directory_from(value); break;
-        case replication_user: asked.replication_user = value; break;
-        case application_name: asked.application_name = value; break;
-        case wait_for_replacement: asked.waits_until_replaced = true; break;
-        default: asked.wants_help = true; break;
+        case 'd': opts.source = source_from(value); break;
+        case 'S': opts.slot = value; break;
+        case allow_basebackup: opts.allowed.allows_base_backup = true; break;
+        case discard_newer: opts.allowed.discards_newer = true; break;
+        case bindir: opts.bin_directory = directory_from(value); break;
+        case save_dir: opts.save_directory = directory_from(value); break;
+        case replication_user: opts.replication_user = value; break;
+        case application_name: opts.application_name = value; break;
+        case wait_for_replacement: opts.waits_until_replaced = true; break;
+        default: opts.wants_help = true; break;
         }
     };
     // The message omits the argument, which may contain a password.
@@ -138,17 +138,17 @@ options parse_options(std::span<const std::string> arguments)
                                   : "unrecognized option: see --help"};
     };
     const auto rest = read_options(arguments, ":D:nh:p:U:t:d:S:", long_options, apply, refuse);
-    if (asked.wants_help) return asked;
+    if (opts.wants_help) return opts;
     if (!rest.empty()) throw failure{"too many command-line arguments: see --help"};
-    if (asked.directory.empty()) throw failure{"no data directory specified: use -D"};
-    if (asked.slot.size() > 63 ||
-        asked.slot.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos)
+    if (opts.directory.empty()) throw failure{"no data directory specified: use -D"};
+    if (opts.slot.size() > 63 ||
+        opts.slot.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_") != std::string::npos)
         throw failure{
             "--slot must consist of at most 63 lower-case letters, digits or underscores"};
     for (const auto each : config::split_list(hosts, ','))
-        asked.proxies.push_back(init::address_from(each, port));
-    if (asked.proxies.empty()) asked.proxies.push_back({"", port});
-    return asked;
+        opts.proxies.push_back(init::address_from(each, port));
+    if (opts.proxies.empty()) opts.proxies.push_back({"", port});
+    return opts;
 }
 
 }  // namespace pgtorii::admin::rejoin

@@ -78,8 +78,8 @@ plan plan_follow(const local_facts& local, const primary_facts& primary, timelin
 
 /// Returns why the primary is not known to be the successor of this server; empty if it is.
 /// A pgtorii that has lost its state file, or its quorum, can name a former primary.
-std::string doubt_about_primary(const local_facts& local, const primary_facts& primary,
-                                std::optional<timeline> fork)
+std::string why_not_successor(const local_facts& local, const primary_facts& primary,
+                              std::optional<timeline> fork)
 {
     const auto own = local.history.back().id;
     const auto current = primary.history.back().id;
@@ -110,17 +110,17 @@ plan decide(const local_facts& local, const primary_facts& primary, permissions 
                             local.control.system_identifier, primary.system_identifier)};
     }
     const auto fork = find_fork(local.history, primary.history);
-    const auto doubt = local.unfinished ? "" : doubt_about_primary(local, primary, fork);
-    if (!doubt.empty() && !allowed.discards_newer) {
-        return {action::refuse, doubt,
+    const auto objection = local.unfinished ? "" : why_not_successor(local, primary, fork);
+    if (!objection.empty() && !allowed.discards_newer) {
+        return {action::refuse, objection,
                 "This server may have the latest data. If it does not, use --discard-newer."};
     }
     plan chosen;
     bool has_diverged = true;
     if (local.unfinished) {
         chosen = plan_resumption(local, primary, fork);
-    } else if (!fork || local.differs_before_fork || (!doubt.empty() && fork->end == no_end)) {
-        chosen = {action::base_backup, doubt};
+    } else if (!fork || local.differs_before_fork || (!objection.empty() && fork->end == no_end)) {
+        chosen = {action::base_backup, objection};
     } else {
         has_diverged = local.control.position > fork->end ||
                        (local.control.state == server_state::crashed && local.has_wal_past_fork);

@@ -33,13 +33,13 @@ constexpr std::size_t uuid_length = 36;
 constexpr std::chrono::milliseconds retry_interval{250};
 constexpr std::array action_names{"nothing", "follow", "pg_rewind", "pg_basebackup", "finish"};
 
-void report_error(const std::exception& wrong, std::ostream& terminal)
+void report_error(const std::exception& error, std::ostream& terminal)
 {
-    std::string text = wrong.what();
-    const auto* const known = dynamic_cast<const failure*>(&wrong);
+    std::string text = error.what();
+    const auto* const known = dynamic_cast<const failure*>(&error);
     if (known && !known->hint.empty()) text += "\nHINT:  " + known->hint;
-    terminal << "pgtorii rejoin: " << pcp_client::fit_for_terminal(config::without_passwords(text))
-             << '\n';
+    terminal << "pgtorii rejoin: "
+             << pcp_client::escape_for_terminal(config::without_passwords(text)) << '\n';
 }
 
 /// Compares the last common WAL page with the primary's, because two servers that are promoted
@@ -100,8 +100,8 @@ local_facts inspect(const local_server& server, const primary_server& source,
 
 class rejoiner {
 public:
-    rejoiner(options asked, std::ostream& out, std::ostream& terminal)
-        : asked_(std::move(asked)),
+    rejoiner(options opts, std::ostream& out, std::ostream& terminal)
+        : opts_(std::move(opts)),
           out_(out),
           terminal_(terminal)
     {
@@ -110,22 +110,20 @@ public:
     int run()
     {
         try {
-            become_owner_of(asked_.directory);
-            if (asked_.waits_until_replaced) {
-                const auto successor =
-                    wait_until_replaced(asked_, [this](const std::exception& wrong) {
-                        report_error(wrong, terminal_);
-                    });
+            become_owner_of(opts_.directory);
+            if (opts_.waits_until_replaced) {
+                const auto successor = wait_until_replaced(
+                    opts_, [this](const std::exception& error) { report_error(error, terminal_); });
                 out_ << fmt::format("This server has been replaced by {}.\n", successor);
                 return 0;
             }
-            local_server server{asked_};
-            while (!attempt(server)) server.reload(asked_);
+            local_server server{opts_};
+            while (!attempt(server)) server.reload(opts_);
             return 0;
-        } catch (const std::exception& wrong) {
-            report_error(wrong, terminal_);
+        } catch (const std::exception& error) {
+            report_error(error, terminal_);
             if (forbids_start_) return exit_do_not_start;
-            return dynamic_cast<const no_primary*>(&wrong) ? exit_no_primary : exit_error;
+            return dynamic_cast<const no_primary*>(&error) ? exit_no_primary : exit_error;
         }
     }
 
@@ -139,13 +137,13 @@ private:
     /// Returns nullopt if this server is the primary. Throws no_primary.
     std::optional<found_primary> find_primary(const local_server& server)
     {
-        const auto deadline = clock::now() + asked_.wait;
+        const auto deadline = clock::now() + opts_.wait;
         for (bool is_first = true;; is_first = false) {
             // A failover or switchover may itself be waiting for a standby to start.
             const bool is_needed = server.is_standby() && !server.unfinished();
             bool may_change = true;
             try {
-                auto report = ask_proxies(asked_);
+                auto report = query_proxies(opts_);
                 const auto* const primary = report.primary();
                 if (!primary) {
                     may_change =
@@ -164,7 +162,7 @@ private:
                     continue;
                 }
                 may_change = !is_needed;
-                primary_server source{server.program("psql"), asked_, primary->address};
+                primary_server source{server.program("psql"), opts_, primary->address};
                 auto facts = source.read_facts();
                 return found_primary{std::move(report), std::move(source), std::move(facts)};
             } catch (const no_primary&) {
@@ -185,7 +183,7 @@ private:
         auto& [report, source, primary] = *found;
         const auto& address = report.primary()->address;
         const auto* const own = report.local_backend(server.setting("port"));
-        standby_choice choice{asked_, server, source, report};
+        standby_choice choice{opts_, server, source, report};
         const auto& standby = choice.settings();
         auto local = inspect(server, source, primary);
         local.rewind_has_failed = failed_source_ == primary.identity();
@@ -197,12 +195,12 @@ private:
         // the old primary, so leave the setting alone.
         const auto seal = ha::seal_of(server.settings().at("primary_conninfo"));
         if (report.is_changing && !seal.empty() && seal != own_seal) local.sender = upstream::other;
-        if (decide(local, primary, asked_.allowed).what == action::rewind)
+        if (decide(local, primary, opts_.allowed).what == action::rewind)
             primary.read_error = source.find_unreadable_file();
 
-        const auto chosen = decide(local, primary, asked_.allowed);
+        const auto chosen = decide(local, primary, opts_.allowed);
         forbids_start_ = chosen.forbids_start;
-        if (!asked_.is_dry_run && needs_seal(local, chosen, server.settings(), report.backends))
+        if (!opts_.is_dry_run && needs_seal(local, chosen, server.settings(), report.backends))
             seal_standby(server);
         out_ << fmt::format("The primary is {}, on timeline {}.\n", address.text(),
                             primary.history.back().id);
@@ -211,7 +209,7 @@ private:
         out_ << fmt::format("Action: {}, because {}.\n",
                             action_names.at(static_cast<std::size_t>(chosen.what)), chosen.reason)
              << std::flush;
-        const action_context context{asked_,  server, local,   source,
+        const action_context context{opts_,   server, local,   source,
                                      primary, chosen, standby, terminal_};
         // The configuration can't be corrected while a run is unfinished.
         if (!local.unfinished) check_standby_limits(server.settings(), primary.limits);
@@ -226,10 +224,10 @@ private:
         }
         const bool creates_slot = !standby.slot.empty() && !source.has_slot(standby.slot);
         if (!perform(context)) return false;
-        if (asked_.is_dry_run) return true;
+        if (opts_.is_dry_run) return true;
         // An existing slot may be pgtorii's copy, which retains only a limited amount of WAL.
-        const bool hands_over = creates_slot || (!standby.slot.empty() && asked_.slot.empty());
-        const bool is_recorded = hands_over && own && report.hand_over_slot(*own);
+        const bool registers_slot = creates_slot || (!standby.slot.empty() && opts_.slot.empty());
+        const bool is_recorded = registers_slot && own && report.register_slot(*own);
         if (creates_slot && !is_recorded)
             terminal_ << fmt::format("WARNING:  pgtorii has not recorded replication slot \"{}\", "
                                      "and will not drop it\n",
@@ -247,7 +245,7 @@ private:
         review_inventory(context, out_);
         backlog.print(out_);
         out_.flush();
-        if (!asked_.is_dry_run) backlog.clear();
+        if (!opts_.is_dry_run) backlog.clear();
     }
 
     bool perform(const action_context& context)
@@ -255,9 +253,9 @@ private:
         const auto what = context.chosen.what;
         check_trigger_file(context);
         if (context.chosen.copies()) check_tablespaces(context);
-        if (!asked_.is_dry_run && what != action::finish) context.source.hold_wal();
+        if (!opts_.is_dry_run && what != action::finish) context.source.hold_wal();
         if (what != action::finish) preserve_files(context);
-        if (asked_.is_dry_run) {
+        if (opts_.is_dry_run) {
             out_ << "This was a dry run: nothing was changed.\n";
             return true;
         }
@@ -271,7 +269,7 @@ private:
         if (what == action::base_backup) take_base_backup(context);
         if (what == action::rewind && !try_rewind(context)) return false;
         forbids_start_ = false;
-        context.source.provide_slot(context.standby.slot);
+        context.source.ensure_slot(context.standby.slot);
         return true;
     }
 
@@ -280,15 +278,15 @@ private:
         try {
             rewind_directory(context);
             return true;
-        } catch (const failure& wrong) {
-            if (!wrong.hint.empty()) throw;  // the user can correct this error
-            report_error(wrong, terminal_);
+        } catch (const failure& error) {
+            if (!error.hint.empty()) throw;  // the user can correct this error
+            report_error(error, terminal_);
             failed_source_ = context.primary.identity();
             return false;
         }
     }
 
-    options asked_;
+    options opts_;
     std::ostream& out_;
     std::ostream& terminal_;
     bool forbids_start_ = false;
@@ -304,12 +302,12 @@ int run_rejoin(std::span<const std::string> arguments, std::ostream& out, std::o
     // be started afterwards in any case.
     static_cast<void>(std::signal(SIGPIPE, SIG_IGN));
     try {
-        auto asked = rejoin::parse_options(arguments);
-        if (!asked.wants_help) return rejoin::rejoiner{std::move(asked), out, terminal}.run();
+        auto opts = rejoin::parse_options(arguments);
+        if (!opts.wants_help) return rejoin::rejoiner{std::move(opts), out, terminal}.run();
         out << rejoin::help;
         return 0;
-    } catch (const std::exception& wrong) {
-        rejoin::report_error(wrong, terminal);
+    } catch (const std::exception& error) {
+        rejoin::report_error(error, terminal);
         return rejoin::exit_error;
     }
 }

@@ -37,22 +37,22 @@ std::uint32_t latest_timeline(const fs::path& directory, const control_data& con
     return latest;
 }
 
-std::optional<std::string> find_successor(const options& asked, const fs::path& directory)
+std::optional<std::string> find_successor(const options& opts, const fs::path& directory)
 {
     const auto port = port_of_running_primary(directory);
     if (!port) return std::nullopt;
-    const auto report = ask_proxies(asked);
+    const auto report = query_proxies(opts);
     const auto* const primary = report.primary();
     const auto* const own = report.local_backend(*port);
     if (!primary || !own || own == primary || report.is_changing || report.is_paused)
         return std::nullopt;
     // A pgtorii that was cut off can name a former primary, so the timelines decide.
     const auto bin =
-        !asked.bin_directory.empty()
-            ? asked.bin_directory
+        !opts.bin_directory.empty()
+            ? opts.bin_directory
             : fs::path{parse_postmaster_opts(read_bytes(directory / "postmaster.opts")).program}
                   .parent_path();
-    const auto theirs = primary_server{bin / "psql", asked, primary->address}.read_facts();
+    const auto theirs = primary_server{bin / "psql", opts, primary->address}.read_facts();
     const auto ours =
         parse_control_data(run_checked({{bin / "pg_controldata", "-D", directory}}).output);
     const auto own_timeline = latest_timeline(directory, ours);
@@ -64,17 +64,17 @@ std::optional<std::string> find_successor(const options& asked, const fs::path& 
 
 }  // namespace
 
-std::string wait_until_replaced(const options& asked,
+std::string wait_until_replaced(const options& opts,
                                 const std::function<void(const std::exception&)>& report)
 {
     constexpr std::chrono::seconds period{2};
-    const auto directory = find_data_directory(asked);
+    const auto directory = find_data_directory(opts);
     for (int failure_count = 0;; std::this_thread::sleep_for(period)) {
         try {
-            if (const auto successor = find_successor(asked, directory)) return *successor;
+            if (const auto successor = find_successor(opts, directory)) return *successor;
             failure_count = 0;
-        } catch (const std::exception& wrong) {
-            if (++failure_count == 2) report(wrong);
+        } catch (const std::exception& error) {
+            if (++failure_count == 2) report(error);
         }
     }
 }

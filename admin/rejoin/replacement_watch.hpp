@@ -11,7 +11,7 @@ namespace pgtorii::admin::rejoin {
 /// Waits until the local server runs as a primary although another has replaced it, and returns the
 /// address of that one. Changes nothing. `report` gets each lasting error once. Throws `failure` if
 /// there is no data directory.
-std::string wait_until_replaced(const options& asked,
+std::string wait_until_replaced(const options& opts,
                                 const std::function<void(const std::exception&)>& report);
 
 }  // namespace pgtorii::admin::rejoin

@@ -29,7 +29,7 @@ public:
     void run()
     {
         if (change_.condition() == data_condition::rewinding)
-            prepare_repetition();
+            prepare_retry();
         else
             prepare();
         pg_rewind("--progress", &context_.terminal);
@@ -81,10 +81,10 @@ private:
     /// Returns the redo position of the last common checkpoint, or zero if it is not known.
     std::uint64_t find_replay_start() const
     {
-        const auto said = pg_rewind("--dry-run", nullptr).errors;
-        const std::string checkpoint{word_after(said, checkpoint_label)};
+        const auto messages = pg_rewind("--dry-run", nullptr).errors;
+        const std::string checkpoint{word_after(messages, checkpoint_label)};
         const auto lsn = ha::lsn_from(checkpoint);
-        if (!lsn) throw failure{"pg_rewind found nothing to rewind: " + said};
+        if (!lsn) throw failure{"pg_rewind found nothing to rewind: " + messages};
         const auto id = segment_at(context_.local.history, *lsn, segment_bytes_).timeline_id;
         const command dump{{server_.program("pg_waldump"), "-p", directory_ / "pg_wal", "-t",
                             std::to_string(id), "-s", checkpoint, "-n", "1"}};
@@ -92,7 +92,7 @@ private:
     }
 
     /// Restores the WAL and the control file that the interrupted pg_rewind started from.
-    void prepare_repetition() const
+    void prepare_retry() const
     {
         for (const auto& each : entries_of(change_.saved() / "pg_wal"))
             copy_flushed(each, directory_ / "pg_wal" / each.filename());
@@ -116,20 +116,20 @@ private:
     {
         change_.remove_own_files();
         isolate_links(context_, change_.saved());
-        auto made = with_connection({server_.program("pg_rewind"), mode, "--no-ensure-shutdown",
-                                     "-D", directory_, "--source-server"},
-                                    context_.source.conninfo());
-        if (server_.setting("fsync") == "off") made.words.emplace_back("--no-sync");
+        auto cmd = with_connection({server_.program("pg_rewind"), mode, "--no-ensure-shutdown",
+                                    "-D", directory_, "--source-server"},
+                                   context_.source.conninfo());
+        if (server_.setting("fsync") == "off") cmd.words.emplace_back("--no-sync");
         if (context_.local.has_archive) {
             // Before PostgreSQL 15, pg_rewind looks for the setting only here.
             replace_file(
                 directory_ / "postgresql.conf",
                 with_settings({}, {{"restore_command", ha::without_archive_guard(
                                                            server_.setting("restore_command"))}}));
-            made.words.emplace_back("--restore-target-wal");
+            cmd.words.emplace_back("--restore-target-wal");
         }
-        made.progress = progress;
-        auto result = run_checked(made);
+        cmd.progress = progress;
+        auto result = run_checked(cmd);
         restore_links(context_, change_.saved());
         return result;
     }

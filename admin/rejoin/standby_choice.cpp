@@ -40,20 +40,20 @@ bool is_slot_awaited(const local_server& server, const primary_server& source,
 
 }  // namespace
 
-standby_choice::standby_choice(const options& asked, const local_server& server,
+standby_choice::standby_choice(const options& opts, const local_server& server,
                                const primary_server& source, const proxy_report& report)
-    : asked_(asked),
+    : opts_(opts),
       server_(server),
       source_(source),
       report_(report),
       own_(report.local_backend(server.setting("port"))),
-      settings_(make_standby_settings(server.settings(), asked, with_environment(asked.source),
+      settings_(make_standby_settings(server.settings(), opts, with_environment(opts.source),
                                       report.primary()->address,
                                       own_ ? own_->application_name : ""))
 {
     if (!own_) return;
     // primary_slot_name may be a copy of another standby's.
-    if (asked.slot.empty() &&
+    if (opts.slot.empty() &&
         (is_slot_taken() || is_slot_awaited(server, source, settings_.slot, own_->default_slot())))
         settings_.slot = own_->default_slot();
     if (report.has_synchronous_mode && !own_->application_name.empty())
@@ -77,7 +77,7 @@ void standby_choice::complete(std::ostream& terminal)
     if (name == settings_.conninfo.end()) {
         if (!own_)
             terminal << "WARNING:  the standby has no name of its own; use --application-name\n";
-    } else if (!asked_.application_name.empty() && name->second != asked_.application_name) {
+    } else if (!opts_.application_name.empty() && name->second != opts_.application_name) {
         terminal << "WARNING:  --application-name is ignored because of synchronous_mode\n";
     }
 }
@@ -95,9 +95,9 @@ bool standby_choice::is_slot_taken() const
 void standby_choice::choose_slot(const std::vector<standby_settings>& others)
 {
     const bool has_streamed = server_.is_standby() && !server_.setting("primary_conninfo").empty();
-    if (!own_ || !asked_.slot.empty() || has_streamed) return;
+    if (!own_ || !opts_.slot.empty() || has_streamed) return;
     const auto slot = own_->default_slot();
-    if ((needs_default_slot(settings_.slot, others) && source_.has_room_for(slot)) ||
+    if ((needs_default_slot(settings_.slot, others) && source_.can_create_slot(slot)) ||
         (settings_.slot.empty() && source_.has_slot(slot)))
         settings_.slot = slot;
 }
@@ -105,7 +105,7 @@ void standby_choice::choose_slot(const std::vector<standby_settings>& others)
 void standby_choice::choose_login(const std::vector<standby_settings>& others)
 {
     std::string errors;
-    for (auto& each : logins_to_try(server_.settings(), asked_, settings_.conninfo, others)) {
+    for (auto& each : logins_to_try(server_.settings(), opts_, settings_.conninfo, others)) {
         const auto error = source_.replication_error(each);
         if (!error) {
             settings_.conninfo = std::move(each);

@@ -12,7 +12,7 @@ namespace pgtorii::admin::rejoin {
 class standby_choice {
 public:
     /// Starts from the server's own settings.
-    standby_choice(const options& asked, const local_server& server, const primary_server& source,
+    standby_choice(const options& opts, const local_server& server, const primary_server& source,
                    const proxy_report& report);
 
     const standby_settings& settings() const { return settings_; }
@@ -25,7 +25,7 @@ private:
     void choose_slot(const std::vector<standby_settings>& others);
     void choose_login(const std::vector<standby_settings>& others);
 
-    const options& asked_;
+    const options& opts_;
     const local_server& server_;
     const primary_server& source_;
     const proxy_report& report_;

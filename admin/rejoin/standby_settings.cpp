@@ -55,7 +55,7 @@ standby_settings::changes(const ha::conninfo_options& current) const
     return lines;
 }
 
-standby_settings make_standby_settings(const ha::conninfo_options& current, const options& asked,
+standby_settings make_standby_settings(const ha::conninfo_options& current, const options& opts,
                                        const ha::conninfo_options& login,
                                        const init::address& primary, const std::string& own_name)
 {
@@ -64,15 +64,15 @@ standby_settings make_standby_settings(const ha::conninfo_options& current, cons
         conninfo = login;
         if (!own_name.empty()) conninfo["application_name"] = own_name;
     }
-    if (!asked.replication_user.empty() && conninfo["user"] != asked.replication_user) {
-        conninfo["user"] = asked.replication_user;
+    if (!opts.replication_user.empty() && conninfo["user"] != opts.replication_user) {
+        conninfo["user"] = opts.replication_user;
         conninfo.erase("password");
     }
-    if (!asked.application_name.empty()) conninfo["application_name"] = asked.application_name;
+    if (!opts.application_name.empty()) conninfo["application_name"] = opts.application_name;
     conninfo.erase("hostaddr");
     conninfo["host"] = primary.host;
     conninfo["port"] = std::to_string(primary.port);
-    return {conninfo, asked.slot.empty() ? current.at("primary_slot_name") : asked.slot};
+    return {conninfo, opts.slot.empty() ? current.at("primary_slot_name") : opts.slot};
 }
 
 upstream find_upstream(const ha::conninfo_options& current, const standby_settings& wanted,
@@ -89,7 +89,7 @@ upstream find_upstream(const ha::conninfo_options& current, const standby_settin
 }
 
 std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& current,
-                                                const options& asked,
+                                                const options& opts,
                                                 const ha::conninfo_options& wanted,
                                                 const std::vector<standby_settings>& others)
 {
@@ -98,7 +98,7 @@ std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& curr
         auto login = without_address(other.conninfo);
         // A login with sslpassword can't be tested.
         if (other.conninfo.empty() || login.contains("sslpassword")) continue;
-        if (!asked.replication_user.empty() && login["user"] != asked.replication_user) continue;
+        if (!opts.replication_user.empty() && login["user"] != opts.replication_user) continue;
         login.erase("application_name");
         for (const auto* const name : {"host", "port", "application_name", "sslmode", "sslrootcert",
                                        "sslcrl", "channel_binding", "gssencmode", "require_auth"}) {
@@ -111,7 +111,7 @@ std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& curr
         if (wanted.contains("passfile")) login["passfile"] = wanted.at("passfile");
         if (std::ranges::count(logins, login) == 0) logins.push_back(login);
     }
-    if (conninfo_in(current).empty() && asked.replication_user.empty())
+    if (conninfo_in(current).empty() && opts.replication_user.empty())
         std::ranges::rotate(logins, logins.begin() + 1);
     return logins;
 }

@@ -41,7 +41,7 @@ struct standby_settings {
 
 /// Keeps the `current` settings, except for the address and what `opts` overrides. A server without
 /// a primary_conninfo gets `login` and `own_name`. Throws `failure`.
-standby_settings make_standby_settings(const ha::conninfo_options& current, const options& asked,
+standby_settings make_standby_settings(const ha::conninfo_options& current, const options& opts,
                                        const ha::conninfo_options& login,
                                        const init::address& primary, const std::string& own_name);
 
@@ -54,7 +54,7 @@ upstream find_upstream(const ha::conninfo_options& current, const standby_settin
 /// address and application_name of `wanted`. A server without a primary_conninfo tries those of the
 /// `others` before the superuser's login.
 std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& current,
-                                                const options& asked,
+                                                const options& opts,
                                                 const ha::conninfo_options& wanted,
                                                 const std::vector<standby_settings>& others);
 

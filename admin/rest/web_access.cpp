@@ -12,27 +12,27 @@ namespace pgtorii::admin {
 
 namespace {
 
-web_visitor find_token(std::string_view token, const config::settings& settings)
+web_identity find_token(std::string_view token, const config::settings& settings)
 {
-    const auto fits = [token](const std::string& wanted) {
+    const auto matches = [token](const std::string& wanted) {
         return !wanted.empty() && protocol::equal_in_constant_time(wanted, token);
     };
-    if (fits(settings.rest_act_token)) return {web_right::act, "(rest_act_token)"};
-    if (fits(settings.rest_read_token)) return {web_right::read, "(rest_read_token)"};
+    if (matches(settings.rest_act_token)) return {web_access_level::act, "(rest_act_token)"};
+    if (matches(settings.rest_read_token)) return {web_access_level::read, "(rest_read_token)"};
     return {.name = "(token)", .is_denied = true};
 }
 
-web_visitor find_user(std::string_view encoded, const config::pcp_users& users)
+web_identity find_user(std::string_view encoded, const config::pcp_users& users)
 {
     const auto bytes = from_base64(encoded);
     const std::string clear = bytes ? std::string{bytes->begin(), bytes->end()} : std::string{};
     const auto colon = clear.find(':');
     if (colon == std::string::npos) return {.is_denied = true};
-    web_visitor found{.name = clear.substr(0, colon), .is_denied = true};
+    web_identity found{.name = clear.substr(0, colon), .is_denied = true};
     const auto hash = protocol::pcp_stored_hash(std::string_view{clear}.substr(colon + 1));
     for (const auto known : users.hashes_of(found.name)) {
         if (hash.empty() || !protocol::equal_in_constant_time(known, hash)) continue;
-        found.right = web_right::act;
+        found.access = web_access_level::act;
         found.is_denied = false;
     }
     return found;
@@ -40,8 +40,8 @@ web_visitor find_user(std::string_view encoded, const config::pcp_users& users)
 
 }  // namespace
 
-web_visitor find_visitor(const std::string& authorization, const config::settings& settings,
-                         const std::function<config::pcp_users()>& load_users)
+web_identity authenticate_client(const std::string& authorization, const config::settings& settings,
+                                 const std::function<config::pcp_users()>& load_users)
 {
     const std::string_view text = authorization;
     const auto blank = text.find(' ');
@@ -51,11 +51,12 @@ web_visitor find_visitor(const std::string& authorization, const config::setting
     if (scheme == "bearer") return find_token(rest, settings);
     if (scheme != "basic") return {.is_denied = true};
     const auto user = find_user(rest, load_users());
-    return user.name == settings.pcp_rejoin_user ? web_visitor{.name = user.name, .is_denied = true}
-                                                 : user;
+    return user.name == settings.pcp_rejoin_user
+               ? web_identity{.name = user.name, .is_denied = true}
+               : user;
 }
 
-bool is_from_other_site(const web_request& request)
+bool is_cross_site(const web_request& request)
 {
     // Scripts cannot set these headers. A link to the status page is safe: it changes nothing, the
     // other site cannot read the response, and the page cannot be framed.
@@ -69,7 +70,7 @@ bool is_from_other_site(const web_request& request)
     return slashes == std::string_view::npos || origin.substr(slashes + 3) != request.host;
 }
 
-web_answer ask_for_credentials(const web_request& request)
+web_response unauthorized_response(const web_request& request)
 {
     const bool is_script = !request.fetch_mode.empty() && request.fetch_mode != "navigate";
     auto answer = web_error(401, "authentication required: use a user from pcp.conf or a token");

@@ -23,9 +23,10 @@ boost::json::value json_time(std::chrono::system_clock::time_point when);
 /// Returns `value` if it is present, or else null. Parentheses are required here, because braces
 /// would construct an array.
 template <class Value>
-boost::json::value json_optional(bool is_there, Value&& value)
+boost::json::value json_optional(bool is_present, Value&& value)
 {
-    return is_there ? boost::json::value(std::forward<Value>(value)) : boost::json::value(nullptr);
+    return is_present ? boost::json::value(std::forward<Value>(value))
+                      : boost::json::value(nullptr);
 }
 inline double json_seconds(clock::duration time)
 {
@@ -33,54 +34,54 @@ inline double json_seconds(clock::duration time)
 }
 /// Returns the parameter `limit` of a list, or nullopt if it is invalid.
 std::optional<std::size_t> limit_of(const web_request& request);
-web_answer invalid_limit();
-web_answer json_answer(const boost::json::value& what);
+web_response invalid_limit();
+web_response json_response(const boost::json::value& what);
 /// Converts the outcome of a command to status 200, or to 409 with the reason.
-web_answer answer_of(const ha::outcome& how);
+web_response response_of(const ha::outcome& outcome);
 
 // The handlers of web_routes(), grouped by source file.
 
 // web_servers.cpp
-runtime::awaitable<web_answer> get_servers(web_call& call);
-runtime::awaitable<web_answer> get_events(web_call& call);
-runtime::awaitable<web_answer> attach_server(web_call& call);
-runtime::awaitable<web_answer> detach_server(web_call& call);
-runtime::awaitable<web_answer> recover_server(web_call& call);
-runtime::awaitable<web_answer> serve_alone(web_call& call);
-runtime::awaitable<web_answer> pause_failover(web_call& call);
-runtime::awaitable<web_answer> resume_failover(web_call& call);
+runtime::awaitable<web_response> get_servers(web_call& call);
+runtime::awaitable<web_response> get_events(web_call& call);
+runtime::awaitable<web_response> attach_server(web_call& call);
+runtime::awaitable<web_response> detach_server(web_call& call);
+runtime::awaitable<web_response> recover_server(web_call& call);
+runtime::awaitable<web_response> serve_alone(web_call& call);
+runtime::awaitable<web_response> pause_failover(web_call& call);
+runtime::awaitable<web_response> resume_failover(web_call& call);
 // web_promotion.cpp
-runtime::awaitable<web_answer> promote_server(web_call& call);
-runtime::awaitable<web_answer> switch_over(web_call& call);
+runtime::awaitable<web_response> promote_server(web_call& call);
+runtime::awaitable<web_response> switch_over(web_call& call);
 // web_watchdog.cpp
-runtime::awaitable<web_answer> get_watchdog(web_call& call);
-runtime::awaitable<web_answer> hand_over_leadership(web_call& call);
+runtime::awaitable<web_response> get_watchdog(web_call& call);
+runtime::awaitable<web_response> hand_over_leadership(web_call& call);
 // web_sessions.cpp
-runtime::awaitable<web_answer> get_pools(web_call& call);
-runtime::awaitable<web_answer> get_sessions(web_call& call);
-runtime::awaitable<web_answer> cancel_session(web_call& call);
-runtime::awaitable<web_answer> terminate_session(web_call& call);
-runtime::awaitable<web_answer> get_pins(web_call& call);
-runtime::awaitable<web_answer> get_cache(web_call& call);
-runtime::awaitable<web_answer> forget_cache(web_call& call);
+runtime::awaitable<web_response> get_pools(web_call& call);
+runtime::awaitable<web_response> get_sessions(web_call& call);
+runtime::awaitable<web_response> cancel_session(web_call& call);
+runtime::awaitable<web_response> terminate_session(web_call& call);
+runtime::awaitable<web_response> get_pins(web_call& call);
+runtime::awaitable<web_response> get_cache(web_call& call);
+runtime::awaitable<web_response> invalidate_cache(web_call& call);
 // web_samples.cpp
-runtime::awaitable<web_answer> get_samples(web_call& call);
+runtime::awaitable<web_response> get_samples(web_call& call);
 // web_queries.cpp
-runtime::awaitable<web_answer> get_queries(web_call& call);
-runtime::awaitable<web_answer> reset_queries(web_call& call);
+runtime::awaitable<web_response> get_queries(web_call& call);
+runtime::awaitable<web_response> reset_queries(web_call& call);
 // web_parameters.cpp
-runtime::awaitable<web_answer> get_parameters(web_call& call);
-runtime::awaitable<web_answer> reload_parameters(web_call& call);
-runtime::awaitable<web_answer> explain_statement(web_call& call);
+runtime::awaitable<web_response> get_parameters(web_call& call);
+runtime::awaitable<web_response> reload_parameters(web_call& call);
+runtime::awaitable<web_response> explain_statement(web_call& call);
 // web_process.cpp
-runtime::awaitable<web_answer> get_liveness(web_call& call);
-runtime::awaitable<web_answer> get_readiness(web_call& call);
-runtime::awaitable<web_answer> get_overview(web_call& call);
-runtime::awaitable<web_answer> get_problems(web_call& call);
-runtime::awaitable<web_answer> get_metrics(web_call& call);
-runtime::awaitable<web_answer> get_page(web_call& call);
-runtime::awaitable<web_answer> get_api_document(web_call& call);
-runtime::awaitable<web_answer> get_instance_readiness(web_call& call);
-runtime::awaitable<web_answer> drain(web_call& call);
+runtime::awaitable<web_response> get_liveness(web_call& call);
+runtime::awaitable<web_response> get_readiness(web_call& call);
+runtime::awaitable<web_response> get_overview(web_call& call);
+runtime::awaitable<web_response> get_problems(web_call& call);
+runtime::awaitable<web_response> get_metrics(web_call& call);
+runtime::awaitable<web_response> get_page(web_call& call);
+runtime::awaitable<web_response> get_api_document(web_call& call);
+runtime::awaitable<web_response> get_instance_readiness(web_call& call);
+runtime::awaitable<web_response> drain(web_call& call);
 
 }  // namespace pgtorii::admin

@@ -43,26 +43,27 @@ std::optional<std::string> decode(std::string_view text, bool has_plus)
 struct web_reader::parser {
     parser()
     {
-        reading.header_limit(head_bytes_max);
-        reading.body_limit(body_bytes_max);
-        reading.eager(true);
+        http_parser.header_limit(head_bytes_max);
+        http_parser.body_limit(body_bytes_max);
+        http_parser.eager(true);
     }
 
-    http::request_parser<http::string_body> reading;
-    bool was_invited = false;
+    http::request_parser<http::string_body> http_parser;
+    bool has_sent_continue = false;
 };
 
 web_reader::web_reader() = default;
 web_reader::~web_reader() = default;
 
-web_answer web_error(unsigned status, std::string_view message, std::string_view detail)
+web_response web_error(unsigned status, std::string_view message, std::string_view detail)
 {
-    boost::json::object told{{"error", boost::json::string_view{message.data(), message.size()}}};
-    if (!detail.empty()) told["detail"] = boost::json::string_view{detail.data(), detail.size()};
-    return {.status = status, .body = boost::json::serialize(told) + "\n"};
+    boost::json::object payload{
+        {"error", boost::json::string_view{message.data(), message.size()}}};
+    if (!detail.empty()) payload["detail"] = boost::json::string_view{detail.data(), detail.size()};
+    return {.status = status, .body = boost::json::serialize(payload) + "\n"};
 }
 
-std::string to_bytes(const web_answer& answer, bool keeps_alive, bool is_head)
+std::string to_bytes(const web_response& answer, bool keeps_alive, bool is_head)
 {
     http::response_header<> head;
     head.result(answer.status);
@@ -77,9 +78,9 @@ std::string to_bytes(const web_answer& answer, bool keeps_alive, bool is_head)
     return fmt::format("{}{}", fmt::streamed(head), is_head ? std::string_view{} : answer.body);
 }
 
-bool web_reader::is_within() const
+bool web_reader::has_partial_request() const
 {
-    return parser_ && parser_->reading.got_some();
+    return parser_ && parser_->http_parser.got_some();
 }
 
 web_reader::step web_reader::refuse(unsigned status, std::string_view why)
@@ -123,10 +124,10 @@ bool web_reader::read_target(std::string_view target)
 web_reader::step web_reader::next(std::string& input)
 {
     if (!parser_) parser_ = std::make_unique<parser>();
-    auto& reading = parser_->reading;
+    auto& http_parser = parser_->http_parser;
     boost::system::error_code failure;
-    while (!input.empty() && !reading.is_done()) {
-        const auto used = reading.put(boost::asio::buffer(input), failure);
+    while (!input.empty() && !http_parser.is_done()) {
+        const auto used = http_parser.put(boost::asio::buffer(input), failure);
         input.erase(0, used);
         if (failure || used == 0) break;
     }
@@ -136,13 +137,13 @@ web_reader::step web_reader::next(std::string& input)
         return refuse(413, "request body is too large (limit 256 kB)");
     if (failure && failure != http::error::need_more)
         return refuse(400, fmt::format("invalid HTTP request: {}", failure.message()));
-    if (!reading.is_done()) {
-        if (!reading.is_header_done() || parser_->was_invited) return step::wait;
-        if (reading.get()[http::field::expect] != "100-continue") return step::wait;
-        parser_->was_invited = true;
-        return step::invite;
+    if (!http_parser.is_done()) {
+        if (!http_parser.is_header_done() || parser_->has_sent_continue) return step::wait;
+        if (http_parser.get()[http::field::expect] != "100-continue") return step::wait;
+        parser_->has_sent_continue = true;
+        return step::send_continue;
     }
-    auto message = reading.release();
+    auto message = http_parser.release();
     parser_.reset();
     const auto field = [&message](http::field name) { return text_of(message[name]); };
     request_ = {.method = text_of(message.method_string()),

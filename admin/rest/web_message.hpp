@@ -32,7 +32,7 @@ struct web_request {
     std::optional<config::ip_address> local_address{};
 };
 
-struct web_answer {
+struct web_response {
     unsigned status = 200;
     std::string body;
     std::string_view type = "application/json";
@@ -40,10 +40,10 @@ struct web_answer {
 };
 
 /// Returns a response with the body {"error": message, "detail": detail}.
-web_answer web_error(unsigned status, std::string_view message, std::string_view detail = {});
+web_response web_error(unsigned status, std::string_view message, std::string_view detail = {});
 
 /// Serializes a response. If `is_head` is true, the body is omitted but Content-Length is kept.
-std::string to_bytes(const web_answer& answer, bool keeps_alive, bool is_head);
+std::string to_bytes(const web_response& answer, bool keeps_alive, bool is_head);
 
 /// Parses HTTP requests from a client's input.
 class web_reader {
@@ -57,17 +57,17 @@ public:
     web_reader& operator=(const web_reader&) = delete;
 
     enum class step : std::uint8_t {
-        wait,     ///< The request is incomplete.
-        invite,   ///< The client expects "100 Continue" before it sends the body.
-        request,  ///< request() has a complete request.
-        refuse,   ///< refusal() has the error response. No more input can be parsed.
+        wait,           ///< The request is incomplete.
+        send_continue,  ///< The client expects "100 Continue" before it sends the body.
+        request,        ///< request() has a complete request.
+        refuse,         ///< refusal() has the error response. No more input can be parsed.
     };
     /// Consumes bytes from the beginning of `input`.
     step next(std::string& input);
     const web_request& request() const { return request_; }
-    const web_answer& refusal() const { return refusal_; }
+    const web_response& refusal() const { return refusal_; }
     /// Returns true if a request has been received in part.
-    bool is_within() const;
+    bool has_partial_request() const;
 
 private:
     struct parser;
@@ -77,7 +77,7 @@ private:
 
     std::unique_ptr<parser> parser_;
     web_request request_;
-    web_answer refusal_;
+    web_response refusal_;
 };
 
 }  // namespace pgtorii::admin

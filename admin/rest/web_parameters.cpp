@@ -38,7 +38,9 @@ json::object parameter_of(const parameter_states& states, const config::paramete
     const bool is_set = place != states.file.places.end();
     const auto [file, line] = is_set ? place->second : config::setting_place{};
     // Compare the real values, because every password is displayed as the same asterisks.
-    const auto text = [&](const settings& of) { return config::to_text(row, row.get(of, index)); };
+    const auto text = [&](const settings& version) {
+        return config::to_text(row, row.get(version, index));
+    };
     const bool changes = text(states.reloaded) != text(states.running);
     return {{"name", json_text(name)},
             {"value", json_text(config::shown_value(states.running, row, index))},
@@ -60,10 +62,10 @@ json::array message_array(const std::vector<std::string>& messages)
 
 }  // namespace
 
-awaitable<web_answer> get_parameters(web_call& call)
+awaitable<web_response> get_parameters(web_call& call)
 {
-    const auto running = call.house.gate.settings();
-    const auto file = call.house.gate.preview_reload();
+    const auto running = call.service.proxy.settings();
+    const auto file = call.service.proxy.preview_reload();
     // With an error in the file, a reload changes nothing.
     const auto reloaded =
         file.has_errors() ? *running : config::reload(*running, file.values).values;
@@ -78,39 +80,39 @@ awaitable<web_answer> get_parameters(web_call& call)
                 all.push_back(parameter_of(states, row, i));
         }
     });
-    json::array remarks;
+    json::array diagnostics;
     for (const auto& each : file.diagnostics) {
         if (each.level != config::severity::notice)
-            remarks.push_back(json_text(config::to_text(each)));
+            diagnostics.push_back(json_text(config::to_text(each)));
     }
-    co_return json_answer(
-        json::object{{"parameters", std::move(all)}, {"remarks", std::move(remarks)}});
+    co_return json_response(
+        json::object{{"parameters", std::move(all)}, {"remarks", std::move(diagnostics)}});
 }
 
-awaitable<web_answer> reload_parameters(web_call& call)
+awaitable<web_response> reload_parameters(web_call& call)
 {
-    const auto result = co_await call.house.gate.reload();
+    const auto result = co_await call.service.proxy.reload();
     json::object body{{"status", json_text(name_of(result.status))},
                       {"reasons", message_array(result.reasons)},
                       {"warnings", message_array(result.warnings)}};
     if (result.status != core::reload_status::rejected) {
         body["done"] = true;
-        co_return json_answer(body);
+        co_return json_response(body);
     }
     body["error"] = core::reload_rejected_message;
     body["detail"] = json_text(result.detail());
-    auto answer = json_answer(body);
+    auto answer = json_response(body);
     answer.status = 409;
     co_return answer;
 }
 
-awaitable<web_answer> explain_statement(web_call& call)
+awaitable<web_response> explain_statement(web_call& call)
 {
     const auto* const sql = call.body.if_contains("sql");
     if (!sql || !sql->is_string()) co_return web_error(400, "\"sql\" must be a string");
     const auto& text = sql->get_string();
-    const auto settings = call.house.gate.settings();
-    const auto& view = call.house.gate.cluster()->view();
+    const auto settings = call.service.proxy.settings();
+    const auto& view = call.service.proxy.cluster()->view();
     const auto rules = routing::make_rules(*settings);
     const auto facts = routing::analyze({text.data(), text.size()}, {});
     const routing::session_traits session;
@@ -120,10 +122,10 @@ awaitable<web_answer> explain_statement(web_call& call)
     json::array lines;
     for (const auto& line : routing::lines_of(found, node, verdicts))
         lines.push_back(json_text(line));
-    co_return json_answer(json::object{{"target", json_text(routing::name_of(found.target))},
-                                       {"reason", json_text(routing::name_of(found.reason))},
-                                       {"why", json_text(routing::text_of(found.reason))},
-                                       {"lines", std::move(lines)}});
+    co_return json_response(json::object{{"target", json_text(routing::name_of(found.target))},
+                                         {"reason", json_text(routing::name_of(found.reason))},
+                                         {"why", json_text(routing::text_of(found.reason))},
+                                         {"lines", std::move(lines)}});
 }
 
 }  // namespace pgtorii::admin

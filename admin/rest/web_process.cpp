@@ -21,30 +21,30 @@ using runtime::awaitable;
 constexpr std::string_view plain_text = "text/plain; charset=utf-8";
 
 /// Returns why this instance is not ready for new clients, or an empty string if it is.
-std::string_view unreadiness_of(const web_house& house)
+std::string_view why_not_ready(const web_service& service)
 {
-    if (house.gate.availability() == ha::availability::draining) return "draining";
-    if (house.gate.availability() == ha::availability::stopping) return "stopping";
-    const auto& view = *house.gate.cluster()->view();
+    if (service.proxy.availability() == ha::availability::draining) return "draining";
+    if (service.proxy.availability() == ha::availability::stopping) return "stopping";
+    const auto& view = *service.proxy.cluster()->view();
     if (view.main_node() < 0) return "no server is up";
     if (view.is_valid(view.primary) &&
         view.nodes[static_cast<std::size_t>(view.primary)].is_failing)
         return "the primary is failing health checks";
     const bool has_primaries =
-        house.gate.settings()->backend_clustering_mode != config::clustering_mode::raw;
+        service.proxy.settings()->backend_clustering_mode != config::clustering_mode::raw;
     if (has_primaries && view.primary < 0 && view.leaving < 0) return "no primary is known";
-    return house.problem_monitor.are_logins_blocked() ? "clients cannot log in" : "";
+    return service.problem_monitor.are_logins_blocked() ? "clients cannot log in" : "";
 }
 
-boost::json::array problems_of(web_house& house)
+boost::json::array problems_of(web_service& service)
 {
     boost::json::array all;
-    for (const auto& each : house.problem_monitor.refresh()) {
+    for (const auto& each : service.problem_monitor.refresh()) {
         const auto message =
-            each.node < 0
-                ? each.message
-                : fmt::format("node {} ({}): {}", each.node,
-                              node_name_of(*house.gate.cluster()->view(), each.node), each.message);
+            each.node < 0 ? each.message
+                          : fmt::format("node {} ({}): {}", each.node,
+                                        node_name_of(*service.proxy.cluster()->view(), each.node),
+                                        each.message);
         all.push_back(boost::json::object{{"code", json_text(each.code)},
                                           {"severity", json_text(each.severity_name())},
                                           {"node", json_optional(each.node >= 0, each.node)},
@@ -58,22 +58,22 @@ boost::json::array problems_of(web_house& house)
 
 }  // namespace
 
-awaitable<web_answer> get_liveness(web_call&)
+awaitable<web_response> get_liveness(web_call&)
 {
-    co_return web_answer{.body = "ok\n", .type = plain_text};
+    co_return web_response{.body = "ok\n", .type = plain_text};
 }
 
-awaitable<web_answer> get_readiness(web_call& call)
+awaitable<web_response> get_readiness(web_call& call)
 {
-    const auto why = unreadiness_of(call.house);
-    if (why.empty()) co_return web_answer{.body = "ok\n", .type = plain_text};
-    co_return web_answer{.status = 503, .body = std::string{why} + "\n", .type = plain_text};
+    const auto why = why_not_ready(call.service);
+    if (why.empty()) co_return web_response{.body = "ok\n", .type = plain_text};
+    co_return web_response{.status = 503, .body = std::string{why} + "\n", .type = plain_text};
 }
 
-awaitable<web_answer> get_instance_readiness(web_call& call)
+awaitable<web_response> get_instance_readiness(web_call& call)
 {
-    web_answer answer{.status = 503, .body = "ok\n", .type = plain_text};
-    switch (call.house.gate.availability()) {
+    web_response answer{.status = 503, .body = "ok\n", .type = plain_text};
+    switch (call.service.proxy.availability()) {
     case ha::availability::serving: answer.status = 200; break;
     case ha::availability::draining: answer.body = "draining\n"; break;
     case ha::availability::starting: answer.body = "starting\n"; break;
@@ -82,27 +82,27 @@ awaitable<web_answer> get_instance_readiness(web_call& call)
     co_return answer;
 }
 
-awaitable<web_answer> drain(web_call& call)
+awaitable<web_response> drain(web_call& call)
 {
-    const auto* const wish = call.body.if_contains("drain");
-    if (wish && !wish->is_bool()) co_return web_error(400, "\"drain\" must be true or false");
-    call.house.gate.set_draining(!wish || wish->get_bool());
-    co_return answer_of(std::nullopt);
+    const auto* const flag = call.body.if_contains("drain");
+    if (flag && !flag->is_bool()) co_return web_error(400, "\"drain\" must be true or false");
+    call.service.proxy.set_draining(!flag || flag->get_bool());
+    co_return response_of(std::nullopt);
 }
 
-awaitable<web_answer> get_overview(web_call& call)
+awaitable<web_response> get_overview(web_call& call)
 {
     namespace json = boost::json;
     using enum core::session_activity;
-    const auto& gate = call.house.gate;
-    const auto& stats = gate.cluster()->figures();
+    const auto& proxy = call.service.proxy;
+    const auto& stats = proxy.cluster()->figures();
     std::uint64_t queries = 0;
     std::uint64_t transactions = 0;
     for (const auto& each : stats.databases()) {
         queries += each.queries;
         transactions += each.transactions;
     }
-    const auto listed = problems_of(call.house);
+    const auto listed = problems_of(call.service);
     json::array routes;
     for (int i = 0; i < static_cast<int>(routing::reason::local_command); ++i) {
         const auto why = static_cast<routing::reason>(i);
@@ -112,31 +112,31 @@ awaitable<web_answer> get_overview(web_call& call)
                                       {"why", json_text(routing::text_of(why))},
                                       {"queries", count}});
     }
-    co_return json_answer(json::object{
+    co_return json_response(json::object{
         {"version", core::pgtorii_version},
-        {"ready", unreadiness_of(call.house).empty()},
+        {"ready", why_not_ready(call.service).empty()},
         {"degraded", !listed.empty()},
         {"problems", listed},
         {"clients", json::object{{"logging_in", stats.session_count(logging_in)},
                                  {"active", stats.session_count(serving)},
                                  {"idle", stats.session_count(idle)},
                                  {"idle_in_transaction", stats.session_count(idle_in_transaction)},
-                                 {"waiting", gate.cluster()->count_links().waiting_sessions}}},
-        {"paused", gate.cluster()->paused() != nullptr},
+                                 {"waiting", proxy.cluster()->count_links().waiting_sessions}}},
+        {"paused", proxy.cluster()->paused() != nullptr},
         {"queries", queries},
         {"transactions", transactions},
         {"routes", std::move(routes)}});
 }
 
-awaitable<web_answer> get_problems(web_call& call)
+awaitable<web_response> get_problems(web_call& call)
 {
-    co_return json_answer(boost::json::object{{"problems", problems_of(call.house)}});
+    co_return json_response(boost::json::object{{"problems", problems_of(call.service)}});
 }
 
-awaitable<web_answer> get_cache(web_call& call)
+awaitable<web_response> get_cache(web_call& call)
 {
     namespace json = boost::json;
-    const auto cache = core::report_of(call.house.gate.cluster()->cache());
+    const auto cache = core::report_of(call.service.proxy.cluster()->cache());
     json::array misses;
     for (std::size_t i = 0; i < cache.misses.size(); ++i) {
         const auto why = static_cast<routing::cache_refusal>(i);
@@ -145,43 +145,44 @@ awaitable<web_answer> get_cache(web_call& call)
                                       {"why", json_text(routing::text_of(why))},
                                       {"reads", cache.misses[i]}});
     }
-    co_return json_answer(json::object{{"enabled", cache.is_on},
-                                       {"since", json_time(cache.began)},
-                                       {"hits", cache.hits},
-                                       {"misses", std::move(misses)},
-                                       {"results", cache.store.count},
-                                       {"bytes", cache.store.bytes},
-                                       {"bytes_max", cache.store.bytes_max},
-                                       {"evictions", cache.store.evicted_count}});
+    co_return json_response(json::object{{"enabled", cache.is_on},
+                                         {"since", json_time(cache.began)},
+                                         {"hits", cache.hits},
+                                         {"misses", std::move(misses)},
+                                         {"results", cache.store.count},
+                                         {"bytes", cache.store.bytes},
+                                         {"bytes_max", cache.store.bytes_max},
+                                         {"evictions", cache.store.evicted_count}});
 }
 
-awaitable<web_answer> forget_cache(web_call& call)
+awaitable<web_response> invalidate_cache(web_call& call)
 {
-    auto* const cache = call.house.gate.cluster()->cache();
+    auto* const cache = call.service.proxy.cluster()->cache();
     if (!cache) co_return web_error(409, "query cache is not enabled");
-    cache->forget_all();
-    co_return answer_of(std::nullopt);
+    cache->invalidate_all();
+    co_return response_of(std::nullopt);
 }
 
-awaitable<web_answer> get_metrics(web_call& call)
+awaitable<web_response> get_metrics(web_call& call)
 {
     constexpr std::string_view type = "text/plain; version=0.0.4; charset=utf-8";
-    const auto& gate = call.house.gate;
+    const auto& proxy = call.service.proxy;
     const auto format = call.request.query.find("format");
     if (format == call.request.query.end())
-        co_return web_answer{.body = metrics_of(gate, call.house.problem_monitor.refresh(),
-                                                call.right >= web_right::read),
-                             .type = type};
+        co_return web_response{.body = metrics_of(proxy, call.service.problem_monitor.refresh(),
+                                                  call.access >= web_access_level::read),
+                               .type = type};
     if (format->second != "pgpool2") co_return web_error(400, "format must be pgpool2");
-    const scrape this_one{.number = ++call.house.scrape_count, .began = clock::now()};
-    const auto snapshot = co_await call.house.gate.cluster()->take_census();
+    const scrape current_scrape{.number = ++call.service.scrape_count, .began = clock::now()};
+    const auto snapshot = co_await call.service.proxy.cluster()->list_sessions();
     if (!snapshot) co_return web_error(503, "could not collect the session list");
-    co_return web_answer{.body = pgpool2_metrics_of(gate, *snapshot, this_one), .type = type};
+    co_return web_response{.body = pgpool2_metrics_of(proxy, *snapshot, current_scrape),
+                           .type = type};
 }
 
-awaitable<web_answer> get_page(web_call&)
+awaitable<web_response> get_page(web_call&)
 {
-    web_answer page{.body = std::string{status_page}, .type = "text/html; charset=utf-8"};
+    web_response page{.body = std::string{status_page}, .type = "text/html; charset=utf-8"};
     page.fields.emplace_back("Content-Security-Policy",
                              "default-src 'none'; script-src 'unsafe-inline'; style-src "
                              "'unsafe-inline'; connect-src 'self'; img-src data:; "
@@ -189,9 +190,9 @@ awaitable<web_answer> get_page(web_call&)
     co_return page;
 }
 
-awaitable<web_answer> get_api_document(web_call&)
+awaitable<web_response> get_api_document(web_call&)
 {
-    co_return web_answer{.body = std::string{api_document}};
+    co_return web_response{.body = std::string{api_document}};
 }
 
 }  // namespace pgtorii::admin

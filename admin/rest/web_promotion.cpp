@@ -36,8 +36,8 @@ json::array bound_sessions_of(const core::bound_list& bound)
 }
 
 /// Returns the error for an invalid body. A misspelled "dry_run" must not change the primary.
-std::optional<web_answer> read_switchover(const json::object& body,
-                                          core::promotion_request& request)
+std::optional<web_response> read_switchover(const json::object& body,
+                                            core::promotion_request& request)
 {
     for (const auto& field : body) {
         const std::string_view name = field.key();
@@ -62,23 +62,23 @@ std::optional<web_answer> read_switchover(const json::object& body,
 
 }  // namespace
 
-awaitable<web_answer> promote_server(web_call& call)
+awaitable<web_response> promote_server(web_call& call)
 {
     if (call.body.contains("dry_run") || call.body.contains("terminate"))
         co_return web_error(400, R"("dry_run" and "terminate" require POST /api/switchover)");
     const core::promotion_request request{.node = call.id,
                                           .is_graceful = call.body["gracefully"] == true};
-    const auto done = co_await promote_node(call.house.gate, request);
-    if (done.warning.empty()) co_return answer_of(done.refused);
-    co_return json_answer(json::object{{"done", true}, {"warning", json_text(done.warning)}});
+    const auto done = co_await promote_node(call.service.proxy, request);
+    if (done.warning.empty()) co_return response_of(done.refused);
+    co_return json_response(json::object{{"done", true}, {"warning", json_text(done.warning)}});
 }
 
-awaitable<web_answer> switch_over(web_call& call)
+awaitable<web_response> switch_over(web_call& call)
 {
     core::promotion_request request{.is_switchover_only = true};
     if (auto invalid = read_switchover(call.body, request)) co_return std::move(*invalid);
-    const auto result = co_await promote_node(call.house.gate, request);
-    const auto& silent = result.bound.silent_nodes;
+    const auto result = co_await promote_node(call.service.proxy, request);
+    const auto& silent = result.bound.unresponsive_nodes;
     json::object body{{"done", !result.refused && !request.is_dry_run},
                       {"old_primary", json_optional(result.old_primary >= 0, result.old_primary)},
                       {"candidate", json_optional(result.candidate >= 0, result.candidate)},
@@ -88,7 +88,7 @@ awaitable<web_answer> switch_over(web_call& call)
         body["error"] = json_text(result.refused->message);
         body["detail"] = json_text(result.refused->detail);
     } else {
-        const auto& settings = *call.house.gate.settings();
+        const auto& settings = *call.service.proxy.settings();
         body["rejoined_by"] = nullptr;
         if (!settings.pcp_rejoin_user.empty()) body["rejoined_by"] = "pgtorii-rejoin.service";
         if (!settings.follow_primary_command.empty())
@@ -96,7 +96,7 @@ awaitable<web_answer> switch_over(web_call& call)
         if (!settings.restart_command.empty()) body["rejoined_by"] = "restart_command";
         if (ha::cluster_config_of(settings).failover.asks_patroni) body["rejoined_by"] = "Patroni";
     }
-    auto answer = json_answer(body);
+    auto answer = json_response(body);
     if (result.refused) answer.status = 409;
     co_return answer;
 }

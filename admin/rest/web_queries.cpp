@@ -22,12 +22,13 @@ struct query_order {
 };
 
 constexpr query_order query_orders[] = {
-    {"total", [](const query_counts& of) { return json_seconds(of.total_time); }},
-    {"p99", [](const query_counts& of) { return json_seconds(of.p99_time()); }},
-    {"wait", [](const query_counts& of) { return json_seconds(of.wait_time); }},
-    {"calls", [](const query_counts& of) { return static_cast<double>(of.calls()); }},
-    {"errors", [](const query_counts& of) { return static_cast<double>(of.errors()); }},
-    {"primary", [](const query_counts& of) { return static_cast<double>(of.primary_calls()); }},
+    {"total", [](const query_counts& counts) { return json_seconds(counts.total_time); }},
+    {"p99", [](const query_counts& counts) { return json_seconds(counts.p99_time()); }},
+    {"wait", [](const query_counts& counts) { return json_seconds(counts.wait_time); }},
+    {"calls", [](const query_counts& counts) { return static_cast<double>(counts.calls()); }},
+    {"errors", [](const query_counts& counts) { return static_cast<double>(counts.errors()); }},
+    {"primary",
+     [](const query_counts& counts) { return static_cast<double>(counts.primary_calls()); }},
 };
 
 boost::json::object query_of(const core::query_row& row)
@@ -56,18 +57,18 @@ boost::json::object query_of(const core::query_row& row)
 
 }  // namespace
 
-awaitable<web_answer> get_queries(web_call& call)
+awaitable<web_response> get_queries(web_call& call)
 {
     const auto limit = limit_of(call.request);
     if (!limit) co_return invalid_limit();
-    const auto asked = call.request.query.find("order");
+    const auto parameter = call.request.query.find("order");
     const auto* const order =
-        asked == call.request.query.end()
+        parameter == call.request.query.end()
             ? query_orders
-            : std::ranges::find(query_orders, asked->second, &query_order::name);
+            : std::ranges::find(query_orders, parameter->second, &query_order::name);
     if (order == std::end(query_orders))
         co_return web_error(400, "order must be total, p99, wait, calls, errors or primary");
-    const auto report = co_await call.house.gate.cluster()->report_queries();
+    const auto report = co_await call.service.proxy.cluster()->report_queries();
     if (!report) co_return web_error(503, "could not collect the query statistics");
 
     std::vector<std::pair<double, const core::query_row*>> ranked;
@@ -76,19 +77,19 @@ awaitable<web_answer> get_queries(web_call& call)
     ranked.resize(std::min(ranked.size(), *limit));
     boost::json::array queries;
     for (const auto& [value, row] : ranked) queries.push_back(query_of(*row));
-    co_return json_answer(boost::json::object{{"enabled", report->bytes_max > 0},
-                                              {"since", json_time(report->since)},
-                                              {"total", report->rows.size()},
-                                              {"evictions", report->evictions},
-                                              {"bytes", report->bytes},
-                                              {"bytes_max", report->bytes_max},
-                                              {"queries", std::move(queries)}});
+    co_return json_response(boost::json::object{{"enabled", report->bytes_max > 0},
+                                                {"since", json_time(report->since)},
+                                                {"total", report->rows.size()},
+                                                {"evictions", report->evictions},
+                                                {"bytes", report->bytes},
+                                                {"bytes_max", report->bytes_max},
+                                                {"queries", std::move(queries)}});
 }
 
-awaitable<web_answer> reset_queries(web_call& call)
+awaitable<web_response> reset_queries(web_call& call)
 {
-    call.house.gate.cluster()->reset_queries();
-    co_return answer_of(std::nullopt);
+    call.service.proxy.cluster()->reset_queries();
+    co_return response_of(std::nullopt);
 }
 
 }  // namespace pgtorii::admin

@@ -18,7 +18,7 @@ namespace pgtorii::admin {
 
 namespace {
 
-using enum web_right;
+using enum web_access_level;
 
 constexpr web_route routes[] = {
     {"GET", "/", none, &get_page},
@@ -53,7 +53,7 @@ constexpr web_route routes[] = {
     {"POST", "/api/watchdog/handover", act, &hand_over_leadership, "hand over the leadership"},
     {"POST", "/api/watchdog/serve-alone", act, &serve_alone, "serve without a quorum"},
     {"POST", "/api/reload", act, &reload_parameters, "reload the configuration"},
-    {"POST", "/api/cache/forget", act, &forget_cache, "invalidate the query cache"},
+    {"POST", "/api/cache/forget", act, &invalidate_cache, "invalidate the query cache"},
     {"POST", "/api/drain", act, &drain, "drain"},
 };
 
@@ -62,7 +62,7 @@ constexpr std::string_view witness_paths[] = {"/api/problems", "/livez", "/api/w
                                               "/api/reload"};
 
 /// Returns true if `path` matches `pattern`, and stores the value of {id} in `id`.
-bool fits(std::string_view pattern, std::string_view path, int& id)
+bool matches(std::string_view pattern, std::string_view path, int& id)
 {
     constexpr std::string_view mark = "{id}";
     const auto at = pattern.find(mark);
@@ -98,7 +98,7 @@ found_route find_route(const web_request& request)
     std::string allowed;
     for (const auto& each : routes) {
         int id = -1;
-        if (!fits(each.path, request.path, id)) continue;
+        if (!matches(each.path, request.path, id)) continue;
         // Load balancers probe by OPTIONS, as HAProxy does by default.
         const bool is_probe = each.path.starts_with("/readyz") || each.path == "/livez";
         if (each.method == method || (is_probe && method == "OPTIONS")) return {&each, id};
@@ -115,12 +115,12 @@ found_route find_route(const web_request& request)
     return {.refusal = std::move(refusal)};
 }
 
-runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int id,
-                                          const web_request& request, web_right right)
+runtime::awaitable<web_response> serve_call(web_service& service, const web_route& route, int id,
+                                            const web_request& request, web_access_level access)
 {
-    if (!house.gate.cluster() && std::ranges::count(witness_paths, route.path) == 0)
-        co_return answer_of(core::witness_refusal());
-    web_call call{.house = house, .request = request, .id = id, .right = right, .body = {}};
+    if (!service.proxy.cluster() && std::ranges::count(witness_paths, route.path) == 0)
+        co_return response_of(core::witness_refusal());
+    web_call call{.service = service, .request = request, .id = id, .access = access, .body = {}};
     if (route.method == "POST") {
         // A cross-site HTML form cannot send this content type.
         const auto type = lower_case(request.content_type);
@@ -142,27 +142,28 @@ boost::json::value json_time(std::chrono::system_clock::time_point when)
 
 std::optional<std::size_t> limit_of(const web_request& request)
 {
-    const auto asked = request.query.find("limit");
-    if (asked == request.query.end()) return 1'000;
-    const auto number = ha::number_from<std::size_t>(asked->second, 10);
+    const auto parameter = request.query.find("limit");
+    if (parameter == request.query.end()) return 1'000;
+    const auto number = ha::number_from<std::size_t>(parameter->second, 10);
     if (!number || *number > 100'000) return std::nullopt;
     return number;
 }
 
-web_answer invalid_limit()
+web_response invalid_limit()
 {
     return web_error(400, "limit must be a number up to 100000");
 }
 
-web_answer json_answer(const boost::json::value& what)
+web_response json_response(const boost::json::value& what)
 {
     return {.body = boost::json::serialize(what) + "\n"};
 }
 
-web_answer answer_of(const ha::outcome& how)
+web_response response_of(const ha::outcome& outcome)
 {
-    if (how) return web_error(409, how->message, config::without_passwords(how->detail));
-    return json_answer(boost::json::object{{"done", true}});
+    if (outcome)
+        return web_error(409, outcome->message, config::without_passwords(outcome->detail));
+    return json_response(boost::json::object{{"done", true}});
 }
 
 }  // namespace pgtorii::admin

@@ -18,24 +18,24 @@
 namespace pgtorii::admin {
 
 /// The state that all REST handlers share.
-struct web_house {
-    core::operations& gate;
+struct web_service {
+    core::operations& proxy;
     core::command_line command_line;  ///< Locates the configuration files.
     std::uint64_t scrape_count = 0;   ///< The number of scrapes with format=pgpool2.
-    problems::problem_monitor problem_monitor{gate, command_line};
+    problems::problem_monitor problem_monitor{proxy, command_line};
     sample_ring samples{};
 };
 
 /// Adds a sample to `service.samples` periodically, until the task is canceled.
-runtime::awaitable<> collect_samples(web_house& house);
+runtime::awaitable<> collect_samples(web_service& service);
 
 /// The arguments of a REST handler.
 struct web_call {
-    web_house& house;
+    web_service& service;
     const web_request& request;
-    int id = -1;                        ///< The value of {id} in the path.
-    web_right right = web_right::none;  ///< The client's access level.
-    boost::json::object body;           ///< The parsed body of a POST request.
+    int id = -1;                                       ///< The value of {id} in the path.
+    web_access_level access = web_access_level::none;  ///< The client's access level.
+    boost::json::object body;                          ///< The parsed body of a POST request.
 };
 
 /// A REST endpoint. A new one needs a row in web_routes.cpp, a handler, and an entry in
@@ -43,10 +43,10 @@ struct web_call {
 struct web_route {
     std::string_view method;
     std::string_view path;  ///< "{id}" stands for the id of a server or session.
-    web_right needs;
-    runtime::awaitable<web_answer> (*serve)(web_call&);
+    web_access_level required_access;
+    runtime::awaitable<web_response> (*serve)(web_call&);
     /// Describes the action for the log; empty for a read-only endpoint.
-    std::string_view deed = {};
+    std::string_view action = {};
 };
 
 std::span<const web_route> web_routes();
@@ -55,12 +55,12 @@ std::span<const web_route> web_routes();
 struct found_route {
     const web_route* route = nullptr;
     int id = -1;
-    web_answer refusal{};
+    web_response refusal{};
 };
 found_route find_route(const web_request& request);
 
 /// Reads the body and serves the request.
-runtime::awaitable<web_answer> serve_call(web_house& house, const web_route& route, int id,
-                                          const web_request& request, web_right right);
+runtime::awaitable<web_response> serve_call(web_service& service, const web_route& route, int id,
+                                            const web_request& request, web_access_level access);
 
 }  // namespace pgtorii::admin

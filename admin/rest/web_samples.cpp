@@ -40,21 +40,21 @@ load_sample take_load_sample(const core::cluster_operations& cluster)
 
 }  // namespace
 
-runtime::awaitable<> collect_samples(web_house& house)
+runtime::awaitable<> collect_samples(web_service& service)
 {
-    runtime::timer pause{house.gate.admin_tasks().home()};
+    runtime::timer pause{service.proxy.admin_tasks().home()};
     for (;;) {
-        house.samples.add(take_load_sample(*house.gate.cluster()));
+        service.samples.add(take_load_sample(*service.proxy.cluster()));
         pause.expires_after(sample_ring::period);
         const auto [failure] = co_await pause.async_wait(runtime::tuple_token);
         if (failure) co_return;
     }
 }
 
-runtime::awaitable<web_answer> get_samples(web_call& call)
+runtime::awaitable<web_response> get_samples(web_call& call)
 {
-    const bool is_lag_in_seconds = ha::measures_delay_by_time(*call.house.gate.settings());
-    co_return json_answer(call.house.samples.to_json(clock::now(), is_lag_in_seconds));
+    const bool is_lag_in_seconds = ha::measures_delay_by_time(*call.service.proxy.settings());
+    co_return json_response(call.service.samples.to_json(clock::now(), is_lag_in_seconds));
 }
 
 }  // namespace pgtorii::admin

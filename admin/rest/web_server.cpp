@@ -23,9 +23,9 @@ using runtime::awaitable;
 using runtime::tuple_token;
 
 /// The maximum time from the first to the last byte of a request.
-constexpr std::chrono::seconds request_limit{10};
+constexpr std::chrono::seconds rest_request_timeout{10};
 /// The maximum idle time before the first request and between requests.
-constexpr std::chrono::seconds idle_limit{60};
+constexpr std::chrono::seconds rest_idle_timeout{60};
 
 /// Logs a message with the client's address.
 void log_client(const core::peer_address& from, message_level level, std::string_view message)
@@ -53,12 +53,12 @@ struct web_server::client_state {
     web_reader reader{};
     std::string input{};
     std::string out{};
-    bool is_within = false;  // a request has begun, and request_limit applies
+    bool has_partial_request = false;  // a request has begun, and rest_request_timeout applies
 };
 
-web_server::web_server(core::operations& gate, const core::command_line& command_line)
-    : gate_(gate),
-      house_{.gate = gate, .command_line = command_line},
+web_server::web_server(core::operations& proxy, const core::command_line& command_line)
+    : proxy_(proxy),
+      service_{.proxy = proxy, .command_line = command_line},
       users_file_(command_line.pcp_file.string()),
       listener_({.name = "REST",
                  .origin = {.application = "rest", .process_kind = "REST"},
@@ -74,123 +74,123 @@ web_server::web_server(core::operations& gate, const core::command_line& command
 
 void web_server::start()
 {
-    house_.problem_monitor.start();
-    const auto& settings = *gate_.settings();
-    const auto& config_file = house_.command_line.config_file;
+    service_.problem_monitor.start();
+    const auto& settings = *proxy_.settings();
+    const auto& config_file = service_.command_line.config_file;
     control_listener_.open_control(
         core::control_socket_beside(runtime::pid_file_path(settings.pid_file_name, config_file)));
     control_listener_.open_control(core::control_socket_for(config_file));
-    control_listener_.start(gate_.admin_tasks());
+    control_listener_.start(proxy_.admin_tasks());
 
-    if (settings.rest_port == 0 || !gate_.cluster()) return;
-    if (settings.rest_ssl && !gate_.tls().clients) {
+    if (settings.rest_port == 0 || !proxy_.cluster()) return;
+    if (settings.rest_ssl && !proxy_.tls().clients) {
         listener_.warn("not listening: rest_ssl is on, but no certificate is configured",
                        "Set ssl, ssl_cert and ssl_key, or set rest_ssl to off.");
         return;
     }
-    gate_.admin_tasks().spawn([this] { return collect_samples(house_); });
+    proxy_.admin_tasks().spawn([this] { return collect_samples(service_); });
     listener_.open_tcp(settings.rest_listen_addresses.items, settings.rest_port);
-    listener_.start(gate_.admin_tasks());
+    listener_.start(proxy_.admin_tasks());
 }
 
 awaitable<> web_server::serve(admin_listener::client& admitted, bool is_local)
 {
     client_state client{admitted.connection(), is_local};
-    client.connection.arm(request_limit);
-    if (!is_local && gate_.settings()->rest_ssl) {
-        const auto context = gate_.tls().clients;
-        if (!context || !co_await client.connection.encrypt(context)) co_return;
+    client.connection.set_timeout(rest_request_timeout);
+    if (!is_local && proxy_.settings()->rest_ssl) {
+        const auto context = proxy_.tls().clients;
+        if (!context || !co_await client.connection.start_tls(context)) co_return;
     }
-    client.connection.arm(idle_limit);
-    for (bool goes_on = true; goes_on;) {
-        goes_on = co_await take_step(client);
+    client.connection.set_timeout(rest_idle_timeout);
+    for (bool keeps_open = true; keeps_open;) {
+        keeps_open = co_await process_input(client);
         admitted.refresh();
         // Yield, so that a client that keeps sending does not starve other tasks.
-        co_await asio::post(gate_.admin_tasks().home(), asio::deferred);
+        co_await asio::post(proxy_.admin_tasks().home(), asio::deferred);
     }
 }
 
 /// Serves the client's next request, or waits for more input. Returns false to close the
 /// connection.
-awaitable<bool> web_server::take_step(client_state& client)
+awaitable<bool> web_server::process_input(client_state& client)
 {
     const auto step = client.reader.next(client.input);
     switch (step) {
     case web_reader::step::wait: {
-        const bool has_begun = client.reader.is_within() || !client.input.empty();
-        if (has_begun && !std::exchange(client.is_within, true))
-            client.connection.arm(request_limit);
+        const bool has_begun = client.reader.has_partial_request() || !client.input.empty();
+        if (has_begun && !std::exchange(client.has_partial_request, true))
+            client.connection.set_timeout(rest_request_timeout);
         co_return co_await client.connection.receive(client.input);
     }
-    case web_reader::step::invite:
+    case web_reader::step::send_continue:
         client.out = "HTTP/1.1 100 Continue\r\n\r\n";
         co_return co_await client.connection.send(client.out);
     case web_reader::step::refuse: {
         client.out = to_bytes(client.reader.refusal(), false, false);
-        const bool is_told = co_await client.connection.send(client.out);
-        static_cast<void>(is_told);
+        const bool is_delivered = co_await client.connection.send(client.out);
+        static_cast<void>(is_delivered);
         co_return false;
     }
     case web_reader::step::request: break;
     }
-    client.is_within = false;
-    client.connection.disarm();
+    client.has_partial_request = false;
+    client.connection.clear_timeout();
     client.connection.is_busy = true;
     auto request = client.reader.request();
     request.local_address = core::local_address_of(client.connection.fd());
     const auto response = co_await answer(client, request);
     client.connection.is_busy = false;
-    client.connection.arm(idle_limit);
+    client.connection.set_timeout(rest_idle_timeout);
     client.out = to_bytes(response, request.keeps_alive, request.method == "HEAD");
     const bool is_sent = co_await client.connection.send(client.out);
     co_return is_sent&& request.keeps_alive;
 }
 
-awaitable<web_answer> web_server::answer(client_state& client, const web_request& request)
+awaitable<web_response> web_server::answer(client_state& client, const web_request& request)
 {
-    if (is_from_other_site(request))
-        co_return web_error(403, "cross-site requests are not allowed");
+    if (is_cross_site(request)) co_return web_error(403, "cross-site requests are not allowed");
     auto found = find_route(request);
     if (!found.route) co_return std::move(found.refusal);
-    const auto settings = gate_.settings();
-    auto needs = found.route->needs;
-    if (found.route->path == "/metrics" && settings->rest_open_metrics) needs = web_right::none;
-    web_visitor visitor;
+    const auto settings = proxy_.settings();
+    auto required_access = found.route->required_access;
+    if (found.route->path == "/metrics" && settings->rest_open_metrics)
+        required_access = web_access_level::none;
+    web_identity identity;
     if (client.is_local) {
-        visitor = {.right = web_right::act, .name = "(control socket)"};
+        identity = {.access = web_access_level::act, .name = "(control socket)"};
         client.connection.is_authenticated = true;
-    } else if (found.route->needs != web_right::none) {
+    } else if (found.route->required_access != web_access_level::none) {
         // Authenticate even with rest_open_metrics, because credentials add the pool metrics.
-        visitor = find_visitor(request.authorization, *settings,
-                               [this] { return config::load_pcp_conf(users_file_).users; });
-        if (visitor.right < needs) co_return co_await refuse(client, request, visitor);
-        if (visitor.is_denied) co_await delay_denial(client, visitor);
-        if (visitor.right != web_right::none) client.connection.is_authenticated = true;
+        identity = authenticate_client(request.authorization, *settings,
+                                       [this] { return config::load_pcp_conf(users_file_).users; });
+        if (identity.access < required_access) co_return co_await refuse(client, request, identity);
+        if (identity.is_denied) co_await delay_denial(client, identity);
+        if (identity.access != web_access_level::none) client.connection.is_authenticated = true;
     }
-    if (!found.route->deed.empty()) {
+    if (!found.route->action.empty()) {
         const auto id = found.id < 0 ? std::string{} : fmt::format(" {}", found.id);
         log_client(
             client.connection.address(), message_level::log,
-            fmt::format("REST user \"{}\" asks to {}{}", visitor.name, found.route->deed, id));
+            fmt::format("REST user \"{}\" asks to {}{}", identity.name, found.route->action, id));
     }
-    co_return co_await serve_call(house_, *found.route, found.id, request, visitor.right);
+    co_return co_await serve_call(service_, *found.route, found.id, request, identity.access);
 }
 
-awaitable<web_answer> web_server::refuse(client_state& client, const web_request& request,
-                                         const web_visitor& visitor)
+awaitable<web_response> web_server::refuse(client_state& client, const web_request& request,
+                                           const web_identity& identity)
 {
-    if (visitor.right != web_right::none)
+    if (identity.access != web_access_level::none)
         co_return web_error(403, "permission denied: the token is read-only");
-    if (visitor.is_denied) co_await delay_denial(client, visitor);
-    co_return ask_for_credentials(request);
+    if (identity.is_denied) co_await delay_denial(client, identity);
+    co_return unauthorized_response(request);
 }
 
 /// Logs wrong credentials, and waits for auth_delay.
-awaitable<> web_server::delay_denial(client_state& client, const web_visitor& visitor)
+awaitable<> web_server::delay_denial(client_state& client, const web_identity& identity)
 {
     log_client(client.connection.address(), message_level::warning,
-               fmt::format("REST: authentication failed for user \"{}\"", visitor.name));
-    runtime::timer pause{gate_.admin_tasks().home(), gate_.settings()->auth_delay};
+               fmt::format("REST: authentication failed for user \"{}\"", identity.name));
+    runtime::timer pause{proxy_.admin_tasks().home(), proxy_.settings()->auth_delay};
     const auto passed = co_await pause.async_wait(tuple_token);
     static_cast<void>(passed);
 }

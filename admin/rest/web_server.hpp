@@ -14,7 +14,7 @@ namespace pgtorii::admin {
 class web_server {
 public:
     /// pcp.conf is read at every login. `proxy` must outlive this object.
-    web_server(core::operations& gate, const core::command_line& command_line);
+    web_server(core::operations& proxy, const core::command_line& command_line);
 
     /// Opens the sockets, and serves clients until pgtorii stops. A witness opens only the control
     /// sockets. Call it while the PID file is locked.
@@ -24,14 +24,14 @@ private:
     struct client_state;
 
     runtime::awaitable<> serve(admin_listener::client& admitted, bool is_local);
-    runtime::awaitable<bool> take_step(client_state& client);
-    runtime::awaitable<web_answer> answer(client_state& client, const web_request& request);
-    runtime::awaitable<web_answer> refuse(client_state& client, const web_request& request,
-                                          const web_visitor& visitor);
-    runtime::awaitable<> delay_denial(client_state& client, const web_visitor& visitor);
+    runtime::awaitable<bool> process_input(client_state& client);
+    runtime::awaitable<web_response> answer(client_state& client, const web_request& request);
+    runtime::awaitable<web_response> refuse(client_state& client, const web_request& request,
+                                            const web_identity& identity);
+    runtime::awaitable<> delay_denial(client_state& client, const web_identity& identity);
 
-    core::operations& gate_;
-    web_house house_;
+    core::operations& proxy_;
+    web_service service_;
     std::string users_file_;
     admin_listener listener_;
     admin_listener control_listener_;  // separate, so that a flood on the REST port cannot block it

@@ -137,7 +137,7 @@ json::object failover_of(const ha::failover_record& each)
             {"steps", std::move(steps)}};
 }
 
-bool wants(const web_call& call, std::string_view name)
+bool body_flag(const web_call& call, std::string_view name)
 {
     const auto* const found = call.body.if_contains(json::string_view{name.data(), name.size()});
     return found && found->is_bool() && found->get_bool();
@@ -145,63 +145,63 @@ bool wants(const web_call& call, std::string_view name)
 
 }  // namespace
 
-awaitable<web_answer> get_servers(web_call& call)
+awaitable<web_response> get_servers(web_call& call)
 {
-    const auto& gate = call.house.gate;
-    const auto& view = gate.cluster()->view();
-    const auto counters = gate.cluster()->counters();
-    const auto connections = gate.cluster()->count_links();
-    const admin_source source{.view = view, .settings = *gate.settings(), .counters = counters};
-    const auto details = gate.cluster()->details();
+    const auto& proxy = call.service.proxy;
+    const auto& view = proxy.cluster()->view();
+    const auto counters = proxy.cluster()->counters();
+    const auto connections = proxy.cluster()->count_links();
+    const admin_source source{.view = view, .settings = *proxy.settings(), .counters = counters};
+    const auto details = proxy.cluster()->details();
     json::array servers;
     for (const auto& node : view->nodes) {
         if (!details.seen.find(node.id)) continue;  // an unused node ID
         servers.push_back(server_of(node, source, details, connections,
-                                    gate.cluster()->figures().busy_count(node.id)));
+                                    proxy.cluster()->figures().busy_count(node.id)));
     }
-    co_return json_answer(
+    co_return json_response(
         json::object{{"primary", id_or_null(view->primary)},
-                     {"failover_paused", ha::is_failover_paused(gate.cluster()->failovers())},
+                     {"failover_paused", ha::is_failover_paused(proxy.cluster()->failovers())},
                      {"servers", std::move(servers)}});
 }
 
-awaitable<web_answer> get_events(web_call& call)
+awaitable<web_response> get_events(web_call& call)
 {
     json::array events;
-    for (const auto& each : call.house.gate.cluster()->failovers())
+    for (const auto& each : call.service.proxy.cluster()->failovers())
         events.push_back(failover_of(each));
-    co_return json_answer(json::object{{"events", std::move(events)}});
+    co_return json_response(json::object{{"events", std::move(events)}});
 }
 
-awaitable<web_answer> attach_server(web_call& call)
+awaitable<web_response> attach_server(web_call& call)
 {
-    co_return answer_of(co_await call.house.gate.cluster()->attach(call.id));
+    co_return response_of(co_await call.service.proxy.cluster()->attach(call.id));
 }
 
-awaitable<web_answer> detach_server(web_call& call)
+awaitable<web_response> detach_server(web_call& call)
 {
-    const bool gracefully = wants(call, "gracefully");
-    co_return answer_of(co_await call.house.gate.cluster()->detach(call.id, gracefully));
+    const bool gracefully = body_flag(call, "gracefully");
+    co_return response_of(co_await call.service.proxy.cluster()->detach(call.id, gracefully));
 }
 
-awaitable<web_answer> recover_server(web_call& call)
+awaitable<web_response> recover_server(web_call& call)
 {
-    co_return answer_of(co_await call.house.gate.cluster()->recover(call.id));
+    co_return response_of(co_await call.service.proxy.cluster()->recover(call.id));
 }
 
-awaitable<web_answer> serve_alone(web_call& call)
+awaitable<web_response> serve_alone(web_call& call)
 {
-    co_return answer_of(call.house.gate.cluster()->serve_alone());
+    co_return response_of(call.service.proxy.cluster()->serve_alone());
 }
 
-awaitable<web_answer> pause_failover(web_call& call)
+awaitable<web_response> pause_failover(web_call& call)
 {
-    co_return answer_of(co_await call.house.gate.cluster()->set_failover_paused(true));
+    co_return response_of(co_await call.service.proxy.cluster()->set_failover_paused(true));
 }
 
-awaitable<web_answer> resume_failover(web_call& call)
+awaitable<web_response> resume_failover(web_call& call)
 {
-    co_return answer_of(co_await call.house.gate.cluster()->set_failover_paused(false));
+    co_return response_of(co_await call.service.proxy.cluster()->set_failover_paused(false));
 }
 
 }  // namespace pgtorii::admin

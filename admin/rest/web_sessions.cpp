@@ -61,7 +61,7 @@ json::object session_of(const core::session_facts& each)
             {"last_statement", json_text(each.last_statement)}};
 }
 
-web_answer not_counted()
+web_response session_list_error()
 {
     return web_error(503, "could not collect the session list");
 }
@@ -87,25 +87,25 @@ json::object pool_of(const std::pair<std::string, std::string>& key, const pool_
             {"connections", std::move(links)}};
 }
 
-awaitable<web_answer> signal_session(web_call& call, core::session_signal what)
+awaitable<web_response> signal_session(web_call& call, core::session_signal what)
 {
-    auto& cluster = *call.house.gate.cluster();
+    auto& cluster = *call.service.proxy.cluster();
     const auto pid = static_cast<std::uint32_t>(call.id);
-    const auto snapshot = co_await cluster.take_census();
-    if (!snapshot) co_return not_counted();
+    const auto snapshot = co_await cluster.list_sessions();
+    if (!snapshot) co_return session_list_error();
     // Sessions that are logging in have no pid yet.
     if (pid == 0 || std::ranges::count(snapshot->sessions, pid, &core::session_facts::pid) == 0)
         co_return web_error(404, fmt::format("session {} does not exist", pid));
     cluster.signal_session(pid, what);
-    co_return answer_of(std::nullopt);
+    co_return response_of(std::nullopt);
 }
 
 }  // namespace
 
-awaitable<web_answer> get_pools(web_call& call)
+awaitable<web_response> get_pools(web_call& call)
 {
-    const auto snapshot = co_await call.house.gate.cluster()->take_census();
-    if (!snapshot) co_return not_counted();
+    const auto snapshot = co_await call.service.proxy.cluster()->list_sessions();
+    if (!snapshot) co_return session_list_error();
     std::map<std::pair<std::string, std::string>, pool_sum> sums;
     for (const auto& each : snapshot->sessions) {
         const bool is_waiting = each.wait == core::session_wait::pool;
@@ -119,45 +119,45 @@ awaitable<web_answer> get_pools(web_call& call)
         ++sums[{each.database, each.user}].links[each.link.node].second;
     json::array pools;
     for (const auto& [key, sum] : sums) pools.push_back(pool_of(key, sum));
-    co_return json_answer(json::object{
-        {"waiting_clients", call.house.gate.cluster()->count_links().waiting_sessions},
+    co_return json_response(json::object{
+        {"waiting_clients", call.service.proxy.cluster()->count_links().waiting_sessions},
         {"pools", std::move(pools)},
     });
 }
 
-awaitable<web_answer> get_sessions(web_call& call)
+awaitable<web_response> get_sessions(web_call& call)
 {
     const auto limit = limit_of(call.request);
     if (!limit) co_return invalid_limit();
     const auto order = call.request.query.find("order");
     const bool has_order = order != call.request.query.end();
     if (has_order && order->second != "pool") co_return web_error(400, "order must be pool");
-    auto snapshot = co_await call.house.gate.cluster()->take_census();
-    if (!snapshot) co_return not_counted();
+    auto snapshot = co_await call.service.proxy.cluster()->list_sessions();
+    if (!snapshot) co_return session_list_error();
     if (has_order) std::ranges::sort(snapshot->sessions, core::precedes_in_pool);
     json::array sessions;
     for (const auto& each : snapshot->sessions) {
         if (sessions.size() == *limit) break;
         sessions.push_back(session_of(each));
     }
-    co_return json_answer(
+    co_return json_response(
         json::object{{"total", snapshot->sessions.size()}, {"sessions", std::move(sessions)}});
 }
 
-awaitable<web_answer> cancel_session(web_call& call)
+awaitable<web_response> cancel_session(web_call& call)
 {
     return signal_session(call, core::session_signal::cancel);
 }
 
-awaitable<web_answer> terminate_session(web_call& call)
+awaitable<web_response> terminate_session(web_call& call)
 {
     return signal_session(call, core::session_signal::terminate);
 }
 
-awaitable<web_answer> get_pins(web_call& call)
+awaitable<web_response> get_pins(web_call& call)
 {
     json::array pins;
-    for (const auto& each : call.house.gate.cluster()->pins()) {
+    for (const auto& each : call.service.proxy.cluster()->pins()) {
         pins.push_back(json::object{{"user", json_text(each.user)},
                                     {"database", json_text(each.database)},
                                     {"application_name", json_text(each.application_name)},
@@ -165,7 +165,7 @@ awaitable<web_answer> get_pins(web_call& call)
                                     {"reason", json_text(each.why)},
                                     {"since", json_time(each.since)}});
     }
-    co_return json_answer(json::object{{"pins", std::move(pins)}});
+    co_return json_response(json::object{{"pins", std::move(pins)}});
 }
 
 }  // namespace pgtorii::admin

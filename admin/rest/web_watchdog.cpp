@@ -26,16 +26,16 @@ json::object member_of(const ha::watchdog_member& member, const ha::watchdog_rep
 
 }  // namespace
 
-runtime::awaitable<web_answer> get_watchdog(web_call& call)
+runtime::awaitable<web_response> get_watchdog(web_call& call)
 {
-    const auto report = call.house.gate.watchdog();
+    const auto report = call.service.proxy.watchdog();
     const std::chrono::duration<double> left = report.lease_left(clock::now());
     json::array members;
     for (const auto& each : report.members) members.push_back(member_of(each, report));
     const auto or_null = [](const std::string& text) {
         return json_optional(!text.empty(), json_text(text));
     };
-    co_return json_answer(
+    co_return json_response(
         json::object{{"is_on", report.is_on},
                      {"leader", json_optional(report.leader >= 0, report.leader)},
                      {"why_no_leader", or_null(report.why_leaderless)},
@@ -49,13 +49,13 @@ runtime::awaitable<web_answer> get_watchdog(web_call& call)
                      {"members", std::move(members)}});
 }
 
-runtime::awaitable<web_answer> hand_over_leadership(web_call& call)
+runtime::awaitable<web_response> hand_over_leadership(web_call& call)
 {
-    auto& gate = call.house.gate;
+    auto& proxy = call.service.proxy;
     // No response can be sent from the virtual IP once it has moved.
-    const auto address = config::ip_address::parse(gate.settings()->delegate_ip);
+    const auto address = config::ip_address::parse(proxy.settings()->delegate_ip);
     const bool waits = !address || call.request.local_address != address;
-    co_return answer_of(co_await gate.hand_over(waits));
+    co_return response_of(co_await proxy.hand_over(waits));
 }
 
 }  // namespace pgtorii::admin

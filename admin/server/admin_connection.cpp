@@ -15,7 +15,7 @@ using runtime::awaitable;
 using runtime::tuple_token;
 
 /// A client that does not read its answer for this long is disconnected.
-constexpr std::chrono::seconds send_limit{30};
+constexpr std::chrono::seconds admin_send_timeout{30};
 
 }  // namespace
 
@@ -34,24 +34,24 @@ admin_connection::~admin_connection()
     watched_.release();
 }
 
-void admin_connection::arm(clock::duration limit)
+void admin_connection::set_timeout(clock::duration limit)
 {
-    until_ = clock::now() + limit;
-    timer_.expires_at(until_);
-    timer_.async_wait([who = shared_from_this()](const boost::system::error_code& cancelled) {
-        if (!cancelled && clock::now() >= who->until_) who->end();
+    deadline_ = clock::now() + limit;
+    timer_.expires_at(deadline_);
+    timer_.async_wait([client = shared_from_this()](const boost::system::error_code& cancelled) {
+        if (!cancelled && clock::now() >= client->deadline_) client->end();
     });
 }
 
-void admin_connection::disarm()
+void admin_connection::clear_timeout()
 {
-    until_ = clock::time_point::max();
+    deadline_ = clock::time_point::max();
     timer_.cancel();
 }
 
 void admin_connection::end()
 {
-    is_leaving_ = true;
+    is_closing_ = true;
     ::shutdown(socket_.get(), SHUT_RDWR);
 }
 
@@ -62,7 +62,7 @@ awaitable<bool> admin_connection::wait(bool for_writing)
     co_return !failure;
 }
 
-awaitable<bool> admin_connection::encrypt(runtime::tls_context_ptr context)
+awaitable<bool> admin_connection::start_tls(runtime::tls_context_ptr context)
 {
     tls_ = std::make_unique<runtime::tls_stream>(socket_.get());
     if (tls_->accept(*context, {}, runtime::tls_protocol::http)) co_return false;
@@ -106,23 +106,23 @@ awaitable<bool> admin_connection::send(std::string& out)
         if (sent.has_error()) co_return false;
         sent_count += *sent;
         if (*sent > 0) continue;
-        if (is_authenticated) arm(send_limit);
+        if (is_authenticated) set_timeout(admin_send_timeout);
         if (!co_await wait(!tls_ || tls_->wants_write())) co_return false;
     }
     out.clear();
     co_return true;
 }
 
-bool admin_connection_list::has_room()
+bool admin_connection_list::evict_if_full()
 {
     if (connections_.size() < count_max) return true;
     // Connections that were closed to make room stay in the list until their tasks end.
     if (connections_.size() >= 2 * count_max) return false;
     const auto is_unauthenticated = [](const connection_ptr& each) {
-        return !each->is_leaving() && !each->is_authenticated;
+        return !each->is_closing() && !each->is_authenticated;
     };
     const auto is_idle = [](const connection_ptr& each) {
-        return !each->is_leaving() && !each->is_busy;
+        return !each->is_closing() && !each->is_busy;
     };
     auto found = std::ranges::find_if(connections_, is_unauthenticated);
     if (found == connections_.end()) found = std::ranges::find_if(connections_, is_idle);
@@ -131,15 +131,15 @@ bool admin_connection_list::has_room()
     return true;
 }
 
-admin_connection_list::entry::entry(admin_connection_list& list, connection_ptr who)
+admin_connection_list::entry::entry(admin_connection_list& list, connection_ptr client)
     : list_(list),
-      position_(list.connections_.insert(list.connections_.end(), std::move(who)))
+      position_(list.connections_.insert(list.connections_.end(), std::move(client)))
 {
 }
 
 admin_connection_list::entry::~entry()
 {
-    (*position_)->disarm();
+    (*position_)->clear_timeout();
     list_.connections_.erase(position_);
 }
 

@@ -31,15 +31,15 @@ public:
     const core::peer_address& address() const { return address_; }
     int fd() const { return socket_.get(); }
 
-    /// Closes the connection after `limit`, unless disarm() is called first.
-    void arm(clock::duration limit);
-    void disarm();
+    /// Closes the connection after `limit`, unless clear_timeout() is called first.
+    void set_timeout(clock::duration limit);
+    void clear_timeout();
     /// Shuts the socket down. The client's task then fails to read, and ends.
     void end();
-    bool is_leaving() const { return is_leaving_; }
+    bool is_closing() const { return is_closing_; }
 
     /// Performs the TLS handshake. Returns false if it fails.
-    runtime::awaitable<bool> encrypt(runtime::tls_context_ptr context);
+    runtime::awaitable<bool> start_tls(runtime::tls_context_ptr context);
     /// Appends the next bytes to `input`. Returns false if the client has disconnected.
     runtime::awaitable<bool> receive(std::string& input);
     /// Sends all of `out`, and empties it. Returns false if the client has gone, or does not read.
@@ -59,8 +59,8 @@ private:
         watched_;  // never closes the socket
     std::unique_ptr<runtime::tls_stream> tls_;
     runtime::timer timer_;
-    clock::time_point until_ = clock::time_point::max();
-    bool is_leaving_ = false;
+    clock::time_point deadline_ = clock::time_point::max();
+    bool is_closing_ = false;
 };
 
 /// The connections of one admin server. There are at most `count_max`, so that a flood uses up
@@ -72,12 +72,12 @@ public:
 
     /// If the list is full, closes the connection that has been idle longest, preferring an
     /// unauthenticated one. Returns false if none can be closed.
-    bool has_room();
+    bool evict_if_full();
 
     /// Keeps a connection in the list for the lifetime of this object.
     class entry {
     public:
-        entry(admin_connection_list& list, connection_ptr who);
+        entry(admin_connection_list& list, connection_ptr client);
         ~entry();
         entry(const entry&) = delete;
         entry& operator=(const entry&) = delete;

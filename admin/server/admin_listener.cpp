@@ -63,7 +63,7 @@ void admin_listener::admit(core::arrival arrived, runtime::task_group& tasks)
         const auto peer = core::peer_credentials(arrived.socket);
         if (!peer || (peer->uid != 0 && peer->uid != ::geteuid())) return;
     }
-    if (!connections_.has_room()) {
+    if (!connections_.evict_if_full()) {
         const auto refusal = service_.too_many_clients();
         (void)runtime::send_some(arrived.socket.get(), std::as_bytes(std::span{refusal}));
         return;

@@ -10,11 +10,11 @@ using ha::outcome;
 using ha::refusal;
 
 /// Returns Pgpool-II's error for an invalid promotion request.
-outcome refuse_promotion(const core::operations& gate, std::optional<int> named)
+outcome validate_promotion(const core::operations& proxy, std::optional<int> named)
 {
     const int node = named.value_or(0);
-    const auto view = gate.cluster() ? gate.cluster()->view() : nullptr;
-    const auto& settings = *gate.settings();
+    const auto view = proxy.cluster() ? proxy.cluster()->view() : nullptr;
+    const auto& settings = *proxy.settings();
     if (node < 0 || !view || static_cast<std::size_t>(node) >= view->nodes.size()) {
         return refusal{.message = "could not process promote request",
                        .detail = fmt::format("node id {} is not valid", node)};
@@ -31,13 +31,13 @@ outcome refuse_promotion(const core::operations& gate, std::optional<int> named)
 
 }  // namespace
 
-runtime::awaitable<core::promotion_result> promote_node(core::operations& gate,
+runtime::awaitable<core::promotion_result> promote_node(core::operations& proxy,
                                                         core::promotion_request request)
 {
-    if (auto refused = refuse_promotion(gate, request.node))
+    if (auto refused = validate_promotion(proxy, request.node))
         co_return core::promotion_result{refused};
-    auto result = co_await gate.cluster()->promote(request);
-    for (const auto& each : gate.cluster()->failovers()) {
+    auto result = co_await proxy.cluster()->promote(request);
+    for (const auto& each : proxy.cluster()->failovers()) {
         if (!result.refused && each.new_primary == result.candidate)
             result.warning = each.was_forced ? each.detail : "";
     }

@@ -5,7 +5,7 @@
 namespace pgtorii::admin {
 
 /// Makes a node the primary. Rejects an invalid request with the messages of Pgpool-II.
-runtime::awaitable<core::promotion_result> promote_node(core::operations& gate,
+runtime::awaitable<core::promotion_result> promote_node(core::operations& proxy,
                                                         core::promotion_request request);
 
 }  // namespace pgtorii::admin

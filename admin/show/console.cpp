@@ -55,38 +55,39 @@ std::string name_of(std::string_view word)
 
 void console::start()
 {
-    gate_.admin_tasks().spawn([this] { return sample(); });
+    proxy_.admin_tasks().spawn([this] { return sample(); });
 }
 
 /// Samples twice per period, so that the averages always cover at least half a period.
 awaitable<> console::sample()
 {
-    runtime::timer pause{gate_.admin_tasks().home()};
+    runtime::timer pause{proxy_.admin_tasks().home()};
     for (;;) {
-        period_.take(gate_.cluster()->figures().databases(), clock::now());
+        period_.take(proxy_.cluster()->figures().databases(), clock::now());
         pause.expires_after(stats_period::length / 2);
         const auto [failure] = co_await pause.async_wait(tuple_token);
         if (failure) co_return;
     }
 }
 
-awaitable<std::string> console::answer(core::console_question asked)
+awaitable<std::string> console::answer(core::console_request query)
 {
     protocol::message_buffer out;
-    const auto words = words_of(asked.text);
-    const auto verb = words.empty() ? std::string{} : lower_case(words.front());
+    const auto words = words_of(query.text);
+    const auto keyword = words.empty() ? std::string{} : lower_case(words.front());
     const auto argument = words.size() == 2 ? words[1] : std::string{};
-    constexpr std::string_view deeds[] = {"reload", "pause", "resume", "reconnect", "kill"};
-    if (verb == "show" && words.size() == 2) {
+    constexpr std::string_view admin_commands[] = {"reload", "pause", "resume", "reconnect",
+                                                   "kill"};
+    if (keyword == "show" && words.size() == 2) {
         co_await show(lower_case(argument), out);
-    } else if (std::ranges::count(deeds, verb) == 0 || words.size() > 2) {
-        refuse(out, fmt::format("invalid command '{}', use SHOW HELP;", asked.text));
-    } else if (!asked.may_act) {
+    } else if (std::ranges::count(admin_commands, keyword) == 0 || words.size() > 2) {
+        refuse(out, fmt::format("invalid command '{}', use SHOW HELP;", query.text));
+    } else if (!query.is_admin) {
         refuse(out, "admin access needed");
     } else {
-        auto refusal = co_await act(asked, verb, name_of(argument), out);
+        auto refusal = co_await execute(query, keyword, name_of(argument), out);
         if (refusal.empty())
-            out.command_complete(upper_case(verb));
+            out.command_complete(upper_case(keyword));
         else
             refuse(out, std::move(refusal));
     }
@@ -110,80 +111,80 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
     }
     std::optional<core::census> snapshot;
     if (command->needs_census) {
-        snapshot = co_await gate_.cluster()->take_census();
+        snapshot = co_await proxy_.cluster()->list_sessions();
         if (!snapshot) {
             refuse(out, "could not collect the session list");
             co_return;
         }
     }
     auto table = command->make(
-        {.gate = gate_,
+        {.proxy = proxy_,
          .everybody = snapshot ? &*snapshot : nullptr,
-         .averages = period_.averages(gate_.cluster()->figures().databases(), clock::now())});
+         .averages = period_.averages(proxy_.cluster()->figures().databases(), clock::now())});
     table.tag = "SHOW";
     encode(table, out);
 }
 
 /// Executes an administrative command. Returns the error message, or an empty string on success.
-awaitable<std::string> console::act(const core::console_question& asked, std::string verb,
-                                    std::string database, protocol::message_buffer& out)
+awaitable<std::string> console::execute(const core::console_request& query, std::string keyword,
+                                        std::string database, protocol::message_buffer& out)
 {
-    if (verb == "kill" && database.empty()) co_return "a database is required";
-    if (!database.empty() && database == gate_.settings()->console_database)
-        co_return fmt::format("cannot {} admin db: {}", verb, database);
+    if (keyword == "kill" && database.empty()) co_return "a database is required";
+    if (!database.empty() && database == proxy_.settings()->console_database)
+        co_return fmt::format("cannot {} admin db: {}", keyword, database);
     // A command on an alias applies to the real database, including its other aliases.
-    if (!database.empty()) database = config::server_database_of(*gate_.settings(), database);
-    if (!database.empty() && !knows(database))
+    if (!database.empty()) database = config::server_database_of(*proxy_.settings(), database);
+    if (!database.empty() && !is_known_database(database))
         co_return fmt::format("no such database: {}", database);
-    const auto context = fmt::format("console client {}", asked.client);
-    const auto what = fmt::format("console user \"{}\" asks to {}{}{}", asked.user, verb,
+    const auto context = fmt::format("console client {}", query.client);
+    const auto what = fmt::format("console user \"{}\" asks to {}{}{}", query.user, keyword,
                                   database.empty() ? "" : " ", database);
     runtime::log::write(config::message_level::log, {}, {.message = what, .context = context});
-    if (verb == "resume") co_return resume(database);
-    if (verb == "pause") co_return co_await pause(asked, std::move(database));
-    if (verb == "reload") {
-        const auto result = co_await gate_.reload();
+    if (keyword == "resume") co_return resume(database);
+    if (keyword == "pause") co_return co_await pause(query, std::move(database));
+    if (keyword == "reload") {
+        const auto result = co_await proxy_.reload();
         if (result.status == core::reload_status::rejected)
             co_return fmt::format("{}: {}", core::reload_rejected_message, result.detail());
         for (const auto& each : result.reasons)
             out.notice_response({.severity = "WARNING", .sqlstate = "55P02", .message = each});
     }
-    if (verb == "reconnect") gate_.cluster()->reconnect(database);
-    if (verb == "kill") {
-        gate_.cluster()->pause(database);
-        gate_.cluster()->end_sessions(database);
+    if (keyword == "reconnect") proxy_.cluster()->reconnect(database);
+    if (keyword == "kill") {
+        proxy_.cluster()->pause(database);
+        proxy_.cluster()->end_sessions(database);
     }
     co_return std::string{};
 }
 
 /// As in PgBouncer, an incomplete PAUSE is undone if its client disconnects or cancels it.
-awaitable<std::string> console::pause(const core::console_question& asked, std::string database)
+awaitable<std::string> console::pause(const core::console_request& query, std::string database)
 {
-    if (gate_.cluster()->paused() && gate_.cluster()->paused()->contains(database))
+    if (proxy_.cluster()->paused() && proxy_.cluster()->paused()->contains(database))
         co_return "already suspended/paused";
-    gate_.cluster()->pause(database);
-    if (co_await gate_.cluster()->wait_until_unused(database, asked.is_wanted))
+    proxy_.cluster()->pause(database);
+    if (co_await proxy_.cluster()->wait_until_unused(database, query.is_wanted))
         co_return std::string{};
-    gate_.cluster()->resume(database);
+    proxy_.cluster()->resume(database);
     co_return "PAUSE was canceled before it completed";
 }
 
 /// Returns true if clients have used this database since startup. pgtorii has no other list of
 /// databases.
-bool console::knows(const std::string& database) const
+bool console::is_known_database(const std::string& database) const
 {
-    return std::ranges::count(gate_.cluster()->figures().databases(), database,
+    return std::ranges::count(proxy_.cluster()->figures().databases(), database,
                               &core::database_counts::name) > 0;
 }
 
 std::string console::resume(const std::string& database)
 {
-    const auto& paused = gate_.cluster()->paused();
+    const auto& paused = proxy_.cluster()->paused();
     if (!paused || !paused->contains(database)) {
         return database.empty() ? "pooler is not paused/suspended"
                                 : fmt::format("database {} is not paused", database);
     }
-    gate_.cluster()->resume(database);
+    proxy_.cluster()->resume(database);
     return {};
 }
 

@@ -2,7 +2,7 @@
 
 #include "admin/show/console_tables.hpp"
 #include "core/operations.hpp"
-#include "core/session/worker/console_question.hpp"
+#include "core/session/worker/console_request.hpp"
 #include "protocol/writer.hpp"
 
 #include <string>
@@ -15,25 +15,24 @@ namespace pgtorii::admin {
 class console {
 public:
     /// `proxy` must outlive this object.
-    explicit console(core::operations& gate) : gate_(gate) {}
+    explicit console(core::operations& proxy) : proxy_(proxy) {}
 
     /// Starts sampling the statistics from which averages are computed.
     void start();
     /// Executes a command, and returns the protocol messages of the response, without
     /// ReadyForQuery.
-    runtime::awaitable<std::string> answer(core::console_question asked);
+    runtime::awaitable<std::string> answer(core::console_request query);
 
 private:
     runtime::awaitable<> sample();
     runtime::awaitable<> show(std::string_view what, protocol::message_buffer& out);
-    runtime::awaitable<std::string> act(const core::console_question& asked, std::string verb,
-                                        std::string database, protocol::message_buffer& out);
-    runtime::awaitable<std::string> pause(const core::console_question& asked,
-                                          std::string database);
+    runtime::awaitable<std::string> execute(const core::console_request& query, std::string keyword,
+                                            std::string database, protocol::message_buffer& out);
+    runtime::awaitable<std::string> pause(const core::console_request& query, std::string database);
     std::string resume(const std::string& database);
-    bool knows(const std::string& database) const;
+    bool is_known_database(const std::string& database) const;
 
-    core::operations& gate_;
+    core::operations& proxy_;
     stats_period period_;
 };
 

@@ -24,10 +24,10 @@ constexpr std::uint32_t text_oid = 25;
 constexpr std::uint32_t int8_oid = 20;
 
 /// Columns with a + before their name are numbers.
-result_table table_of(std::initializer_list<std::string_view> columns, rows made = {})
+result_table table_of(std::initializer_list<std::string_view> columns, rows initial_rows = {})
 {
     result_table table;
-    table.rows = std::move(made);
+    table.rows = std::move(initial_rows);
     for (auto name : columns) {
         const bool is_number = name.starts_with('+');
         if (is_number) name.remove_prefix(1);
@@ -54,9 +54,9 @@ std::string_view name_of_mode(config::pool_mode mode)
     return "";
 }
 
-bool is_paused(const core::operations& gate, const std::string& database)
+bool is_paused(const core::operations& proxy, const std::string& database)
 {
-    const auto& paused = gate.cluster()->paused();
+    const auto& paused = proxy.cluster()->paused();
     return paused && (paused->contains(std::string{}) || paused->contains(database));
 }
 
@@ -88,10 +88,10 @@ result_table pools_table(const console_source& source)
     std::map<std::pair<std::string, std::string>, sum> sums;
     for (const auto& each : source.everybody->sessions) {
         if (each.activity == core::session_activity::logging_in) continue;
-        auto& of_it = sums[{each.database, each.user}];
-        ++(each.turn_wait.count() > 0 ? of_it.waiting : of_it.active);
-        of_it.servers += each.links.size();
-        of_it.wait = std::max(of_it.wait, each.turn_wait);
+        auto& pool = sums[{each.database, each.user}];
+        ++(each.turn_wait.count() > 0 ? pool.waiting : pool.active);
+        pool.servers += each.links.size();
+        pool.wait = std::max(pool.wait, each.turn_wait);
     }
     for (const auto& each : source.everybody->parked)
         ++sums[{each.database, each.user}].idle_servers;
@@ -101,7 +101,7 @@ result_table pools_table(const console_source& source)
                            "+maxwait", "+maxwait_us", "pool_mode"});
     for (const auto& [key, each] : sums) {
         const auto wait = text_of(each.wait);
-        const auto mode = config::pool_mode_of(*source.gate.settings(), key.second, key.first);
+        const auto mode = config::pool_mode_of(*source.proxy.settings(), key.second, key.first);
         table.rows.push_back({key.first, key.second, to_string(each.active),
                               to_string(each.waiting), "0", "0", to_string(each.servers), "0", "0",
                               to_string(each.idle_servers), "0", "0", "0", wait.seconds, wait.rest,
@@ -134,7 +134,7 @@ std::vector<std::string> averages_of(const console_source& source, const std::st
 void add_statistics(result_table& table, const console_source& source, bool has_totals,
                     bool has_averages)
 {
-    for (const auto& each : source.gate.cluster()->figures().databases()) {
+    for (const auto& each : source.proxy.cluster()->figures().databases()) {
         std::vector<std::string> row{each.name};
         if (has_totals) std::ranges::move(totals_of(each), std::back_inserter(row));
         if (has_averages)
@@ -157,7 +157,7 @@ result_table stats_table(const console_source& source)
     return table;
 }
 
-result_table half_of_stats(const console_source& source, bool has_totals)
+result_table totals_or_averages(const console_source& source, bool has_totals)
 {
     auto table = table_of({"database", "+xact_count", "+query_count", "+bytes_received",
                            "+bytes_sent", "+xact_time", "+query_time", "+wait_time"});
@@ -167,16 +167,16 @@ result_table half_of_stats(const console_source& source, bool has_totals)
 
 result_table totals_table(const console_source& source)
 {
-    return half_of_stats(source, true);
+    return totals_or_averages(source, true);
 }
 
 result_table averages_table(const console_source& source)
 {
-    return half_of_stats(source, false);
+    return totals_or_averages(source, false);
 }
 
 /// Returns an empty table with the columns of SHOW CLIENTS and SHOW SERVERS.
-result_table line_table()
+result_table connection_table()
 {
     return table_of({"type", "user", "database", "state", "addr", "+port", "local_addr",
                      "+local_port", "connect_time", "request_time", "+wait", "+wait_us",
@@ -185,14 +185,14 @@ result_table line_table()
 
 result_table clients_table(const console_source& source)
 {
-    auto table = line_table();
+    auto table = connection_table();
     for (const auto& each : source.everybody->sessions) {
         const auto wait = text_of(each.turn_wait);
         const auto* const state = each.turn_wait.count() > 0 ? "waiting" : "active";
         const auto since = each.links.empty() ? each.began_at : each.links.front().leased_at;
         table.rows.push_back({"C", each.login_user, each.login_database, state, each.client_host,
                               to_string(each.client_port), "",
-                              to_string(source.gate.settings()->port), time_text(each.began_at),
+                              to_string(source.proxy.settings()->port), time_text(each.began_at),
                               time_text(since), wait.seconds, wait.rest, "0", to_string(each.pid),
                               "", "0", "", each.application_name});
     }
@@ -201,8 +201,8 @@ result_table clients_table(const console_source& source)
 
 result_table servers_table(const console_source& source)
 {
-    auto table = line_table();
-    const auto& nodes = source.gate.cluster()->view()->nodes;
+    auto table = connection_table();
+    const auto& nodes = source.proxy.cluster()->view()->nodes;
     const auto add = [&](const std::string& user, const std::string& database, const char* state,
                          const core::link_facts& link, const std::string& client) {
         if (link.node >= std::ssize(nodes)) return;  // a reload has removed the node
@@ -222,13 +222,13 @@ result_table servers_table(const console_source& source)
 
 result_table databases_table(const console_source& source)
 {
-    const auto& view = *source.gate.cluster()->view();
-    const auto& settings = *source.gate.settings();
+    const auto& view = *source.proxy.cluster()->view();
+    const auto& settings = *source.proxy.settings();
     const auto main = static_cast<std::size_t>(std::max(view.primary, 0));
     const auto host = view.nodes.empty() ? "" : view.nodes[main].hostname;
     const auto port = view.nodes.empty() ? "0" : to_string(view.nodes[main].port);
     std::map<std::string, std::uint64_t> counts;
-    for (const auto& each : source.gate.cluster()->figures().databases()) counts[each.name] = 0;
+    for (const auto& each : source.proxy.cluster()->figures().databases()) counts[each.name] = 0;
     for (const auto& each : source.everybody->sessions) counts[each.database] += each.links.size();
     for (const auto& each : source.everybody->parked) ++counts[each.database];
     auto table = table_of({"name", "host", "+port", "database", "force_user", "+pool_size",
@@ -245,7 +245,7 @@ result_table databases_table(const console_source& source)
             {name, host, port, database, config::server_user_of(settings, name).value_or(""),
              to_string(settings.num_init_children), to_string(settings.min_pool_size), "0",
              std::string{name_of_mode(config::pool_mode_of(settings, "", name))}, "0",
-             to_string(count), is_paused(source.gate, database) ? "1" : "0", "0"});
+             to_string(count), is_paused(source.proxy, database) ? "1" : "0", "0"});
     }
     return table;
 }
@@ -253,7 +253,7 @@ result_table databases_table(const console_source& source)
 result_table config_table(const console_source& source)
 {
     auto table = table_of({"key", "value", "default", "changeable"});
-    const auto& settings = *source.gate.settings();
+    const auto& settings = *source.proxy.settings();
     config::for_each_parameter([&](const config::section&, const config::parameter& row) {
         if (row.slots != config::slots::none || !row.alias_of.empty()) return;
         table.rows.push_back({std::string{row.name}, config::shown_value(settings, row, 0),
@@ -280,7 +280,7 @@ result_table lists_table(const console_source& source)
     }
     const auto all = source.everybody->sessions.size();
     return table_of({"list", "+items"},
-                    {{"databases", to_string(source.gate.cluster()->figures().databases().size())},
+                    {{"databases", to_string(source.proxy.cluster()->figures().databases().size())},
                      {"users", to_string(users.size())},
                      {"pools", to_string(pools.size())},
                      {"free_clients", "0"},
@@ -322,20 +322,20 @@ database_averages averages_between(const core::database_counts& then,
 {
     const auto millis = static_cast<std::uint64_t>(std::max<std::int64_t>(
         std::chrono::duration_cast<std::chrono::milliseconds>(length).count(), 1));
-    const auto a_second = [millis](std::uint64_t more) { return more * 1000 / millis; };
-    const auto of_one = [](std::chrono::microseconds more, std::uint64_t count) {
-        return count == 0 ? 0 : static_cast<std::uint64_t>(more.count()) / count;
+    const auto per_second = [millis](std::uint64_t delta) { return delta * 1000 / millis; };
+    const auto mean = [](std::chrono::microseconds delta, std::uint64_t count) {
+        return count == 0 ? 0 : static_cast<std::uint64_t>(delta.count()) / count;
     };
     const auto transactions = now.transactions - then.transactions;
     const auto queries = now.queries - then.queries;
-    return {.transactions = a_second(transactions),
-            .queries = a_second(queries),
-            .received_bytes = a_second(now.received_bytes - then.received_bytes),
-            .sent_bytes = a_second(now.sent_bytes - then.sent_bytes),
+    return {.transactions = per_second(transactions),
+            .queries = per_second(queries),
+            .received_bytes = per_second(now.received_bytes - then.received_bytes),
+            .sent_bytes = per_second(now.sent_bytes - then.sent_bytes),
             .wait_time =
-                a_second(static_cast<std::uint64_t>((now.wait_time - then.wait_time).count())),
-            .transaction_time = of_one(now.transaction_time - then.transaction_time, transactions),
-            .query_time = of_one(now.query_time - then.query_time, queries)};
+                per_second(static_cast<std::uint64_t>((now.wait_time - then.wait_time).count())),
+            .transaction_time = mean(now.transaction_time - then.transaction_time, transactions),
+            .query_time = mean(now.query_time - then.query_time, queries)};
 }
 
 }  // namespace

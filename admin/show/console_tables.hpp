@@ -4,7 +4,7 @@
 #include "core/base/clock.hpp"
 #include "core/operations.hpp"
 #include "core/statistics/census.hpp"
-#include "core/statistics/session_figures.hpp"
+#include "core/statistics/session_stats.hpp"
 
 #include <chrono>
 #include <map>
@@ -47,7 +47,7 @@ private:
 
 /// The input data for the console's SHOW commands.
 struct console_source {
-    const core::operations& gate;
+    const core::operations& proxy;
     const core::census* everybody = nullptr;  ///< Null unless the command needs the session list.
     std::map<std::string, database_averages> averages{};
 };

@@ -6,7 +6,8 @@ namespace pgtorii::admin {
 namespace {
 
 /// Returns the most important problem of this watchdog node, or an empty string.
-const std::string& worry_of(const ha::watchdog_report& report, const ha::watchdog_member& member)
+const std::string& main_problem_of(const ha::watchdog_report& report,
+                                   const ha::watchdog_member& member)
 {
     if (member.id != report.self) return member.trouble;
     if (!report.why_leaderless.empty()) return report.why_leaderless;
@@ -29,7 +30,7 @@ result_table pool_watchdog_table(const admin_source& source)
                               std::to_string(each.priority), std::string{name_of(each.state)},
                               is_self ? std::to_string(report.term) : "",
                               is_self ? std::to_string(left.count()) : "",
-                              each.is_witness ? "true" : "false", worry_of(report, each)});
+                              each.is_witness ? "true" : "false", main_problem_of(report, each)});
     }
     return table;
 }

@@ -51,9 +51,9 @@ line_outcome read_line(std::string_view line)
                                     in_quotes(user), hash_digits),
                         hash_advice}};
     auto lower = lower_case(hash);
-    line_outcome made{.entry = {.user = std::string(user), .hash = secret{lower}}};
+    line_outcome parsed{.entry = {.user = std::string(user), .hash = secret{lower}}};
     wipe(lower);
-    return made;
+    return parsed;
 }
 
 }  // namespace
@@ -82,21 +82,21 @@ pcp_users_outcome load_pcp_conf(const std::string& path)
              {}});
         return failed;
     }
-    auto made = load_pcp_conf_text(path, file.bytes.view());
-    if (file.is_open_to_others && !made.users.all().empty())
-        made.diagnostics.push_back(
+    auto parsed = load_pcp_conf_text(path, file.bytes.view());
+    if (file.is_open_to_others && !parsed.users.all().empty())
+        parsed.diagnostics.push_back(
             {severity::warning, path, 0,
              "the file has world access, and its hashes are equivalent to passwords",
              "Give the file the group of pgtorii's user with chgrp, then run chmod 0640."});
-    return made;
+    return parsed;
 }
 
 pcp_users_outcome load_pcp_conf_text(const std::string& name, std::string_view text)
 {
-    pcp_users_outcome made;
+    pcp_users_outcome parsed;
     file_text lines(text);
     if (const auto& refusal = lines.refusal())
-        made.diagnostics.push_back({severity::error, name, 0, refusal->message, refusal->hint});
+        parsed.diagnostics.push_back({severity::error, name, 0, refusal->message, refusal->hint});
     std::size_t number = 0;
     while (const auto next = lines.next_line()) {
         ++number;
@@ -105,18 +105,18 @@ pcp_users_outcome load_pcp_conf_text(const std::string& name, std::string_view t
         auto outcome = read_line(line);
         if (outcome.failure.message.empty()) {
             if (!is_utf8(outcome.entry.user))
-                made.diagnostics.push_back(
+                parsed.diagnostics.push_back(
                     {severity::warning, name, number,
                      fmt::format("the name {} is not valid UTF-8", in_quotes(outcome.entry.user)),
                      "Save the file as UTF-8."});
-            made.users.add(std::move(outcome.entry));
-        } else if (made.diagnostics.size() < diagnostics_max) {
-            made.diagnostics.push_back({severity::warning, name, number,
-                                        std::move(outcome.failure.message),
-                                        std::move(outcome.failure.hint)});
+            parsed.users.add(std::move(outcome.entry));
+        } else if (parsed.diagnostics.size() < diagnostics_max) {
+            parsed.diagnostics.push_back({severity::warning, name, number,
+                                          std::move(outcome.failure.message),
+                                          std::move(outcome.failure.hint)});
         }
     }
-    return made;
+    return parsed;
 }
 
 }  // namespace pgtorii::config

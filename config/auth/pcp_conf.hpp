@@ -23,7 +23,7 @@ public:
     /// object.
     std::vector<std::string_view> hashes_of(std::string_view user) const;
 
-    void add(entry made) { entries_.push_back(std::move(made)); }
+    void add(entry parsed) { entries_.push_back(std::move(parsed)); }
     const std::vector<entry>& all() const { return entries_; }
 
 private:

@@ -91,7 +91,7 @@ std::string hint_on_value(std::string_view name, std::string_view text)
     if (takes_text(name)) return "Put the value in single quotes.";
     const auto first = text.substr(0, text.find_first_of(" \t"));
     const bool may_have_unit = found.row->unit != unit::none && !first.empty();
-    if (first.size() < text.size() && !may_have_unit && meant_value(name, first))
+    if (first.size() < text.size() && !may_have_unit && intended_value(name, first))
         return "If the text is a comment, put # before it.";
     settings scratch;
     const auto failure = assign(scratch, *found.row, 0, name, text);
@@ -124,7 +124,7 @@ std::vector<std::string> plain_line(std::string_view line)
     const auto name_end = std::min(text.find_first_of(" \t=:;,"), text.size());
     const auto name = text.substr(0, name_end);
     if (!is_known(name)) return {};
-    const auto value = meant_value(name, without_separator(text.substr(name_end)));
+    const auto value = intended_value(name, without_separator(text.substr(name_end)));
     if (!value) return {};
     return {written_setting(name, *value)};
 }
@@ -382,13 +382,13 @@ std::optional<std::string> file_reader::judge(setting& read, const std::string& 
     }
     const auto text = read.text();
     diagnostic remark{severity::error, read.file, read.name.line, wrong, {}};
-    auto meant = meant_value(name, text);
+    auto meant = intended_value(name, text);
     // In a text, # may belong to the value.
     if (!meant && read.given.kind == token_kind::unterminated &&
         (!takes_text(name) || read.input.rest_of_line(read.given.begin).find('#') == text.npos))
-        meant = meant_value(name, fmt::format("{}'", text));
+        meant = intended_value(name, fmt::format("{}'", text));
     if (is_template(text)) meant.reset();
-    const bool is_taken = meant && is_read_as_meant(name, text, *meant);
+    const bool is_taken = meant && is_read_as_intended(name, text, *meant);
     if (is_taken) {
         remark.level = severity::warning;
         remark.message =

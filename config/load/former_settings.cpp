@@ -14,7 +14,7 @@
 namespace pgtorii::config {
 namespace {
 
-enum class fate : std::uint8_t {
+enum class change_kind : std::uint8_t {
     renamed,
     numbered,  // the current name ends with a node number
     mode,      // replaced by backend_clustering_mode
@@ -24,52 +24,53 @@ enum class fate : std::uint8_t {
 
 struct former_name {
     std::string_view name;
-    fate what;
-    std::string_view today = {};  // the current name or, for a removed parameter, an optional hint
-    bool is_indexed = false;      // the old name had a number, with 0 for the first remote node
+    change_kind what;
+    std::string_view current =
+        {};                   // the current name or, for a removed parameter, an optional hint
+    bool is_indexed = false;  // the old name had a number, with 0 for the first remote node
 };
 
 constexpr former_name former_names[] = {
-    {"white_function_list", fate::renamed, "read_only_function_list"},
-    {"black_function_list", fate::renamed, "write_function_list"},
-    {"white_memqcache_table_list", fate::renamed, "cache_safe_memqcache_table_list"},
-    {"black_memqcache_table_list", fate::renamed, "cache_unsafe_memqcache_table_list"},
-    {"black_query_pattern_list", fate::renamed, "primary_routing_query_pattern_list"},
-    {"follow_master_command", fate::renamed, "follow_primary_command"},
-    {"ifconfig_path", fate::renamed, "if_cmd_path"},
+    {"white_function_list", change_kind::renamed, "read_only_function_list"},
+    {"black_function_list", change_kind::renamed, "write_function_list"},
+    {"white_memqcache_table_list", change_kind::renamed, "cache_safe_memqcache_table_list"},
+    {"black_memqcache_table_list", change_kind::renamed, "cache_unsafe_memqcache_table_list"},
+    {"black_query_pattern_list", change_kind::renamed, "primary_routing_query_pattern_list"},
+    {"follow_master_command", change_kind::renamed, "follow_primary_command"},
+    {"ifconfig_path", change_kind::renamed, "if_cmd_path"},
     // The samples of 3.7 to 4.2 had this name, which no version has read.
-    {"enable_multiple_failover_requests_from_node", fate::renamed,
+    {"enable_multiple_failover_requests_from_node", change_kind::renamed,
      "allow_multiple_failover_requests_from_node"},
-    {"wd_hostname", fate::numbered, "hostname"},
-    {"wd_port", fate::numbered, "wd_port"},
-    {"wd_heartbeat_port", fate::numbered, "heartbeat_port"},
-    {"other_pgpool_hostname", fate::numbered, "hostname", true},
-    {"other_pgpool_port", fate::numbered, "pgpool_port", true},
-    {"other_wd_port", fate::numbered, "wd_port", true},
-    {"heartbeat_destination_port", fate::numbered, "heartbeat_port", true},
-    {"heartbeat_destination", fate::numbered, "heartbeat_hostname", true},
-    {"master_slave_mode", fate::mode},
-    {"master_slave_sub_mode", fate::mode},
-    {"parallel_mode", fate::removed_unless_off,
+    {"wd_hostname", change_kind::numbered, "hostname"},
+    {"wd_port", change_kind::numbered, "wd_port"},
+    {"wd_heartbeat_port", change_kind::numbered, "heartbeat_port"},
+    {"other_pgpool_hostname", change_kind::numbered, "hostname", true},
+    {"other_pgpool_port", change_kind::numbered, "pgpool_port", true},
+    {"other_wd_port", change_kind::numbered, "wd_port", true},
+    {"heartbeat_destination_port", change_kind::numbered, "heartbeat_port", true},
+    {"heartbeat_destination", change_kind::numbered, "heartbeat_hostname", true},
+    {"master_slave_mode", change_kind::mode},
+    {"master_slave_sub_mode", change_kind::mode},
+    {"parallel_mode", change_kind::removed_unless_off,
      "Parallel mode distributed the rows of a table across servers. Merge them into one PostgreSQL "
      "server first."},
-    {"enable_query_cache", fate::removed,
+    {"enable_query_cache", change_kind::removed,
      "Delete the line. The query cache is now enabled by memory_cache_enabled."},
-    {"print_timestamp", fate::removed, "Delete the line and use log_line_prefix instead."},
-    {"print_user", fate::removed, "Delete the line and use log_line_prefix instead."},
-    {"debug_level", fate::removed,
+    {"print_timestamp", change_kind::removed, "Delete the line and use log_line_prefix instead."},
+    {"print_user", change_kind::removed, "Delete the line and use log_line_prefix instead."},
+    {"debug_level", change_kind::removed,
      "Delete the line. For debug messages, write log_min_messages = debug1."},
-    {"allow_inet_domain_socket", fate::removed,
+    {"allow_inet_domain_socket", change_kind::removed,
      "Delete the line and use listen_addresses instead."},
-    {"backend_socket_dir", fate::removed},
-    {"pcp_timeout", fate::removed},
-    {"pgpool2_hostname", fate::removed},
-    {"system_db_hostname", fate::removed},
-    {"system_db_port", fate::removed},
-    {"system_db_dbname", fate::removed},
-    {"system_db_schema", fate::removed},
-    {"system_db_user", fate::removed},
-    {"system_db_password", fate::removed},
+    {"backend_socket_dir", change_kind::removed},
+    {"pcp_timeout", change_kind::removed},
+    {"pgpool2_hostname", change_kind::removed},
+    {"system_db_hostname", change_kind::removed},
+    {"system_db_port", change_kind::removed},
+    {"system_db_dbname", change_kind::removed},
+    {"system_db_schema", change_kind::removed},
+    {"system_db_user", change_kind::removed},
+    {"system_db_password", change_kind::removed},
 };
 
 constexpr std::string_view mode_name = "backend_clustering_mode";
@@ -83,11 +84,11 @@ const former_name* find_former(std::string_view name)
     return found == std::end(former_names) ? nullptr : found;
 }
 
-std::optional<bool> truth_of(std::string_view text)
+std::optional<bool> parse_boolean(std::string_view text)
 {
-    parameter any_switch;
-    any_switch.kind = kind::boolean;
-    const auto parsed = parse_value(any_switch, {}, text);
+    parameter boolean_row;
+    boolean_row.kind = kind::boolean;
+    const auto parsed = parse_value(boolean_row, {}, text);
     if (!parsed) return std::nullopt;
     return std::get<bool>(*parsed);
 }
@@ -114,13 +115,13 @@ bool lacks_index(std::string_view name)
 /// numbers increase by one.
 std::string numbered_name(const former_name& former, std::string_view name)
 {
-    if (!former.is_indexed) return fmt::format("{}0", former.today);
+    if (!former.is_indexed) return fmt::format("{}0", former.current);
     const auto number = name.substr(former.name.size());
     std::size_t index = 0;
     const auto read = std::from_chars(number.data(), number.data() + number.size(), index);
     constexpr std::size_t index_limit = 1'000'000;  // far above any valid index
     if (read.ec != std::errc{} || index >= index_limit) index = index_limit;
-    return fmt::format("{}{}", former.today, index + 1);
+    return fmt::format("{}{}", former.current, index + 1);
 }
 
 }  // namespace
@@ -138,7 +139,7 @@ std::string_view former_settings::value_of(std::string_view name) const
 
 bool former_settings::is_on(std::string_view name) const
 {
-    return truth_of(value_of(name)).value_or(false);
+    return parse_boolean(value_of(name)).value_or(false);
 }
 
 std::optional<successor> former_settings::successor_of(const file_entry& entry) const
@@ -147,33 +148,33 @@ std::optional<successor> former_settings::successor_of(const file_entry& entry) 
     // Up to 3.5, a name without an index meant node 0.
     if (former == nullptr && lacks_index(entry.name))
         return renamed(entry, fmt::format("{}0", entry.name), entry.value);
-    if (former == nullptr) return reworded(entry);
+    if (former == nullptr) return for_old_keyword(entry);
     switch (former->what) {
-    case fate::renamed:
+    case change_kind::renamed:
         if (entry.name == "black_function_list" && is_old_default(entry.value))
             return successor{
                 .message = "\"black_function_list\" has its old default, and is not needed",
                 .settings = {},
                 .hint =
                     "Delete the line. Functions that write are detected from the system catalog."};
-        return renamed(entry, std::string(former->today), entry.value);
-    case fate::numbered: {
-        auto made = renamed(entry, numbered_name(*former, entry.name), entry.value);
-        add_watchdog_parts(entry, made);
-        return made;
+        return renamed(entry, std::string(former->current), entry.value);
+    case change_kind::numbered: {
+        auto replacement = renamed(entry, numbered_name(*former, entry.name), entry.value);
+        add_watchdog_parts(entry, replacement);
+        return replacement;
     }
-    case fate::mode: return mode_of(entry);
-    case fate::removed_unless_off:
-        if (truth_of(entry.value).value_or(false))
+    case change_kind::mode: return mode_of(entry);
+    case change_kind::removed_unless_off:
+        if (parse_boolean(entry.value).value_or(false))
             return successor{.level = severity::error,
                              .message = fmt::format("{} = on is not supported", entry.name),
                              .settings = {},
-                             .hint = std::string(former->today)};
-        return of_removed(entry, {});
-    case fate::removed: break;
+                             .hint = std::string(former->current)};
+        return for_removed(entry, {});
+    case change_kind::removed: break;
     }
-    if (entry.name == "backend_socket_dir") return of_socket_directory(entry);
-    return of_removed(entry, former->today);
+    if (entry.name == "backend_socket_dir") return for_socket_directory(entry);
+    return for_removed(entry, former->current);
 }
 
 successor former_settings::renamed(const file_entry& entry, const std::string& name,
@@ -185,21 +186,21 @@ successor former_settings::renamed(const file_entry& entry, const std::string& n
                                 entry.name, name),
                 .settings = {},
                 .hint = {}};
-    successor made{.message = fmt::format("\"{}\" was renamed to \"{}\"", entry.name, name),
-                   .settings = {{name, value}},
-                   .hint = {}};
+    successor replacement{.message = fmt::format("\"{}\" was renamed to \"{}\"", entry.name, name),
+                          .settings = {{name, value}},
+                          .hint = {}};
     const auto* const row = find_named(name).row;
     const bool is_text = row && (row->kind == kind::text || row->kind == kind::text_list);
-    if (value.empty() && !is_text) made.settings.clear();  // as in "other_pgpool_port0 ="
-    return made;
+    if (value.empty() && !is_text) replacement.settings.clear();  // as in "other_pgpool_port0 ="
+    return replacement;
 }
 
 /// Replaces an obsolete keyword in the value of a current parameter.
-std::optional<successor> former_settings::reworded(const file_entry& entry)
+std::optional<successor> former_settings::for_old_keyword(const file_entry& entry)
 {
     const auto found = former_word_in(entry.name, entry.value);
     if (!found) return std::nullopt;
-    return successor{.message = fmt::format("{} was renamed to {}", found->old, found->today),
+    return successor{.message = fmt::format("{} was renamed to {}", found->old, found->current),
                      .settings = {{entry.name, found->value}},
                      .hint = {}};
 }
@@ -208,46 +209,47 @@ std::optional<successor> former_settings::reworded(const file_entry& entry)
 /// replication_mode both off, it was the mode now called raw.
 successor former_settings::mode_of(const file_entry& entry) const
 {
-    successor made{.message = fmt::format("\"{}\" was replaced by \"{}\"", entry.name, mode_name),
-                   .settings = {},
-                   .hint = {}};
+    successor replacement{.message =
+                              fmt::format("\"{}\" was replaced by \"{}\"", entry.name, mode_name),
+                          .settings = {},
+                          .hint = {}};
     const bool is_main = entry.name == "master_slave_mode";
-    const bool is_told_elsewhere = !is_main && has("master_slave_mode");
-    if (has(mode_name) || is_told_elsewhere || is_on("replication_mode")) return made;
-    const auto is_wanted = is_main ? truth_of(entry.value) : std::optional{true};
+    const bool is_set_by_main = !is_main && has("master_slave_mode");
+    if (has(mode_name) || is_set_by_main || is_on("replication_mode")) return replacement;
+    const auto is_wanted = is_main ? parse_boolean(entry.value) : std::optional{true};
     if (!is_wanted) {
-        made.level = severity::error;
-        made.message = fmt::format("invalid value for parameter \"{}\": {}", entry.name,
-                                   in_quotes(entry.value));
-        made.hint = "Write backend_clustering_mode = streaming_replication.";
-        return made;
+        replacement.level = severity::error;
+        replacement.message = fmt::format("invalid value for parameter \"{}\": {}", entry.name,
+                                          in_quotes(entry.value));
+        replacement.hint = "Write backend_clustering_mode = streaming_replication.";
+        return replacement;
     }
     const auto sub_mode = lower_case(value_of("master_slave_sub_mode"));
     const bool is_logical = sub_mode == "logical" || sub_mode == "slony";
     const char* const mode = !*is_wanted  ? "raw"
                              : is_logical ? "logical_replication"
                                           : "streaming_replication";
-    made.settings = {{std::string(mode_name), mode}};
+    replacement.settings = {{std::string(mode_name), mode}};
     if (*is_wanted && !has("load_balance_mode")) {
-        made.message += ", and load_balance_mode was off by default";  // up to 4.2
-        made.settings.emplace_back("load_balance_mode", "off");
+        replacement.message += ", and load_balance_mode was off by default";  // up to 4.2
+        replacement.settings.emplace_back("load_balance_mode", "off");
     }
-    return made;
+    return replacement;
 }
 
 /// Up to 3.4, backend_socket_dir was the socket directory of all servers without a host name.
-successor former_settings::of_socket_directory(const file_entry& entry) const
+successor former_settings::for_socket_directory(const file_entry& entry) const
 {
-    auto made = of_removed(entry, {});
+    auto replacement = for_removed(entry, {});
     for (std::size_t i = 0; i <= backend_index_max; ++i) {
         const auto name = fmt::format("backend_hostname{}", i);
         if (has(fmt::format("backend_port{}", i)) && value_of(name).empty())
-            made.settings.emplace_back(name, entry.value);
+            replacement.settings.emplace_back(name, entry.value);
     }
-    return made;
+    return replacement;
 }
 
-successor former_settings::of_removed(const file_entry& entry, std::string_view hint) const
+successor former_settings::for_removed(const file_entry& entry, std::string_view hint) const
 {
     return {.message =
                 fmt::format("\"{}\" was removed from Pgpool-II, and has no effect", entry.name),
@@ -256,19 +258,19 @@ successor former_settings::of_removed(const file_entry& entry, std::string_view 
 }
 
 /// Adds the watchdog settings that older versions derived from other parameters.
-void former_settings::add_watchdog_parts(const file_entry& entry, successor& made) const
+void former_settings::add_watchdog_parts(const file_entry& entry, successor& replacement) const
 {
-    if (made.settings.empty()) return;
+    if (replacement.settings.empty()) return;
     const auto add = [&](const char* name, std::string_view value) {
         if (has(name) || value.empty()) return;
-        made.message += fmt::format(", and also sets \"{}\"", name);
-        made.settings.emplace_back(name, value);
+        replacement.message += fmt::format(", and also sets \"{}\"", name);
+        replacement.settings.emplace_back(name, value);
     };
     // A heartbeat port requires a host name, which the old sample files left empty.
     const bool has_host = has("heartbeat_hostname0") || !value_of("wd_hostname").empty();
     if (entry.name == "wd_heartbeat_port" && !has_host && !is_on("use_watchdog")) {
-        made.settings.clear();
-        made.message =
+        replacement.settings.clear();
+        replacement.message =
             fmt::format("\"{}\" now requires heartbeat_hostname0, which is not set", entry.name);
     }
     const auto port = has("port") ? value_of("port") : "9999";
@@ -291,7 +293,7 @@ std::optional<former_word> former_word_in(std::string_view name, std::string_vie
     struct word {
         std::string_view name;
         std::string_view old;
-        std::string_view today;
+        std::string_view current;
     };
     constexpr std::array words{
         word{"relcache_query_target", "master", "primary"},
@@ -303,7 +305,7 @@ std::optional<former_word> former_word_in(std::string_view name, std::string_vie
     const auto lower = lower_case(value);
     for (const auto& each : words) {
         if (name == each.name && lower == each.old)
-            return former_word{each.old, each.today, std::string(each.today)};
+            return former_word{each.old, each.current, std::string(each.current)};
     }
     constexpr std::string_view old_flag = "ALWAYS_MASTER";
     constexpr std::string_view flag = "ALWAYS_PRIMARY";

@@ -39,11 +39,11 @@ private:
     bool is_on(std::string_view name) const;
     successor renamed(const file_entry& entry, const std::string& name,
                       const std::string& value) const;
-    static std::optional<successor> reworded(const file_entry& entry);
+    static std::optional<successor> for_old_keyword(const file_entry& entry);
     successor mode_of(const file_entry& entry) const;
-    successor of_socket_directory(const file_entry& entry) const;
-    successor of_removed(const file_entry& entry, std::string_view hint) const;
-    void add_watchdog_parts(const file_entry& entry, successor& made) const;
+    successor for_socket_directory(const file_entry& entry) const;
+    successor for_removed(const file_entry& entry, std::string_view hint) const;
+    void add_watchdog_parts(const file_entry& entry, successor& replacement) const;
 
     std::unordered_map<std::string_view, const file_entry*> last_;  // the last entry of each name
 };
@@ -51,7 +51,7 @@ private:
 /// An obsolete keyword in a parameter value.
 struct former_word {
     std::string_view old;
-    std::string_view today;
+    std::string_view current;
     std::string value;  ///< The whole value with the keyword replaced.
 };
 

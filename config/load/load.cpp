@@ -155,7 +155,7 @@ private:
     /// Says what to write where the value that was meant is clear.
     void refuse(const file_entry& entry, problem failure)
     {
-        const auto meant = meant_value(entry.name, entry.value);
+        const auto meant = intended_value(entry.name, entry.value);
         if (!meant) return report(severity::error, entry, failure);
         report(severity::error, entry, {failure.message, {}},
                std::vector{written_setting(entry.name, *meant)});

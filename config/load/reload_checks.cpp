@@ -130,8 +130,8 @@ struct reload_checker {
     /// Whether `file` has lost more than an administrator usually deletes from its end.
     bool has_lost_much(const std::string& file) const
     {
-        const auto backend_count = [](const settings& of) {
-            return std::ranges::count(of.backends, true, &backend::configured);
+        const auto backend_count = [](const settings& version) {
+            return std::ranges::count(version.backends, true, &backend::configured);
         };
         const auto removed = backend_count(running) - backend_count(fresh.loaded.values);
         if (removed > (fresh.texts.at(file).empty() ? 0 : 1)) return true;
@@ -205,8 +205,8 @@ void check_reload(config_file& fresh, const config_file& applied, const settings
     const bool is_readable = !fresh.loaded.has_errors();
     checker.check_names();
     if (!is_readable) return;
-    const auto has_servers = [](const settings& of) {
-        return !of.backends.empty() || of.backend_discovery != discovery_source::off;
+    const auto has_servers = [](const settings& version) {
+        return !version.backends.empty() || version.backend_discovery != discovery_source::off;
     };
     if (!has_servers(fresh.loaded.values) && (has_servers(running) || is_absent_file(fresh.path))) {
         return checker.refuse(fresh.path, "the file is missing or configures no backend",

@@ -35,9 +35,9 @@ public:
         auto outcome = load_text(name_, joined());
         for (int round = 0; round < rounds_max && apply(outcome); ++round)
             outcome = load_text(name_, joined());
-        upgraded_config made{joined(), std::move(outcome.diagnostics)};
-        if (made.has_errors()) made.text.clear();
-        return made;
+        upgraded_config upgraded{joined(), std::move(outcome.diagnostics)};
+        if (upgraded.has_errors()) upgraded.text.clear();
+        return upgraded;
     }
 
 private:
@@ -48,15 +48,14 @@ private:
         std::size_t last_line = 0;
         // Go backward, so that line numbers stay valid. Only one diagnostic per line is applied;
         // any other reappears in the next round if it still holds.
-        for (const auto& remark : outcome.diagnostics | std::views::reverse) {
-            if (remark.file != name_ || remark.line == 0 || remark.line == last_line ||
-                !remark.instead)
+        for (const auto& entry : outcome.diagnostics | std::views::reverse) {
+            if (entry.file != name_ || entry.line == 0 || entry.line == last_line || !entry.instead)
                 continue;
-            last_line = remark.line;
-            replace(remark.line - 1, *remark.instead, remark.message);
+            last_line = entry.line;
+            replace(entry.line - 1, *entry.instead, entry.message);
             has_changed = true;
         }
-        return turn_off_bare_tls(outcome.values) || has_changed;
+        return disable_ssl_without_certificate(outcome.values) || has_changed;
     }
 
     void replace(std::size_t index, const std::vector<std::string>& settings,
@@ -74,7 +73,7 @@ private:
 
     /// With ssl = on and no certificate, Pgpool-II uses TLS only to the servers, whereas pgtorii
     /// would not start.
-    bool turn_off_bare_tls(const settings& values)
+    bool disable_ssl_without_certificate(const settings& values)
     {
         if (!values.ssl || (!values.ssl_cert.empty() && !values.ssl_key.empty())) return false;
         std::vector<std::string> settings{"ssl = off"};

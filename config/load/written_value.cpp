@@ -30,7 +30,7 @@ bool is_text(const parameter* row)
     return row == nullptr || row->kind == kind::text || row->kind == kind::text_list;
 }
 
-bool is_taken(const parameter& row, std::string_view name, std::string_view value)
+bool is_valid_value(const parameter& row, std::string_view name, std::string_view value)
 {
     settings scratch;
     const auto former = former_word_in(name, value);
@@ -49,9 +49,9 @@ bool is_one_token(std::string_view text)
 
 std::string without(std::string_view text, char c)
 {
-    std::string made(text);
-    std::erase(made, c);
-    return made;
+    std::string stripped(text);
+    std::erase(stripped, c);
+    return stripped;
 }
 
 /// Returns true for numbers with thousands separators, such as "1,000" and "12,345,678".
@@ -76,7 +76,7 @@ std::string_view without_quotes(std::string_view text)
 }
 
 /// Removes the terminators and comments of other languages: ";", ",", "//" and "--".
-std::string_view without_end_marks(std::string_view text)
+std::string_view without_terminators(std::string_view text)
 {
     for (const std::string_view mark : {" //", " --"}) text = text.substr(0, text.find(mark));
     text = trimmed(text);
@@ -129,23 +129,24 @@ std::string written_setting(std::string_view name, std::string_view value)
     return fmt::format("{} = '{}'", name, quoted);
 }
 
-std::optional<std::string> meant_value(std::string_view name, std::string_view text)
+std::optional<std::string> intended_value(std::string_view name, std::string_view text)
 {
     const auto* const row = row_of(name);
     auto plain = with_plain_characters(text);
     constexpr std::string_view quotes = "'\"";
-    const auto bare = without_end_marks(plain);
+    const auto bare = without_terminators(plain);
     const bool is_empty_text =
         is_text(row) && bare.size() == 2 && bare.find_first_not_of(quotes) == bare.npos;
-    if (is_empty_text && (row == nullptr || is_taken(*row, name, ""))) return "";
+    if (is_empty_text && (row == nullptr || is_valid_value(*row, name, ""))) return "";
     // Accept a list whose items are quoted individually.
     if (row != nullptr && row->kind == kind::text_list && row->patterns == pattern_syntax::names &&
         plain.find_first_of(quotes) != std::string::npos)
         std::erase_if(plain, [](char c) { return c == '\'' || c == '"'; });
-    const auto inner = without_quotes(without_end_marks(trimmed(plain)));
+    const auto inner = without_quotes(without_terminators(trimmed(plain)));
     const auto value = trimmed(inner);
     if (value.empty() || value.find_first_of(quotes) != value.npos) return std::nullopt;
-    if (row == nullptr || (is_text(row) && is_taken(*row, name, inner))) return std::string(inner);
+    if (row == nullptr || (is_text(row) && is_valid_value(*row, name, inner)))
+        return std::string(inner);
     if (is_text(row)) return std::nullopt;
     std::vector<std::string> readings{std::string(value)};
     if (row->kind == kind::integer) {
@@ -161,13 +162,13 @@ std::optional<std::string> meant_value(std::string_view name, std::string_view t
         readings.emplace_back(value);
         std::ranges::replace(readings.back(), ',', '.');
     }
-    const auto taken = std::ranges::find_if(
-        readings, [&](const std::string& each) { return is_taken(*row, name, each); });
-    if (taken == readings.end()) return std::nullopt;
-    return *taken;
+    const auto valid = std::ranges::find_if(
+        readings, [&](const std::string& each) { return is_valid_value(*row, name, each); });
+    if (valid == readings.end()) return std::nullopt;
+    return *valid;
 }
 
-bool is_read_as_meant(std::string_view name, std::string_view text, std::string_view value)
+bool is_read_as_intended(std::string_view name, std::string_view text, std::string_view value)
 {
     const auto* const row = row_of(name);
     if (text == "*") return true;

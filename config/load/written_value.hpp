@@ -13,12 +13,12 @@ std::string written_setting(std::string_view name, std::string_view value);
 
 /// Guesses the intended value of a syntactically invalid one ("9999;", "0,5", "\"x\"", "2 min").
 /// Returns nullopt if no reading is valid for the parameter, or if the text is ambiguous.
-std::optional<std::string> meant_value(std::string_view name, std::string_view text);
+std::optional<std::string> intended_value(std::string_view name, std::string_view text);
 
 /// Returns true if Pgpool-II reads `text`, which has no single quotes, as the intended `value`.
 /// This holds for a lone asterisk, a number followed by a space and the parameter's own unit ("30
 /// s"), and "on" in double quotes.
-bool is_read_as_meant(std::string_view name, std::string_view text, std::string_view value);
+bool is_read_as_intended(std::string_view name, std::string_view text, std::string_view value);
 
 /// Returns true for a number like "1.000", which means one or a thousand depending on the locale.
 bool is_ambiguous_number(std::string_view text);

@@ -29,7 +29,7 @@ found_parameter find(std::string_view name)
 
 /// Returns true if parsing the line yields `value` again. A quote after a backslash cannot be
 /// written.
-bool is_read_again(const std::string& written, std::string_view value)
+bool round_trips(const std::string& written, std::string_view value)
 {
     lexer input(written);
     input.next();
@@ -40,22 +40,22 @@ bool is_read_again(const std::string& written, std::string_view value)
 }  // namespace
 
 std::optional<problem> conf_writer::set(const std::string& name, const std::string& value,
-                                        std::string remark)
+                                        std::string comment)
 {
     const auto [row, index] = find(name);
     if (row == nullptr || index > index_max(*row))
         return problem{fmt::format("parameter {} does not exist", name), {}};
     auto text = written_setting(name, value);
-    if (!is_read_again(text, value))
+    if (!round_trips(text, value))
         return problem{
             fmt::format("the value of {} contains characters that cannot be written to pgpool.conf",
                         name),
             "Write it without a backslash."};
-    if (auto wrong = assign(values_, *row, index, name, value)) return wrong;
+    if (auto error = assign(values_, *row, index, name, value)) return error;
     // If the value ends with a backslash, a quote in the comment could be read as its closing
     // quote.
-    std::erase(remark, '\'');
-    if (!remark.empty()) text += fmt::format("  # {}", printable(remark));
+    std::erase(comment, '\'');
+    if (!comment.empty()) text += fmt::format("  # {}", printable(comment));
     const auto same = std::ranges::find_if(
         lines_, [&](const line& each) { return each.row == row && each.index == index; });
     if (same == lines_.end())
@@ -67,9 +67,9 @@ std::optional<problem> conf_writer::set(const std::string& name, const std::stri
 
 std::string conf_writer::text() const
 {
-    std::string made;
-    for (const auto& part : sections()) made += text_of(part);
-    return made;
+    std::string output;
+    for (const auto& part : sections()) output += text_of(part);
+    return output;
 }
 
 std::string conf_writer::text_of(const section& part) const
@@ -81,9 +81,9 @@ std::string conf_writer::text_of(const section& part) const
     }
     if (own.empty()) return {};
     std::ranges::sort(own, {}, [](const line* each) { return std::tuple{each->index, each->row}; });
-    auto made = fmt::format("\n# {}\n", part.name);
-    for (const auto* const each : own) made += each->text + '\n';
-    return made;
+    auto output = fmt::format("\n# {}\n", part.name);
+    for (const auto* const each : own) output += each->text + '\n';
+    return output;
 }
 
 }  // namespace pgtorii::config

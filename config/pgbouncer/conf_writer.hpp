@@ -19,7 +19,7 @@ public:
     /// Adds `name = value` with an optional trailing comment, replacing an earlier line for that
     /// name. If the value is invalid, returns the error and adds nothing.
     std::optional<problem> set(const std::string& name, const std::string& value,
-                               std::string remark = {});
+                               std::string comment = {});
 
     /// Returns the settings that have been added so far.
     const settings& values() const { return values_; }

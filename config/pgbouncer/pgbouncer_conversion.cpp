@@ -12,11 +12,11 @@
 namespace pgtorii::config {
 namespace {
 
-constexpr std::size_t remarks_max = 100;
+constexpr std::size_t conversion_diagnostics_max = 100;
 
 }  // namespace
 
-std::optional<std::int64_t> whole_number(std::string_view text)
+std::optional<std::int64_t> parse_ini_integer(std::string_view text)
 {
     const bool is_negative = text.starts_with('-');
     if (is_negative) text.remove_prefix(1);
@@ -27,11 +27,11 @@ std::optional<std::int64_t> whole_number(std::string_view text)
     } else if (text.size() > 1 && text.starts_with('0')) {
         base = 8;
     }
-    std::int64_t made = 0;
+    std::int64_t number = 0;
     const auto* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data(), end, made, base);
-    if (read.ec != std::errc{} || read.ptr != end || made < 0) return std::nullopt;
-    return is_negative ? -made : made;
+    const auto read = std::from_chars(text.data(), end, number, base);
+    if (read.ec != std::errc{} || read.ptr != end || number < 0) return std::nullopt;
+    return is_negative ? -number : number;
 }
 
 pgbouncer_conversion::pgbouncer_conversion(const ini_file& file)
@@ -55,7 +55,7 @@ std::string_view pgbouncer_conversion::value(std::string_view name) const
 
 std::int64_t pgbouncer_conversion::number(std::string_view name) const
 {
-    return whole_number(value(name)).value_or(0);
+    return parse_ini_integer(value(name)).value_or(0);
 }
 
 void pgbouncer_conversion::put(std::string_view setting, const std::string& parameter)
@@ -74,18 +74,18 @@ void pgbouncer_conversion::put(const ini_entry& from, const std::string& paramet
                                const std::string& value)
 {
     const auto place = from.line > 0 ? fmt::format("line {}", from.line) : "by default";
-    const auto wrong = conf_.set(parameter, value, fmt::format("{}, {}", from.name, place));
-    if (wrong)
-        warn(from, fmt::format("{} is not imported: {}", from.name, wrong->message), wrong->hint);
+    const auto error = conf_.set(parameter, value, fmt::format("{}, {}", from.name, place));
+    if (error)
+        warn(from, fmt::format("{} is not imported: {}", from.name, error->message), error->hint);
 }
 
 void pgbouncer_conversion::add(const std::string& parameter, const std::string& value,
-                               std::string remark)
+                               std::string comment)
 {
-    if (const auto wrong = conf_.set(parameter, value, std::move(remark)))
-        remarks_.push_back({severity::warning, "pgpool.conf", 0,
-                            fmt::format("{} is not imported: {}", parameter, wrong->message),
-                            wrong->hint});
+    if (const auto error = conf_.set(parameter, value, std::move(comment)))
+        diagnostics_.push_back({severity::warning, "pgpool.conf", 0,
+                                fmt::format("{} is not imported: {}", parameter, error->message),
+                                error->hint});
 }
 
 void pgbouncer_conversion::fail(const ini_entry& where, std::string message, std::string hint)
@@ -98,9 +98,9 @@ void pgbouncer_conversion::warn(const ini_entry& where, std::string message, std
     report(severity::warning, where, std::move(message), std::move(hint));
 }
 
-void pgbouncer_conversion::take(std::vector<diagnostic> remarks)
+void pgbouncer_conversion::take(std::vector<diagnostic> diagnostics)
 {
-    for (auto& each : remarks) remarks_.push_back(std::move(each));
+    for (auto& each : diagnostics) diagnostics_.push_back(std::move(each));
 }
 
 void pgbouncer_conversion::report(severity level, const ini_entry& where, std::string message,
@@ -108,13 +108,13 @@ void pgbouncer_conversion::report(severity level, const ini_entry& where, std::s
 {
     // Errors have their own limit, so that many warnings cannot hide one.
     const auto count =
-        static_cast<std::size_t>(std::ranges::count(remarks_, level, &diagnostic::level));
-    if (count > remarks_max) return;
-    if (count == remarks_max) {
+        static_cast<std::size_t>(std::ranges::count(diagnostics_, level, &diagnostic::level));
+    if (count > conversion_diagnostics_max) return;
+    if (count == conversion_diagnostics_max) {
         message = "too many diagnostics: the rest are omitted";
         hint.clear();
     }
-    remarks_.push_back({level, where.file, where.line, std::move(message), std::move(hint)});
+    diagnostics_.push_back({level, where.file, where.line, std::move(message), std::move(hint)});
 }
 
 }  // namespace pgtorii::config

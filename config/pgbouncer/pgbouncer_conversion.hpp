@@ -14,7 +14,7 @@
 namespace pgtorii::config {
 
 /// Parses an integer as PgBouncer does: decimal, octal with a leading 0, or hexadecimal with 0x.
-std::optional<std::int64_t> whole_number(std::string_view text);
+std::optional<std::int64_t> parse_ini_integer(std::string_view text);
 
 /// The state of a conversion: the settings of pgbouncer.ini, and the pgpool.conf generated so far.
 class pgbouncer_conversion {
@@ -34,21 +34,21 @@ public:
     /// Sets `parameter` for any line. A value that cannot be imported causes a warning.
     void put(const ini_entry& from, const std::string& parameter, const std::string& value);
     /// Sets a parameter that corresponds to no line of pgbouncer.ini.
-    void add(const std::string& parameter, const std::string& value, std::string remark);
+    void add(const std::string& parameter, const std::string& value, std::string comment);
 
     void fail(const ini_entry& where, std::string message, std::string hint = {});
     void warn(const ini_entry& where, std::string message, std::string hint = {});
-    void take(std::vector<diagnostic> remarks);
+    void take(std::vector<diagnostic> diagnostics);
 
     const conf_writer& conf() const { return conf_; }
-    std::vector<diagnostic>& remarks() { return remarks_; }
+    std::vector<diagnostic>& diagnostics() { return diagnostics_; }
 
 private:
     void report(severity level, const ini_entry& where, std::string message, std::string hint);
 
     std::map<std::string_view, const ini_entry*> settings_;
     conf_writer conf_;
-    std::vector<diagnostic> remarks_;
+    std::vector<diagnostic> diagnostics_;
 };
 
 /// The generated authentication files.
@@ -65,11 +65,11 @@ struct user_lookup {
     bool operator==(const user_lookup&) const = default;
 };
 
-user_lookup lookup_of(const pgbouncer_conversion& made, const pgbouncer_database& database);
+user_lookup lookup_of(const pgbouncer_conversion& conversion, const pgbouncer_database& database);
 /// Returns the lookup of the first database that has one. pgtorii uses it for all databases.
-user_lookup first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster);
+user_lookup first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster);
 /// Whether the users of first_lookup() may connect to this database.
-bool uses_first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+bool uses_first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                        const pgbouncer_database& database);
 
 /// An auth_hba_file.
@@ -80,24 +80,24 @@ struct hba_source {
 
 /// Returns a pool_hba.conf that accepts no client that PgBouncer rejects. `users` are the names in
 /// auth_file. `own_rules` is set if auth_type is hba.
-std::string convert_hba(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+std::string convert_hba(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                         const std::vector<std::string>& users,
                         const std::optional<hba_source>& own_rules);
 
 /// Converts the authentication settings and passwords. `main_file` is the path of pgbouncer.ini.
-pgbouncer_logins convert_logins(pgbouncer_conversion& made, const std::string& main_file,
+pgbouncer_logins convert_logins(pgbouncer_conversion& conversion, const std::string& main_file,
                                 const pgbouncer_cluster& cluster, const std::string& pool_passwd,
                                 const file_source& source);
 
 /// Converts the database names that clients may request, and their mapping to a database and user
 /// on the servers.
-void convert_names(pgbouncer_conversion& made, const pgbouncer_cluster& cluster);
+void convert_names(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster);
 
 /// Converts the TLS settings. `main_file` is the path of pgbouncer.ini.
-void convert_tls(pgbouncer_conversion& made, const std::string& main_file);
+void convert_tls(pgbouncer_conversion& conversion, const std::string& main_file);
 
 /// Converts the pool modes, pool sizes and connection limits.
-void convert_pools(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+void convert_pools(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                    const ini_file& file, const std::vector<password_change>& users);
 
 }  // namespace pgtorii::config

@@ -20,34 +20,35 @@ public:
     {
         for (const auto& each : all) {
             for (const auto& server : each.servers) by_server_[server.key()].push_back(&each);
-            if (!each.is_fallback()) by_name_[each.name_at_servers()].push_back(&each);
+            if (!each.is_fallback()) by_name_[each.server_dbname()].push_back(&each);
         }
     }
 
     void add(const pgbouncer_database& database)
     {
         for (const auto& each : database.servers) {
-            if (keys_.insert(each.key()).second) made_.servers.push_back(each);
+            if (keys_.insert(each.key()).second) cluster_.servers.push_back(each);
         }
     }
 
     void add_with_relatives(const pgbouncer_database& first)
     {
-        std::vector<const pgbouncer_database*> ahead{&first};
+        std::vector<const pgbouncer_database*> queue{&first};
         std::set<const pgbouncer_database*> known{&first};
-        const auto meet = [&](const std::vector<const pgbouncer_database*>& more) {
+        const auto enqueue = [&](const std::vector<const pgbouncer_database*>& more) {
             for (const auto* const each : more) {
-                if (known.insert(each).second) ahead.push_back(each);
+                if (known.insert(each).second) queue.push_back(each);
             }
         };
-        for (std::size_t at = 0; at < ahead.size(); ++at) {
-            const auto* const now = ahead[at];
-            const auto count = made_.servers.size();
-            add(*now);
-            if (at > 0 && count > 0 && made_.servers.size() > count && made_.link == nullptr)
-                made_.link = now;
-            for (const auto& server : now->servers) meet(take(by_server_, server.key()));
-            if (!now->is_fallback()) meet(take(by_name_, now->name_at_servers()));
+        for (std::size_t at = 0; at < queue.size(); ++at) {
+            const auto* const current = queue[at];
+            const auto count = cluster_.servers.size();
+            add(*current);
+            if (at > 0 && count > 0 && cluster_.servers.size() > count &&
+                cluster_.joined_by == nullptr)
+                cluster_.joined_by = current;
+            for (const auto& server : current->servers) enqueue(take(by_server_, server.key()));
+            if (!current->is_fallback()) enqueue(take(by_name_, current->server_dbname()));
         }
     }
 
@@ -56,9 +57,9 @@ public:
         for (const auto& each : all_) {
             const bool is_here = std::ranges::any_of(
                 each.servers, [&](const server_address& one) { return keys_.contains(one.key()); });
-            (is_here ? made_.databases : made_.others).push_back(&each);
+            (is_here ? cluster_.databases : cluster_.others).push_back(&each);
         }
-        return std::move(made_);
+        return std::move(cluster_);
     }
 
 private:
@@ -76,7 +77,7 @@ private:
     std::map<std::string, std::vector<const pgbouncer_database*>> by_server_;
     std::map<std::string_view, std::vector<const pgbouncer_database*>> by_name_;
     std::set<std::string> keys_;
-    pgbouncer_cluster made_;
+    pgbouncer_cluster cluster_;
 };
 
 }  // namespace
@@ -99,7 +100,7 @@ std::string_view pgbouncer_database::option(std::string_view name) const
     return found == options.end() ? std::string_view{} : found->second;
 }
 
-std::string_view pgbouncer_database::name_at_servers() const
+std::string_view pgbouncer_database::server_dbname() const
 {
     const auto given = option("dbname");
     return given.empty() ? std::string_view{entry->name} : given;
@@ -108,14 +109,14 @@ std::string_view pgbouncer_database::name_at_servers() const
 pgbouncer_database database_of(const ini_entry& entry, std::vector<connection_option> options,
                                const std::string& sockets)
 {
-    pgbouncer_database made;
-    made.entry = &entry;
-    for (auto& each : options) made.options[each.name] = std::move(each.value);
-    const std::string port{made.option("port").empty() ? "5432" : made.option("port")};
-    for (const auto host : split_list(made.option("host"), ','))
-        made.servers.push_back({std::string{host}, port});
-    if (made.servers.empty()) made.servers.push_back({sockets, port});
-    return made;
+    pgbouncer_database database;
+    database.entry = &entry;
+    for (auto& each : options) database.options[each.name] = std::move(each.value);
+    const std::string port{database.option("port").empty() ? "5432" : database.option("port")};
+    for (const auto host : split_list(database.option("host"), ','))
+        database.servers.push_back({std::string{host}, port});
+    if (database.servers.empty()) database.servers.push_back({sockets, port});
+    return database;
 }
 
 pgbouncer_cluster choose_cluster(std::span<const pgbouncer_database> all,

@@ -31,7 +31,7 @@ struct pgbouncer_database {
     /// Returns the value of an option, or an empty string.
     std::string_view option(std::string_view name) const;
     /// Returns the database name on the servers; "*" for the fallback entry.
-    std::string_view name_at_servers() const;
+    std::string_view server_dbname() const;
 };
 
 /// `sockets` is the Unix socket directory for an entry without a host.
@@ -45,7 +45,7 @@ struct pgbouncer_cluster {
     std::vector<const pgbouncer_database*> others;  ///< The databases on other servers.
     /// The first entry whose servers were added to the cluster because of a shared database name,
     /// or null.
-    const pgbouncer_database* link = nullptr;
+    const pgbouncer_database* joined_by = nullptr;
 };
 
 /// Returns the cluster of the first database. Servers that have a database of the same name are

@@ -58,7 +58,7 @@ public:
     ini_file read()
     {
         read_file(main_, 0, {main_, 0});
-        return std::move(made_);
+        return std::move(file_);
     }
 
 private:
@@ -126,16 +126,16 @@ private:
                         "Put a name in single quotes if it contains characters other than letters, "
                         "digits, underscores, periods and hyphens.");
         if (section_.empty()) return fail(where, "the line precedes the first [section]");
-        if (made_.entries.size() == ini_entries_max) return stop(where, "too many lines");
+        if (file_.entries.size() == ini_entries_max) return stop(where, "too many lines");
         entry.value = trimmed(line.substr(1));
-        made_.entries.push_back(std::move(entry));
+        file_.entries.push_back(std::move(entry));
     }
 
     void fail(const place& where, std::string message, std::string hint = {})
     {
-        made_.diagnostics.push_back(
+        file_.diagnostics.push_back(
             {severity::error, where.file, where.line, std::move(message), std::move(hint)});
-        if (made_.diagnostics.size() >= diagnostics_max) is_stopped_ = true;
+        if (file_.diagnostics.size() >= diagnostics_max) is_stopped_ = true;
     }
 
     void stop(const place& where, std::string message)
@@ -146,7 +146,7 @@ private:
 
     const std::string& main_;
     const file_source& source_;
-    ini_file made_;
+    ini_file file_;
     std::string section_;
     std::size_t byte_count_ = 0;
     int file_count_ = 0;
@@ -159,9 +159,9 @@ secret field_of(const std::string& text)
     const auto kind = password_entry_of(text).kind;
     if (kind == password_kind::md5 || kind == password_kind::scram) return secret{text};
     auto field = "TEXT" + text;  // even if the password begins with AES
-    secret made{field};
+    secret parsed{field};
     wipe(field);
-    return made;
+    return parsed;
 }
 
 }  // namespace
@@ -178,7 +178,7 @@ std::string path_beside(const std::string& file, std::string_view name)
 
 std::optional<std::vector<connection_option>> parse_connection_string(std::string_view text)
 {
-    std::vector<connection_option> made;
+    std::vector<connection_option> parsed;
     for (skip_blanks(text); !text.empty(); skip_blanks(text)) {
         connection_option option;
         option.name = text.substr(0, text.find_first_of(" \t="));
@@ -195,21 +195,21 @@ std::optional<std::vector<connection_option>> parse_connection_string(std::strin
             option.value = text.substr(0, text.find(' '));
             text.remove_prefix(option.value.size());
         }
-        made.push_back(std::move(option));
+        parsed.push_back(std::move(option));
     }
-    return made;
+    return parsed;
 }
 
 userlist read_userlist(const std::string& name, std::string_view text)
 {
     constexpr std::size_t user_bytes_max = 127;
     constexpr std::size_t secret_bytes_max = 2'000;  // a pool_passwd line is limited to 4 KiB
-    userlist made;
+    userlist parsed;
     file_text lines(text);
     std::size_t number = 0;
     const auto warn = [&](std::string message, std::string hint = {}) {
-        if (made.diagnostics.size() < diagnostics_max)
-            made.diagnostics.push_back(
+        if (parsed.diagnostics.size() < diagnostics_max)
+            parsed.diagnostics.push_back(
                 {severity::warning, name, number, std::move(message), std::move(hint)});
     };
     if (lines.refusal()) warn(lines.refusal()->message, lines.refusal()->hint);
@@ -227,13 +227,13 @@ userlist read_userlist(const std::string& name, std::string_view text)
         } else if (user->size() > user_bytes_max || password->size() > secret_bytes_max) {
             warn("the line is too long and is ignored");
         } else {
-            made.names.push_back(*user);
+            parsed.names.push_back(*user);
             // No client can log in with an empty password.
-            if (!password->empty()) made.entries.push_back({*user, field_of(*password)});
+            if (!password->empty()) parsed.entries.push_back({*user, field_of(*password)});
         }
         if (password) wipe(*password);
     }
-    return made;
+    return parsed;
 }
 
 }  // namespace pgtorii::config

@@ -41,12 +41,12 @@ std::string method_of(std::string_view auth_type, std::string_view ldap_options)
 std::vector<std::string> hba_parts(std::string_view text, std::string_view separators)
 {
     std::vector<std::string> parts{""};
-    bool is_within = false;
+    bool is_quoted = false;
     for (const char c : text) {
-        if (c == '"') is_within = !is_within;
-        if (!is_within && c == '#') break;
+        if (c == '"') is_quoted = !is_quoted;
+        if (!is_quoted && c == '#') break;
         // A list continues after a comma that is followed by a space.
-        if (is_within || separators.find(c) == separators.npos)
+        if (is_quoted || separators.find(c) == separators.npos)
             parts.back() += c;
         else if (!parts.back().ends_with(','))
             parts.emplace_back();
@@ -70,7 +70,8 @@ bool is_plain_network(const std::string& field, const std::string& next)
     if (!address) return false;
     const auto bytes = address->bytes();
     const auto mask = ip_address::parse(next);
-    const auto bits = slash == field.npos ? std::nullopt : whole_number(field.substr(slash + 1));
+    const auto bits =
+        slash == field.npos ? std::nullopt : parse_ini_integer(field.substr(slash + 1));
     if (!bits && (!mask || mask->bytes().size() != bytes.size())) return false;
     // An address with bits outside the mask matches no client in PgBouncer, but the whole network
     // in pgtorii.
@@ -106,24 +107,24 @@ std::string rejecting_record(const std::vector<std::string>& fields, std::size_t
 
 class hba_converter {
 public:
-    hba_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+    hba_converter(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                   const std::vector<std::string>& users)
-        : made_(made),
+        : conversion_(conversion),
           databases_(cluster.databases),
           users_(users),
-          auth_type_(lower_case(made.value("auth_type")))
+          auth_type_(lower_case(conversion.value("auth_type")))
     {
         for (const auto* const each : databases_) {
-            if (uses_first_lookup(made, cluster, *each)) with_lookup_.insert(each);
+            if (uses_first_lookup(conversion, cluster, *each)) with_lookup_.insert(each);
         }
-        const auto tls = lower_case(made.value("client_tls_sslmode"));
-        demands_certificate_ = tls.starts_with("verify");
-        demands_tls_ = tls == "require" || demands_certificate_ || auth_type_ == "cert";
+        const auto tls = lower_case(conversion.value("client_tls_sslmode"));
+        requires_certificate_ = tls.starts_with("verify");
+        requires_tls_ = tls == "require" || requires_certificate_ || auth_type_ == "cert";
     }
 
-    std::string of_auth_type()
+    std::string from_auth_type()
     {
-        const auto method = method_of(auth_type_, made_.value("auth_ldap_options"));
+        const auto method = method_of(auth_type_, conversion_.value("auth_ldap_options"));
         const auto [is_rest_limited, others] = limit_of(method, {"all"});
         auto text = fmt::format("# auth_type = {}\n", printable(auth_type_));
         if (!others.empty()) {
@@ -134,7 +135,7 @@ public:
         return text + records("all", is_rest_limited, method);
     }
 
-    std::string of_file(const hba_source& rules)
+    std::string from_file(const hba_source& rules)
     {
         auto text = fmt::format("# auth_hba_file = {}\n", printable(rules.path));
         file_text lines(rules.text);
@@ -213,9 +214,10 @@ private:
         if (users.empty()) return "# auth_file has no users: all clients are rejected.\n";
         std::string text;
         if (auth_type_ != "cert") text += fmt::format("local {} {} {}\n", databases, users, method);
-        const bool asks = demands_certificate_ && method != "reject";
-        return text + fmt::format("{} {} {} all {}{}\n", demands_tls_ ? "hostssl" : "host",
-                                  databases, users, method, asks ? " clientcert=verify-ca" : "");
+        const bool needs_client_cert = requires_certificate_ && method != "reject";
+        return text + fmt::format("{} {} {} all {}{}\n", requires_tls_ ? "hostssl" : "host",
+                                  databases, users, method,
+                                  needs_client_cert ? " clientcert=verify-ca" : "");
     }
 
     std::string converted_record(std::string_view line, const ini_entry& place)
@@ -223,32 +225,34 @@ private:
         auto fields = hba_parts(line, " \t");
         if (fields.empty()) return std::string{line};
         if (line.find('@') != line.npos)
-            made_.warn(place, "the line may refer to another file, which is not copied",
-                       "Copy that file to the directory of pool_hba.conf.");
+            conversion_.warn(place, "the line may refer to another file, which is not copied",
+                             "Copy that file to the directory of pool_hba.conf.");
         std::size_t at = 3;
         while (at < fields.size() && !is_hba_method(fields[at])) ++at;
         if (at >= fields.size()) {
-            made_.warn(place, "the line is not a valid PgBouncer record and is commented out");
+            conversion_.warn(place,
+                             "the line is not a valid PgBouncer record and is commented out");
             return fmt::format("# {}", line);
         }
         if (const auto part = unsupported_part(fields, at);
             !part.empty() && fields[at] != "reject") {
-            made_.warn(
+            conversion_.warn(
                 place,
                 fmt::format("the line is commented out: PgBouncer may ignore it because of {}",
                             in_quotes(part)),
                 "To accept these clients, uncomment the line in pool_hba.conf.");
             return fmt::format("# {}", line);
         }
-        if (fields[0] == "hostnossl" && demands_tls_)
+        if (fields[0] == "hostnossl" && requires_tls_)
             return fmt::format("# TLS is required: {}", line);
-        if (fields[0] == "host" && demands_tls_) fields[0] = "hostssl";
+        if (fields[0] == "host" && requires_tls_) fields[0] = "hostssl";
         if (fields[at] == "peer") {
-            made_.warn(place, "peer authentication is not supported: these clients are refused",
-                       "To authenticate them by password, write md5 in pool_hba.conf.");
+            conversion_.warn(place,
+                             "peer authentication is not supported: these clients are refused",
+                             "To authenticate them by password, write md5 in pool_hba.conf.");
             return rejecting_record(fields, at) + "  # was: peer";
         }
-        if (fields[0] == "hostssl" && demands_certificate_ && fields[at] != "reject" &&
+        if (fields[0] == "hostssl" && requires_certificate_ && fields[at] != "reject" &&
             fields[at] != "cert")
             fields.emplace_back("clientcert=verify-ca");
         const auto limit = limit_of(fields[at], hba_parts(fields[1], ","));
@@ -258,9 +262,10 @@ private:
             return record_of(fields, at, !limit.is_default) + '\n' + rest;
         }
         if (limit.is_default && !with_lookup_.empty())
-            made_.warn(place, "the record applies only to the users in auth_file",
-                       "Add the auth_query users to pool_hba.conf, for the databases that used "
-                       "auth_query.");
+            conversion_.warn(
+                place, "the record applies only to the users in auth_file",
+                "Add the auth_query users to pool_hba.conf, for the databases that used "
+                "auth_query.");
         return rest;
     }
 
@@ -274,23 +279,23 @@ private:
         return fields[2].empty() ? others : fmt::format("{}\n{}", fmt::join(fields, " "), others);
     }
 
-    pgbouncer_conversion& made_;
+    pgbouncer_conversion& conversion_;
     const std::vector<const pgbouncer_database*>& databases_;
     const std::vector<std::string>& users_;
     std::set<const pgbouncer_database*> with_lookup_;
     std::string auth_type_;
-    bool demands_tls_ = false;
-    bool demands_certificate_ = false;
+    bool requires_tls_ = false;
+    bool requires_certificate_ = false;
 };
 
 }  // namespace
 
-std::string convert_hba(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+std::string convert_hba(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                         const std::vector<std::string>& users,
                         const std::optional<hba_source>& own_rules)
 {
-    hba_converter converter{made, cluster, users};
-    return own_rules ? converter.of_file(*own_rules) : converter.of_auth_type();
+    hba_converter converter{conversion, cluster, users};
+    return own_rules ? converter.from_file(*own_rules) : converter.from_auth_type();
 }
 
 }  // namespace pgtorii::config

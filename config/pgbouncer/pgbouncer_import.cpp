@@ -26,9 +26,9 @@ std::string sql_name(std::string_view name)
         return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
     });
     if (is_plain && (name.front() < '0' || name.front() > '9')) return std::string{name};
-    std::string made{'"'};
-    for (const char c : name) made += c == '"' ? std::string("\"\"") : std::string(1, c);
-    return made + '"';
+    std::string output{'"'};
+    for (const char c : name) output += c == '"' ? std::string("\"\"") : std::string(1, c);
+    return output + '"';
 }
 
 std::string replaced(std::string text, std::string_view mark, const std::string& by)
@@ -40,12 +40,12 @@ std::string replaced(std::string text, std::string_view mark, const std::string&
 /// Parses a number of seconds, which may be fractional as in PgBouncer.
 std::optional<double> seconds_of(std::string_view text)
 {
-    double made = 0;
+    double output = 0;
     const auto* const end = text.data() + text.size();
-    const auto read = std::from_chars(text.data(), end, made);
-    if (read.ec != std::errc{} || read.ptr != end || !(made >= 0 && made <= 1e9))
+    const auto read = std::from_chars(text.data(), end, output);
+    if (read.ec != std::errc{} || read.ptr != end || !(output >= 0 && output <= 1e9))
         return std::nullopt;
-    return made;
+    return output;
 }
 
 class importer {
@@ -56,61 +56,62 @@ public:
           options_(options),
           source_(source),
           file_(read_ini(path, source)),
-          made_(file_)
+          conversion_(file_)
     {
     }
 
     pgbouncer_import run()
     {
-        made_.take(std::move(file_.diagnostics));
-        for (const auto& each : file_.entries) carry_entry(each);
-        carry_defaults();
+        conversion_.take(std::move(file_.diagnostics));
+        for (const auto& each : file_.entries) convert_entry(each);
+        convert_defaults();
         read_databases();
         if (databases_.empty() && !has_errors())
-            made_.fail({{}, {}, {}, path_, 0}, "the file defines no databases",
-                       "Add one to [databases], as in: app = host=db1");
-        pgbouncer_import made;
+            conversion_.fail({{}, {}, {}, path_, 0}, "the file defines no databases",
+                             "Add one to [databases], as in: app = host=db1");
+        pgbouncer_import output;
         if (!has_errors()) {
             const auto cluster = chosen_cluster();
-            for (const auto* const each : cluster.databases) remark_on_options(*each->entry);
+            for (const auto* const each : cluster.databases) warn_about_options(*each->entry);
             for (const auto& each : file_.entries) {
-                if (each.section == "users") remark_on_options(each);
+                if (each.section == "users") warn_about_options(each);
             }
             write_servers(cluster);
-            convert_names(made_, cluster);
-            auto logins = convert_logins(made_, path_, cluster, options_.pool_passwd, source_);
-            convert_tls(made_, path_);
-            convert_pools(made_, cluster, file_, logins.passwords);
+            convert_names(conversion_, cluster);
+            auto logins =
+                convert_logins(conversion_, path_, cluster, options_.pool_passwd, source_);
+            convert_tls(conversion_, path_);
+            convert_pools(conversion_, cluster, file_, logins.passwords);
             write_files();
             write_console();
-            made.hba = std::move(logins.hba);
-            made.passwords = std::move(logins.passwords);
+            output.hba = std::move(logins.hba);
+            output.passwords = std::move(logins.passwords);
         }
-        if (!has_errors()) made.conf = text();
-        std::erase_if(made_.remarks(),
+        if (!has_errors()) output.conf = text();
+        std::erase_if(conversion_.diagnostics(),
                       [](const diagnostic& each) { return each.level == severity::notice; });
-        made.diagnostics = std::move(made_.remarks());
-        sort_by_place(made.diagnostics, path_);
-        return made;
+        output.diagnostics = std::move(conversion_.diagnostics());
+        sort_by_place(output.diagnostics, path_);
+        return output;
     }
 
 private:
-    bool has_errors() { return any_error(made_.remarks()); }
+    bool has_errors() { return any_error(conversion_.diagnostics()); }
 
-    void carry_entry(const ini_entry& entry)
+    void convert_entry(const ini_entry& entry)
     {
         if (entry.section == "pgbouncer") {
             const auto* const row = find_pgbouncer_row(pgbouncer_section::pgbouncer, entry.name);
             if (row == nullptr)
-                made_.warn(entry, fmt::format("{} is not recognized and is ignored",
-                                              in_quotes(entry.name)));
-            else if (made_.find(entry.name) == &entry)  // the last line wins
-                carry(*row, entry);
+                conversion_.warn(entry, fmt::format("{} is not recognized and is ignored",
+                                                    in_quotes(entry.name)));
+            else if (conversion_.find(entry.name) == &entry)  // the last line wins
+                convert_setting(*row, entry);
         } else if (entry.section == "databases" || entry.section == "users") {
             check_options(entry);
         } else if (entry.section != "peers") {  // a single process needs no peers
-            made_.warn(entry, fmt::format("section {} is not recognized: the line is ignored",
-                                          in_quotes(entry.section)));
+            conversion_.warn(entry, fmt::format("section {} is not recognized: the line is ignored",
+                                                in_quotes(entry.section)));
         }
     }
 
@@ -118,10 +119,10 @@ private:
     {
         const auto options = parse_connection_string(entry.value);
         if (!options)
-            return made_.fail(entry,
-                              fmt::format("the value of {} is not a list of name=value pairs",
-                                          in_quotes(entry.name)),
-                              "Put a value that contains spaces in single quotes.");
+            return conversion_.fail(entry,
+                                    fmt::format("the value of {} is not a list of name=value pairs",
+                                                in_quotes(entry.name)),
+                                    "Put a value that contains spaces in single quotes.");
         for (const auto& [name, value] : *options) {
             // A non-ASCII space does not end a value, so a following user= or dbname= would be
             // lost.
@@ -129,54 +130,55 @@ private:
                 name == "password" && value.find('=') == value.npos ? name : name + value;
             const auto odd = name.ends_with("_query") ? std::nullopt : find_odd_character(text);
             if (odd && odd->is_blank)
-                return made_.fail(entry,
-                                  fmt::format("{} contains {}", in_quotes(entry.name), odd->name),
-                                  "Replace it with an ASCII space.");
+                return conversion_.fail(
+                    entry, fmt::format("{} contains {}", in_quotes(entry.name), odd->name),
+                    "Replace it with an ASCII space.");
         }
     }
 
-    void carry(const pgbouncer_row& row, const ini_entry& entry)
+    void convert_setting(const pgbouncer_row& row, const ini_entry& entry)
     {
         const std::string parameter{row.parameter};
         const auto put = [&](const std::string& value) {
-            if (!parameter.empty()) made_.put(entry, parameter, value);
+            if (!parameter.empty()) conversion_.put(entry, parameter, value);
         };
         switch (row.how) {
-        case carrying::text: return put(entry.value);
-        case carrying::number:
-            if (const auto number = whole_number(entry.value)) return put(std::to_string(*number));
+        case conversion_kind::text: return put(entry.value);
+        case conversion_kind::number:
+            if (const auto number = parse_ini_integer(entry.value))
+                return put(std::to_string(*number));
             return fail_value(entry, "an integer");
-        case carrying::flag:
-            if (const auto number = whole_number(entry.value))
+        case conversion_kind::flag:
+            if (const auto number = parse_ini_integer(entry.value))
                 return put(*number != 0 ? "on" : "off");
             return fail_value(entry, "0 or 1");
-        case carrying::seconds:
-        case carrying::milliseconds: return carry_time(row, entry);
-        case carrying::together:
-        case carrying::needless: return;
-        case carrying::missing:
+        case conversion_kind::seconds:
+        case conversion_kind::milliseconds: return convert_time(row, entry);
+        case conversion_kind::custom:
+        case conversion_kind::ignored: return;
+        case conversion_kind::missing:
             if (entry.value != row.default_text) warn_of(row, entry, entry.name, entry.value);
             return;
         }
     }
 
-    void carry_time(const pgbouncer_row& row, const ini_entry& entry)
+    void convert_time(const pgbouncer_row& row, const ini_entry& entry)
     {
         const auto seconds = seconds_of(entry.value);
         if (!seconds) return fail_value(entry, "a number of seconds");
         constexpr double thousand = 1000;
         // Round up, because 0 would disable the timeout.
         const auto value =
-            row.how == carrying::milliseconds
+            row.how == conversion_kind::milliseconds
                 ? fmt::format("{:.0f}", std::ceil(*seconds * thousand))
                 : fmt::format("{:.0f}{}", std::ceil(*seconds), *seconds > 0 ? "s" : "");
-        made_.put(entry, std::string{row.parameter}, value);
+        conversion_.put(entry, std::string{row.parameter}, value);
     }
 
     /// An invalid value is an error, because PgBouncer also rejects such a file.
     void fail_value(const ini_entry& entry, std::string_view wanted)
     {
-        made_.fail(entry, fmt::format("the value of {} is not {}", entry.name, wanted));
+        conversion_.fail(entry, fmt::format("the value of {} is not {}", entry.name, wanted));
     }
 
     void warn_of(const pgbouncer_row& row, const ini_entry& entry, std::string_view what,
@@ -184,14 +186,15 @@ private:
     {
         const auto line = std::ranges::find(databases_, &entry, &pgbouncer_database::entry);
         const auto name =
-            line == databases_.end() ? std::string_view{entry.name} : line->name_at_servers();
+            line == databases_.end() ? std::string_view{entry.name} : line->server_dbname();
         auto hint = replaced(std::string{row.note}, "{name}", sql_name(name));
         hint = replaced(std::move(hint), "{value}", value);
-        made_.warn(entry, fmt::format("{} has no equivalent in pgtorii", what), printable(hint));
+        conversion_.warn(entry, fmt::format("{} has no equivalent in pgtorii", what),
+                         printable(hint));
     }
 
     /// Warns about the options in a connection string that have no equivalent.
-    void remark_on_options(const ini_entry& entry)
+    void warn_about_options(const ini_entry& entry)
     {
         const bool is_database = entry.section == "databases";
         const auto options = parse_connection_string(entry.value);
@@ -201,27 +204,27 @@ private:
             const auto what = fmt::format("{} of {} {}", printable(name),
                                           is_database ? "database" : "user", in_quotes(entry.name));
             if (row == nullptr)
-                made_.warn(entry, fmt::format("{} is not recognized and is ignored", what));
-            else if (row->how == carrying::missing)
+                conversion_.warn(entry, fmt::format("{} is not recognized and is ignored", what));
+            else if (row->how == conversion_kind::missing)
                 warn_of(*row, entry, what, value);
         }
     }
 
     /// Writes PgBouncer's defaults where those of pgtorii differ.
-    void carry_defaults()
+    void convert_defaults()
     {
         for (const auto& row : pgbouncer_rows()) {
-            if (row.parameter.empty() || made_.find(row.name) != nullptr) continue;
+            if (row.parameter.empty() || conversion_.find(row.name) != nullptr) continue;
             if (find_plain(row.parameter)->default_text == row.default_text) continue;
             const ini_entry entry{"pgbouncer", std::string{row.name}, std::string{row.default_text},
                                   path_, 0};
-            carry(row, entry);
+            convert_setting(row, entry);
         }
     }
 
     void read_databases()
     {
-        std::string directory{made_.value("unix_socket_dir")};
+        std::string directory{conversion_.value("unix_socket_dir")};
         if (!directory.starts_with('/')) directory = "/tmp";
         std::map<std::string_view, std::size_t> places;
         for (const auto& entry : file_.entries) {
@@ -241,12 +244,13 @@ private:
     {
         for (const auto& each : options_.databases) {
             if (std::ranges::find(databases_, each, &pgbouncer_database::name) == databases_.end())
-                made_.fail({{}, {}, {}, path_, 0},
-                           fmt::format("database {} is not defined in the file", in_quotes(each)));
+                conversion_.fail(
+                    {{}, {}, {}, path_, 0},
+                    fmt::format("database {} is not defined in the file", in_quotes(each)));
         }
         auto cluster = choose_cluster(databases_, options_.databases);
         for (const auto* const each : cluster.others)
-            made_.warn(
+            conversion_.warn(
                 *each->entry,
                 fmt::format("database {} is not imported, and its clients are refused: {} is not "
                             "in the cluster of {}",
@@ -254,13 +258,13 @@ private:
                             cluster.servers.empty() ? "" : cluster.servers[0].text()),
                 "One pgtorii instance serves one cluster. Use --database to import the other "
                 "cluster separately or, if it is the same cluster, to list all its databases.");
-        if (cluster.link != nullptr)
-            made_.warn(
-                *cluster.link->entry,
+        if (cluster.joined_by != nullptr)
+            conversion_.warn(
+                *cluster.joined_by->entry,
                 fmt::format(
                     "{} is assumed to be in the same cluster as {} because both have database {}",
-                    cluster.link->servers.front().text(), cluster.servers[0].text(),
-                    in_quotes(cluster.link->name_at_servers())),
+                    cluster.joined_by->servers.front().text(), cluster.servers[0].text(),
+                    in_quotes(cluster.joined_by->server_dbname())),
                 "If it is not, select the databases to import with --database.");
         return cluster;
     }
@@ -269,85 +273,87 @@ private:
     {
         for (std::size_t i = 0; i < cluster.servers.size(); ++i) {
             const auto& server = cluster.servers[i];
-            made_.add(fmt::format("backend_hostname{}", i), server.host, {});
-            made_.add(fmt::format("backend_port{}", i), server.port, {});
-            made_.add(fmt::format("backend_weight{}", i), "1", {});
+            conversion_.add(fmt::format("backend_hostname{}", i), server.host, {});
+            conversion_.add(fmt::format("backend_port{}", i), server.port, {});
+            conversion_.add(fmt::format("backend_weight{}", i), "1", {});
         }
         if (cluster.servers.size() < 2) {
-            made_.add("backend_clustering_mode", "raw",
-                      "use streaming_replication if you add a standby");
+            conversion_.add("backend_clustering_mode", "raw",
+                            "use streaming_replication if you add a standby");
             return;
         }
-        made_.add("backend_clustering_mode", "streaming_replication",
-                  "detects the primary automatically");
-        made_.add("load_balance_mode", "on", "off sends all reads to the primary");
-        made_.add("causal_reads", "global", "reads see earlier writes");
+        conversion_.add("backend_clustering_mode", "streaming_replication",
+                        "detects the primary automatically");
+        conversion_.add("load_balance_mode", "on", "off sends all reads to the primary");
+        conversion_.add("causal_reads", "global", "reads see earlier writes");
     }
 
     /// Uses PgBouncer's directories but other file names, because both programs may run at once.
     void write_files()
     {
-        const std::string sockets{made_.value("unix_socket_dir")};
+        const std::string sockets{conversion_.value("unix_socket_dir")};
         if (sockets.starts_with('@')) {
-            made_.warn(*made_.find("unix_socket_dir"), "abstract Unix sockets are not supported",
-                       "Set unix_socket_directories to a directory.");
+            conversion_.warn(*conversion_.find("unix_socket_dir"),
+                             "abstract Unix sockets are not supported",
+                             "Set unix_socket_directories to a directory.");
         } else {
-            made_.put("unix_socket_dir", "unix_socket_directories");
-            if (!sockets.empty()) made_.put("unix_socket_dir", "pcp_socket_dir");
+            conversion_.put("unix_socket_dir", "unix_socket_directories");
+            if (!sockets.empty()) conversion_.put("unix_socket_dir", "pcp_socket_dir");
         }
         const auto directory_of = [&](std::string_view setting) {
-            return std::filesystem::path{path_beside(path_, made_.value(setting))}.parent_path();
+            return std::filesystem::path{path_beside(path_, conversion_.value(setting))}
+                .parent_path();
         };
-        if (!made_.value("pidfile").empty())
-            made_.put("pidfile", "pid_file_name", directory_of("pidfile") / "pgtorii.pid");
-        const bool has_file = !made_.value("logfile").empty();
+        if (!conversion_.value("pidfile").empty())
+            conversion_.put("pidfile", "pid_file_name", directory_of("pidfile") / "pgtorii.pid");
+        const bool has_file = !conversion_.value("logfile").empty();
         if (has_file) {
-            made_.put("logfile", "logging_collector", "on");
-            made_.put("logfile", "log_directory", directory_of("logfile"));
-            made_.put("logfile", "log_filename", "pgtorii.log");
-            made_.put("logfile", "work_dir", directory_of("logfile"));
+            conversion_.put("logfile", "logging_collector", "on");
+            conversion_.put("logfile", "log_directory", directory_of("logfile"));
+            conversion_.put("logfile", "log_filename", "pgtorii.log");
+            conversion_.put("logfile", "work_dir", directory_of("logfile"));
         }
-        if (made_.number("syslog") != 0) {
-            made_.put("syslog", "log_destination", has_file ? "stderr,syslog" : "syslog");
-            const auto facility = upper_case(made_.value("syslog_facility"));
-            if (made_.find("syslog_facility") != nullptr)
-                made_.put("syslog_facility", "syslog_facility", facility);
+        if (conversion_.number("syslog") != 0) {
+            conversion_.put("syslog", "log_destination", has_file ? "stderr,syslog" : "syslog");
+            const auto facility = upper_case(conversion_.value("syslog_facility"));
+            if (conversion_.find("syslog_facility") != nullptr)
+                conversion_.put("syslog_facility", "syslog_facility", facility);
         }
-        const auto size = made_.number("max_packet_size");
+        const auto size = conversion_.number("max_packet_size");
         constexpr std::int64_t size_max = 1 << 30;
         if (size > 0 && size < size_max)
-            made_.put("max_packet_size", "message_size_max", std::to_string(size));
+            conversion_.put("max_packet_size", "message_size_max", std::to_string(size));
     }
 
     void write_console()
     {
-        const auto admins = made_.value("admin_users");
-        const auto readers = made_.value("stats_users");
+        const auto admins = conversion_.value("admin_users");
+        const auto readers = conversion_.value("stats_users");
         if (admins.empty() && readers.empty()) return;
-        made_.add("console_database", "pgbouncer", "the admin console, as in PgBouncer");
-        if (!admins.empty()) made_.put("admin_users", "admin_users");
-        if (!readers.empty()) made_.put("stats_users", "stats_users");
+        conversion_.add("console_database", "pgbouncer", "the admin console, as in PgBouncer");
+        if (!admins.empty()) conversion_.put("admin_users", "admin_users");
+        if (!readers.empty()) conversion_.put("stats_users", "stats_users");
     }
 
     std::string text()
     {
-        std::string made = fmt::format("# Generated from {} by pgtorii import-pgbouncer\n"
-                                       "# pgtorii --print-sample-config shows all parameters.\n",
-                                       printable(path_));
-        made += made_.conf().text();
-        auto remarks = made_.remarks();
-        if (remarks.empty()) return made;
-        sort_by_place(remarks, path_);
-        made += "\n# Differences from PgBouncer:\n";
-        for (const auto& each : remarks) made += fmt::format("# {}\n", to_text(each));
-        return made;
+        std::string output = fmt::format("# Generated from {} by pgtorii import-pgbouncer\n"
+                                         "# pgtorii --print-sample-config shows all parameters.\n",
+                                         printable(path_));
+        output += conversion_.conf().text();
+        auto diagnostics = conversion_.diagnostics();
+        if (diagnostics.empty()) return output;
+        sort_by_place(diagnostics, path_);
+        output += "\n# Differences from PgBouncer:\n";
+        for (const auto& each : diagnostics) output += fmt::format("# {}\n", to_text(each));
+        return output;
     }
 
     const std::string& path_;
     const pgbouncer_import_options& options_;
     const file_source& source_;
     ini_file file_;
-    pgbouncer_conversion made_;
+    pgbouncer_conversion conversion_;
     std::vector<pgbouncer_database> databases_;
 };
 

@@ -18,13 +18,13 @@ constexpr std::size_t file_bytes_max = 4 << 20;
 
 class login_converter {
 public:
-    login_converter(pgbouncer_conversion& made, const std::string& main_file,
+    login_converter(pgbouncer_conversion& conversion, const std::string& main_file,
                     const pgbouncer_cluster& cluster, const file_source& source)
-        : made_(made),
+        : conversion_(conversion),
           main_(main_file),
           cluster_(cluster),
           source_(source),
-          auth_type_(lower_case(made.value("auth_type")))
+          auth_type_(lower_case(conversion.value("auth_type")))
     {
     }
 
@@ -32,8 +32,8 @@ public:
     {
         read_users();
         add_server_passwords();
-        made_.put("auth_type", "enable_pool_hba", "on");
-        made_.put("auth_file", "pool_passwd", pool_passwd);
+        conversion_.put("auth_type", "enable_pool_hba", "on");
+        conversion_.put("auth_file", "pool_passwd", pool_passwd);
         write_query();
         write_check_user();
         pgbouncer_logins logins;
@@ -47,20 +47,21 @@ private:
     /// warning, if the file is unreadable.
     bool read(std::string_view setting, std::string& path, std::string& bytes)
     {
-        const auto* const entry = made_.find(setting);
+        const auto* const entry = conversion_.find(setting);
         if (entry == nullptr || entry->value.empty()) return false;
         path = path_beside(main_, entry->value);
         const int failure = source_.read(path, file_bytes_max, bytes);
         if (failure != 0) {
-            made_.warn(*entry,
-                       fmt::format("could not read {} {}: {}", setting, in_quotes(path),
-                                   std::strerror(failure)),
-                       failure == EACCES ? "Run the import as a user that can read the file." : "");
+            conversion_.warn(*entry,
+                             fmt::format("could not read {} {}: {}", setting, in_quotes(path),
+                                         std::strerror(failure)),
+                             failure == EACCES ? "Run the import as a user that can read the file."
+                                               : "");
             return false;
         }
         if (bytes.size() > file_bytes_max) {
-            made_.fail(*entry, fmt::format("{} {} is larger than {} MB", setting, in_quotes(path),
-                                           file_bytes_max >> 20));
+            conversion_.fail(*entry, fmt::format("{} {} is larger than {} MB", setting,
+                                                 in_quotes(path), file_bytes_max >> 20));
             return false;
         }
         return true;
@@ -73,11 +74,12 @@ private:
         if (!read("auth_file", path, bytes)) return;
         users_ = read_userlist(path, bytes);
         wipe(bytes);
-        made_.take(std::move(users_.diagnostics));
+        conversion_.take(std::move(users_.diagnostics));
         if (users_.names.empty() && auth_user().empty() && auth_type_ != "pam" &&
             auth_type_ != "any" && auth_type_ != "ldap")
-            made_.warn(*made_.find("auth_file"), "auth_file has no users: no client can log in",
-                       "Add each user to pool_passwd: pgtorii passwd -m -u NAME -f pgpool.conf");
+            conversion_.warn(
+                *conversion_.find("auth_file"), "auth_file has no users: no client can log in",
+                "Add each user to pool_passwd: pgtorii passwd -m -u NAME -f pgpool.conf");
     }
 
     /// Passwords in [databases] are used to log in to the servers, not to authenticate clients.
@@ -93,10 +95,11 @@ private:
             if (known == users_.entries.end())
                 users_.entries.push_back({name, std::move(field)});
             else if (known->field.view() != field.view())
-                made_.warn(*each->entry,
-                           fmt::format(
-                               "user {} has a different password in an earlier line, which is used",
-                               in_quotes(each->option("user"))));
+                conversion_.warn(
+                    *each->entry,
+                    fmt::format(
+                        "user {} has a different password in an earlier line, which is used",
+                        in_quotes(each->option("user"))));
         }
     }
 
@@ -108,38 +111,39 @@ private:
         return {};
     }
 
-    std::string auth_user() const { return first_lookup(made_, cluster_).user; }
+    std::string auth_user() const { return first_lookup(conversion_, cluster_).user; }
 
     /// Returns a database that is known to exist.
     std::string known_database() const
     {
         for (const auto* const each : cluster_.databases) {
-            if (each->name_at_servers() != "*") return std::string{each->name_at_servers()};
+            if (each->server_dbname() != "*") return std::string{each->server_dbname()};
         }
         return "postgres";
     }
 
     void write_query()
     {
-        const auto taken = first_lookup(made_, cluster_);
+        const auto taken = first_lookup(conversion_, cluster_);
         if (taken.user.empty()) return;
-        made_.add("auth_query", taken.query, "auth_query");
-        made_.add("auth_user", taken.user, "its password is in pool_passwd");
+        conversion_.add("auth_query", taken.query, "auth_query");
+        conversion_.add("auth_user", taken.user, "its password is in pool_passwd");
         const bool is_named = !taken.database.empty() && taken.database != "*";
         const auto place = is_named ? taken.database : known_database();
-        made_.add("auth_dbname", place, "where auth_query runs");
+        conversion_.add("auth_dbname", place, "where auth_query runs");
         for (const auto* const each : cluster_.databases) {
-            const auto own = lookup_of(made_, *each);
+            const auto own = lookup_of(conversion_, *each);
             if (own.user.empty() || (own == taken && own.database != "*")) continue;
-            made_.warn(*each->entry,
-                       fmt::format("auth_query runs as {} in database {} only{}",
-                                   in_quotes(taken.user), in_quotes(place),
-                                   uses_first_lookup(made_, cluster_, *each)
-                                       ? ""
-                                       : fmt::format(": {} accepts only the users in auth_file",
-                                                     in_quotes(each->name()))),
-                       "If the result is valid for all databases, set auth_dbname and one "
-                       "auth_user in [pgbouncer], and import again.");
+            conversion_.warn(
+                *each->entry,
+                fmt::format("auth_query runs as {} in database {} only{}", in_quotes(taken.user),
+                            in_quotes(place),
+                            uses_first_lookup(conversion_, cluster_, *each)
+                                ? ""
+                                : fmt::format(": {} accepts only the users in auth_file",
+                                              in_quotes(each->name()))),
+                "If the result is valid for all databases, set auth_dbname and one "
+                "auth_user in [pgbouncer], and import again.");
         }
     }
 
@@ -152,10 +156,10 @@ private:
         });
     }
 
-    bool is_of_console(std::string_view user) const
+    bool is_console_user(std::string_view user) const
     {
         return std::ranges::any_of(std::array{"stats_users", "admin_users"}, [&](const char* list) {
-            const auto names = split_list(made_.value(list), ',');
+            const auto names = split_list(conversion_.value(list), ',');
             return std::ranges::find(names, user) != names.end();
         });
     }
@@ -169,39 +173,43 @@ private:
         if (names.empty()) return;
         const auto rank = [&](const std::string& each) {
             // Console users come last: the servers may not know them, and may require no password.
-            return std::pair{!has_password(each), is_of_console(each)};
+            return std::pair{!has_password(each), is_console_user(each)};
         };
         const auto& user = *std::ranges::min_element(names, {}, rank);
-        made_.add("sr_check_user", user, "for replication checks, which detect the primary");
+        conversion_.add("sr_check_user", user, "for replication checks, which detect the primary");
         const bool has_verifier =
             std::ranges::count(users_.entries, user, &password_change::user) > 0;
         if (has_verifier && !has_password(user)) {
-            made_.warn(
-                *made_.find("auth_file"),
+            conversion_.warn(
+                *conversion_.find("auth_file"),
                 fmt::format(
                     "sr_check_user {} cannot authenticate to the servers with a SCRAM verifier",
                     in_quotes(user)),
                 "Store its password: pgtorii passwd -m -u NAME -f pgpool.conf");
         }
-        made_.add("sr_check_database", known_database(), "the database for replication checks");
+        conversion_.add("sr_check_database", known_database(),
+                        "the database for replication checks");
     }
 
     std::string hba_text()
     {
-        if (auth_type_ != "hba") return convert_hba(made_, cluster_, users_.names, std::nullopt);
+        if (auth_type_ != "hba")
+            return convert_hba(conversion_, cluster_, users_.names, std::nullopt);
         hba_source rules;
         if (!read("auth_hba_file", rules.path, rules.text)) {
-            if (made_.value("auth_hba_file").empty())
-                made_.warn(*made_.find("auth_type"), "auth_type = hba needs an auth_hba_file");
+            if (conversion_.value("auth_hba_file").empty())
+                conversion_.warn(*conversion_.find("auth_type"),
+                                 "auth_type = hba needs an auth_hba_file");
             return "# auth_hba_file could not be read: all clients are rejected.\n";
         }
-        if (made_.find("auth_ident_file") != nullptr)
-            made_.warn(*made_.find("auth_ident_file"), "auth_ident_file is not copied",
-                       "Copy the file to pool_ident.conf, in the directory of pool_hba.conf.");
-        return convert_hba(made_, cluster_, users_.names, rules);
+        if (conversion_.find("auth_ident_file") != nullptr)
+            conversion_.warn(
+                *conversion_.find("auth_ident_file"), "auth_ident_file is not copied",
+                "Copy the file to pool_ident.conf, in the directory of pool_hba.conf.");
+        return convert_hba(conversion_, cluster_, users_.names, rules);
     }
 
-    pgbouncer_conversion& made_;
+    pgbouncer_conversion& conversion_;
     const std::string& main_;
     const pgbouncer_cluster& cluster_;
     const file_source& source_;
@@ -211,51 +219,51 @@ private:
 
 }  // namespace
 
-user_lookup lookup_of(const pgbouncer_conversion& made, const pgbouncer_database& database)
+user_lookup lookup_of(const pgbouncer_conversion& conversion, const pgbouncer_database& database)
 {
     const auto value = [&](std::string_view name) {
         const auto own = database.option(name);
-        return std::string{own.empty() ? made.value(name) : own};
+        return std::string{own.empty() ? conversion.value(name) : own};
     };
     user_lookup found{value("auth_user"), value("auth_query"), value("auth_dbname")};
     if (found.user.empty()) return {};
     const auto query = lower_case(found.query);
     const bool reads_roles =
         query.find("pg_authid") != query.npos || query.find("pg_shadow") != query.npos;
-    if (found.database.empty() && !reads_roles) found.database = database.name_at_servers();
+    if (found.database.empty() && !reads_roles) found.database = database.server_dbname();
     return found;
 }
 
-user_lookup first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster)
+user_lookup first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster)
 {
     for (const auto* const each : cluster.databases) {
-        if (auto found = lookup_of(made, *each); !found.user.empty()) return found;
+        if (auto found = lookup_of(conversion, *each); !found.user.empty()) return found;
     }
     return {};
 }
 
 /// PgBouncer's usual setup has a function that reads pg_authid in each database. A table of users,
 /// or a line with user=, indicates that each database has users of its own instead.
-bool uses_first_lookup(const pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+bool uses_first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                        const pgbouncer_database& database)
 {
-    const auto first = first_lookup(made, cluster);
-    const auto own = lookup_of(made, database);
+    const auto first = first_lookup(conversion, cluster);
+    const auto own = lookup_of(conversion, database);
     if (own.user.empty() || own.user != first.user || own.query != first.query) return false;
     if (own == first) return true;
     const auto has_own_users = [&](const pgbouncer_database* each) {
-        return (each == &database || lookup_of(made, *each) == first) &&
+        return (each == &database || lookup_of(conversion, *each) == first) &&
                !(each->option("user").empty() && each->option("auth_dbname").empty());
     };
     return RE2::PartialMatch(own.query, R"((?i)\bfrom\s+[\w."]+\s*\(\s*\$1(::\w+)?\s*\)[\s;]*$)") &&
            std::ranges::none_of(cluster.databases, has_own_users);
 }
 
-pgbouncer_logins convert_logins(pgbouncer_conversion& made, const std::string& main_file,
+pgbouncer_logins convert_logins(pgbouncer_conversion& conversion, const std::string& main_file,
                                 const pgbouncer_cluster& cluster, const std::string& pool_passwd,
                                 const file_source& source)
 {
-    return login_converter{made, main_file, cluster, source}.run(pool_passwd);
+    return login_converter{conversion, main_file, cluster, source}.run(pool_passwd);
 }
 
 }  // namespace pgtorii::config

@@ -13,8 +13,8 @@ namespace {
 
 class name_converter {
 public:
-    name_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster)
-        : made_(made),
+    name_converter(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster)
+        : conversion_(conversion),
           cluster_(cluster)
     {
     }
@@ -28,7 +28,7 @@ public:
         const auto fallback = std::ranges::find_if(served, &pgbouncer_database::is_fallback);
         const bool has_fallback = fallback != served.end();
         if (served.empty() && !cluster_.databases.empty())
-            made_.fail(*cluster_.databases.front()->entry, "no database accepts clients");
+            conversion_.fail(*cluster_.databases.front()->entry, "no database accepts clients");
         // The fallback never applies to a name with its own entry, even if that is not imported.
         std::vector<std::string> names;
         for (const auto* const each : has_fallback ? refused : served)
@@ -45,11 +45,12 @@ public:
 private:
     bool is_usable(const pgbouncer_database& database)
     {
-        if (lower_case(made_.value("auth_type")) != "any" || !database.option("user").empty())
+        if (lower_case(conversion_.value("auth_type")) != "any" || !database.option("user").empty())
             return true;
-        made_.warn(*database.entry,
-                   fmt::format("database {} is not imported: with auth_type = any it needs a user",
-                               in_quotes(database.name())));
+        conversion_.warn(
+            *database.entry,
+            fmt::format("database {} is not imported: with auth_type = any it needs a user",
+                        in_quotes(database.name())));
         return false;
     }
 
@@ -58,7 +59,7 @@ private:
     std::string checked(const pgbouncer_database& database, std::string_view name)
     {
         if (name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
-            made_.fail(
+            conversion_.fail(
                 *database.entry,
                 fmt::format("cannot write the name {} to pgpool.conf", in_quotes(name)),
                 "Remove the line. A name cannot contain a comma, colon, quote or backslash.");
@@ -76,7 +77,7 @@ private:
         std::vector<std::string> pairs;
         for (const auto* const each : served) {
             auto value = each->option(option);
-            if (value == "*") made_.fail(*each->entry, fmt::format("{} cannot be *", option));
+            if (value == "*") conversion_.fail(*each->entry, fmt::format("{} cannot be *", option));
             if (option == "dbname" && value == each->name()) value = {};
             if (value.empty() && !has_default) continue;
             pairs.push_back(fmt::format("{}:{}", checked(*each, each->name()),
@@ -86,12 +87,13 @@ private:
     }
 
     void write(const std::string& parameter, const std::vector<std::string>& items,
-               std::string remark)
+               std::string comment)
     {
         if (items.empty()) return;
-        const auto count = made_.remarks().size();
-        made_.add(parameter, fmt::format("{}", fmt::join(items, ",")), std::move(remark));
-        if (made_.remarks().size() > count) made_.remarks().back().level = severity::error;
+        const auto count = conversion_.diagnostics().size();
+        conversion_.add(parameter, fmt::format("{}", fmt::join(items, ",")), std::move(comment));
+        if (conversion_.diagnostics().size() > count)
+            conversion_.diagnostics().back().level = severity::error;
     }
 
     /// Entries for a primary and for its standby behave alike in pgtorii. The file does not show
@@ -99,10 +101,10 @@ private:
     void warn_of_standby_lines(const std::vector<const pgbouncer_database*>& served)
     {
         if (cluster_.servers.size() < 2) return;
-        std::set<std::string> told;
+        std::set<std::string> warned_servers;
         for (const auto* const each : served) {
-            if (!told.insert(each->servers.front().key()).second) continue;
-            made_.warn(
+            if (!warned_servers.insert(each->servers.front().key()).second) continue;
+            conversion_.warn(
                 *each->entry,
                 fmt::format("writes to {} go to the primary, even if {} is a standby",
                             in_quotes(each->name()), each->servers.front().text()),
@@ -110,15 +112,15 @@ private:
         }
     }
 
-    pgbouncer_conversion& made_;
+    pgbouncer_conversion& conversion_;
     const pgbouncer_cluster& cluster_;
 };
 
 }  // namespace
 
-void convert_names(pgbouncer_conversion& made, const pgbouncer_cluster& cluster)
+void convert_names(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster)
 {
-    name_converter{made, cluster}.run();
+    name_converter{conversion, cluster}.run();
 }
 
 }  // namespace pgtorii::config

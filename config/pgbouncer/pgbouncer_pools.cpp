@@ -12,13 +12,13 @@ namespace {
 
 /// The connections left for clients with max_connections = 100: three are reserved for superusers,
 /// and pgtorii uses up to six itself.
-constexpr std::int64_t connections_usual = 91;
+constexpr std::int64_t default_connection_budget = 91;
 
 /// Builds the "name:value" pairs of a *_list parameter.
 class pair_list {
 public:
-    pair_list(pgbouncer_conversion& made, std::string_view parameter)
-        : made_(made),
+    pair_list(pgbouncer_conversion& conversion, std::string_view parameter)
+        : conversion_(conversion),
           parameter_(parameter)
     {
     }
@@ -27,20 +27,20 @@ public:
     void add(const ini_entry& from, std::string_view name, std::string_view value)
     {
         if (name.empty() || name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
-            made_.warn(from,
-                       fmt::format("{} cannot contain the name {}", parameter_, in_quotes(name)));
+            conversion_.warn(
+                from, fmt::format("{} cannot contain the name {}", parameter_, in_quotes(name)));
         } else if (names_.insert(std::string{name}).second) {
             text_ += fmt::format("{}{}:{}", text_.empty() ? "" : ",", name, value);
         }
     }
 
-    void write(const std::string& remark)
+    void write(const std::string& comment)
     {
-        if (!text_.empty()) made_.add(parameter_, text_, remark);
+        if (!text_.empty()) conversion_.add(parameter_, text_, comment);
     }
 
 private:
-    pgbouncer_conversion& made_;
+    pgbouncer_conversion& conversion_;
     std::string parameter_;
     std::set<std::string> names_;
     std::string text_;
@@ -48,14 +48,15 @@ private:
 
 class pool_converter {
 public:
-    pool_converter(pgbouncer_conversion& made, const pgbouncer_cluster& cluster) : made_(made)
+    pool_converter(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster)
+        : conversion_(conversion)
     {
         // If two entries lead to one database, the entry with the database's own name wins.
         for (const bool has_other_name : {false, true}) {
             for (const auto* const each : cluster.databases) {
                 if (each->is_fallback())
                     fallback_ = each;
-                else if ((each->name() != each->name_at_servers()) == has_other_name)
+                else if ((each->name() != each->server_dbname()) == has_other_name)
                     databases_.push_back(each);
             }
         }
@@ -63,17 +64,18 @@ public:
 
     void write_modes()
     {
-        const std::string usual{made_.value("pool_mode")};
-        const auto of_fallback = fallback_ ? fallback_->option("pool_mode") : std::string_view{};
-        const std::string rest{of_fallback.empty() ? std::string_view{usual} : of_fallback};
-        if (of_fallback.empty())
-            made_.put("pool_mode", "pool_mode", lower_case(rest));
+        const std::string default_mode{conversion_.value("pool_mode")};
+        const auto fallback_mode = fallback_ ? fallback_->option("pool_mode") : std::string_view{};
+        const std::string rest{fallback_mode.empty() ? std::string_view{default_mode}
+                                                     : fallback_mode};
+        if (fallback_mode.empty())
+            conversion_.put("pool_mode", "pool_mode", lower_case(rest));
         else
-            made_.put(*fallback_->entry, "pool_mode", lower_case(rest));
-        pair_list modes(made_, "database_pool_mode_list");
+            conversion_.put(*fallback_->entry, "pool_mode", lower_case(rest));
+        pair_list modes(conversion_, "database_pool_mode_list");
         for (const auto* const each : databases_) {
             const auto own = each->option("pool_mode");
-            const std::string mode{own.empty() ? std::string_view{usual} : own};
+            const std::string mode{own.empty() ? std::string_view{default_mode} : own};
             if (mode != rest) modes.add(*each->entry, each->name(), lower_case(mode));
         }
         modes.write("pool_mode of databases");
@@ -81,34 +83,37 @@ public:
 
     void write_sizes()
     {
-        std::int64_t most = 0;
-        for (const auto* const each : databases_) most = std::max(most, pool_size_of(*each));
-        if (fallback_) most = std::max(most, pool_size_of(*fallback_));
+        std::int64_t largest_pool = 0;
+        for (const auto* const each : databases_)
+            largest_pool = std::max(largest_pool, pool_size_of(*each));
+        if (fallback_) largest_pool = std::max(largest_pool, pool_size_of(*fallback_));
         // In PgBouncer, 0 means unlimited.
-        if (most <= 0) most = connections_usual;
-        const auto pools = std::clamp<std::int64_t>(connections_usual / most, 1, 4);
-        made_.add("num_init_children", std::to_string(most),
-                  "the largest pool_size, with its reserve");
-        made_.add("max_pool", std::to_string(pools),
-                  fmt::format("{} * {} = {} connections to a server at most, for all users and "
-                              "databases: keep this below its max_connections",
-                              most, pools, most * pools));
-        pair_list limits(made_, "database_connection_limit_list");
+        if (largest_pool <= 0) largest_pool = default_connection_budget;
+        const auto pools = std::clamp<std::int64_t>(default_connection_budget / largest_pool, 1, 4);
+        conversion_.add("num_init_children", std::to_string(largest_pool),
+                        "the largest pool_size, with its reserve");
+        conversion_.add(
+            "max_pool", std::to_string(pools),
+            fmt::format("{} * {} = {} connections to a server at most, for all users and "
+                        "databases: keep this below its max_connections",
+                        largest_pool, pools, largest_pool * pools));
+        pair_list limits(conversion_, "database_connection_limit_list");
         for (const auto* const each : databases_) {
-            const auto limit = limit_of(*each, most);
-            if (limit > 0) limits.add(*each->entry, each->name_at_servers(), std::to_string(limit));
+            const auto limit = limit_of(*each, largest_pool);
+            if (limit > 0) limits.add(*each->entry, each->server_dbname(), std::to_string(limit));
         }
         limits.write("max_db_connections and pool_size of databases; all users together");
-        if (fallback_ && made_.number("max_db_connections") > 0)
-            made_.warn(*made_.find("max_db_connections"),
-                       "max_db_connections applies only to databases listed in [databases]",
-                       "Add other databases to database_connection_limit_list, as name:number.");
+        if (fallback_ && conversion_.number("max_db_connections") > 0)
+            conversion_.warn(
+                *conversion_.find("max_db_connections"),
+                "max_db_connections applies only to databases listed in [databases]",
+                "Add other databases to database_connection_limit_list, as name:number.");
     }
 
 private:
     static std::int64_t number_of(const pgbouncer_database& database, std::string_view name)
     {
-        return whole_number(database.option(name)).value_or(0);
+        return parse_ini_integer(database.option(name)).value_or(0);
     }
 
     /// Includes the reserve pool, because pgtorii opens connections only when clients wait.
@@ -117,95 +122,96 @@ private:
         const auto own = number_of(database, "pool_size");
         const auto reserve =
             std::max(number_of(database, "reserve_pool"), number_of(database, "reserve_pool_size"));
-        return (own > 0 ? own : made_.number("default_pool_size")) +
-               (reserve > 0 ? reserve : made_.number("reserve_pool_size"));
+        return (own > 0 ? own : conversion_.number("default_pool_size")) +
+               (reserve > 0 ? reserve : conversion_.number("reserve_pool_size"));
     }
 
     /// Returns the connection limit of the database, or 0 for none.
-    std::int64_t limit_of(const pgbouncer_database& database, std::int64_t most) const
+    std::int64_t limit_of(const pgbouncer_database& database, std::int64_t largest_pool) const
     {
         const auto own = number_of(database, "max_db_connections");
-        const auto limit = own > 0 ? own : made_.number("max_db_connections");
+        const auto limit = own > 0 ? own : conversion_.number("max_db_connections");
         if (limit > 0) return limit;
         const auto size = pool_size_of(database);
-        return number_of(database, "pool_size") > 0 && size < most ? size : 0;
+        return number_of(database, "pool_size") > 0 && size < largest_pool ? size : 0;
     }
 
-    pgbouncer_conversion& made_;
+    pgbouncer_conversion& conversion_;
     std::vector<const pgbouncer_database*> databases_;
     const pgbouncer_database* fallback_ = nullptr;
 };
 
-void convert_users(pgbouncer_conversion& made, const ini_file& file,
+void convert_users(pgbouncer_conversion& conversion, const ini_file& file,
                    const std::vector<password_change>& users)
 {
-    pair_list modes(made, "user_pool_mode_list");
-    pair_list limits(made, "user_connection_limit_list");
+    pair_list modes(conversion, "user_pool_mode_list");
+    pair_list limits(conversion, "user_connection_limit_list");
     for (const auto& entry : file.entries) {
         if (entry.section != "users") continue;
         const auto options = parse_connection_string(entry.value);
         if (!options) continue;
         for (const auto& [name, value] : *options) {
             if (name == "pool_mode") modes.add(entry, entry.name, lower_case(value));
-            const auto limit = whole_number(value).value_or(0);
+            const auto limit = parse_ini_integer(value).value_or(0);
             if (name == "max_user_connections" && limit > 0)
                 limits.add(entry, entry.name, std::to_string(limit));
         }
     }
-    const auto* const general = made.find("max_user_connections");
-    const auto limit = made.number("max_user_connections");
+    const auto* const general = conversion.find("max_user_connections");
+    const auto limit = conversion.number("max_user_connections");
     if (general != nullptr && limit > 0) {
         for (const auto& each : users) {
             std::string_view name = each.user;
             if (name.starts_with(server_user_prefix)) name.remove_prefix(server_user_prefix.size());
             limits.add(*general, name, std::to_string(limit));
         }
-        made.warn(*general,
-                  "max_user_connections applies only to users listed in auth_file or [users]",
-                  "Add other users to user_connection_limit_list, as name:number.");
+        conversion.warn(*general,
+                        "max_user_connections applies only to users listed in auth_file or [users]",
+                        "Add other users to user_connection_limit_list, as name:number.");
     }
     modes.write("pool_mode of users");
     limits.write("max_user_connections");
 }
 
 /// Converts a client limit that has a default in [pgbouncer] and overrides in `section`.
-void convert_client_limits(pgbouncer_conversion& made, const ini_file& file,
+void convert_client_limits(pgbouncer_conversion& conversion, const ini_file& file,
                            std::string_view section, const std::string& setting,
                            std::string_view parameter)
 {
-    pair_list limits(made, parameter);
+    pair_list limits(conversion, parameter);
     for (const auto& entry : file.entries) {
         if (entry.section != section) continue;
         const auto options = parse_connection_string(entry.value);
         if (!options) continue;
         for (const auto& [name, value] : *options) {
-            const auto limit = whole_number(value).value_or(0);
+            const auto limit = parse_ini_integer(value).value_or(0);
             if (name == setting && limit > 0) limits.add(entry, entry.name, std::to_string(limit));
         }
     }
-    if (const auto limit = made.number(setting); limit > 0)
-        limits.add(*made.find(setting), "*", std::to_string(limit));
+    if (const auto limit = conversion.number(setting); limit > 0)
+        limits.add(*conversion.find(setting), "*", std::to_string(limit));
     limits.write(setting);
 }
 
 }  // namespace
 
-void convert_pools(pgbouncer_conversion& made, const pgbouncer_cluster& cluster,
+void convert_pools(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                    const ini_file& file, const std::vector<password_change>& users)
 {
-    pool_converter pools(made, cluster);
+    pool_converter pools(conversion, cluster);
     pools.write_modes();
     pools.write_sizes();
-    convert_users(made, file, users);
-    convert_client_limits(made, file, "users", "max_user_client_connections",
+    convert_users(conversion, file, users);
+    convert_client_limits(conversion, file, "users", "max_user_client_connections",
                           "user_client_limit_list");
-    convert_client_limits(made, file, "databases", "max_db_client_connections",
+    convert_client_limits(conversion, file, "databases", "max_db_client_connections",
                           "database_client_limit_list");
-    const std::string reset{made.value("server_reset_query")};
-    made.put("server_reset_query", "reset_query_list", reset.empty() ? "ABORT" : "ABORT;" + reset);
-    made.add("child_life_time", "0", "only connection_life_time closes idle connections");
-    if (whole_number(made.value("server_lifetime")) == 0)
-        made.put("server_lifetime", "connection_cache", "off");
+    const std::string reset{conversion.value("server_reset_query")};
+    conversion.put("server_reset_query", "reset_query_list",
+                   reset.empty() ? "ABORT" : "ABORT;" + reset);
+    conversion.add("child_life_time", "0", "only connection_life_time closes idle connections");
+    if (parse_ini_integer(conversion.value("server_lifetime")) == 0)
+        conversion.put("server_lifetime", "connection_cache", "off");
 }
 
 }  // namespace pgtorii::config

@@ -10,21 +10,21 @@ namespace pgtorii::config {
 /// The section of pgbouncer.ini that contains a setting.
 enum class pgbouncer_section : std::uint8_t { pgbouncer, databases, users };
 
-enum class carrying : std::uint8_t {
+enum class conversion_kind : std::uint8_t {
     text,          ///< The value is copied unchanged.
     number,        ///< A decimal, octal or hexadecimal integer.
     seconds,       ///< Seconds, possibly fractional.
     milliseconds,  ///< Seconds, converted to milliseconds.
     flag,          ///< 0 and 1 are off and on.
-    together,      ///< Dedicated code converts the setting together with related ones.
-    needless,      ///< pgtorii does not need the setting.
+    custom,        ///< Dedicated code converts the setting together with related ones.
+    ignored,       ///< pgtorii does not need the setting.
     missing,       ///< pgtorii has no equivalent; `note` gives an alternative.
 };
 
 struct pgbouncer_row {
     pgbouncer_section section = pgbouncer_section::pgbouncer;
     std::string_view name;
-    carrying how = carrying::together;
+    conversion_kind how = conversion_kind::custom;
     /// PgBouncer's default.
     std::string_view default_text{};
     /// The pgpool.conf parameter that gets the value or the default. Empty if dedicated code sets

@@ -38,7 +38,7 @@ std::size_t oldest_version(std::string_view list)
 }
 
 /// Returns true for PgBouncer's names of cipher lists, which OpenSSL does not know.
-bool is_shortcut(std::string_view ciphers)
+bool is_cipher_alias(std::string_view ciphers)
 {
     constexpr std::array<std::string_view, 8> words{"default",  "secure", "compat", "legacy",
                                                     "insecure", "all",    "normal", "fast"};
@@ -47,8 +47,8 @@ bool is_shortcut(std::string_view ciphers)
 
 class tls_converter {
 public:
-    tls_converter(pgbouncer_conversion& made, const std::string& main_file)
-        : made_(made),
+    tls_converter(pgbouncer_conversion& conversion, const std::string& main_file)
+        : conversion_(conversion),
           main_(main_file)
     {
     }
@@ -56,42 +56,42 @@ public:
     /// Returns whether clients may use TLS.
     bool write_clients()
     {
-        const auto mode = lower_case(made_.value("client_tls_sslmode"));
+        const auto mode = lower_case(conversion_.value("client_tls_sslmode"));
         if (mode == "disable") return false;
-        const auto* const where = made_.find("client_tls_sslmode");
-        if (made_.value("client_tls_cert_file").empty() ||
-            made_.value("client_tls_key_file").empty()) {
-            made_.fail(*where, "client_tls_sslmode needs a certificate and a key",
-                       "Set client_tls_cert_file and client_tls_key_file.");
+        const auto* const where = conversion_.find("client_tls_sslmode");
+        if (conversion_.value("client_tls_cert_file").empty() ||
+            conversion_.value("client_tls_key_file").empty()) {
+            conversion_.fail(*where, "client_tls_sslmode needs a certificate and a key",
+                             "Set client_tls_cert_file and client_tls_key_file.");
             return false;
         }
-        made_.put("client_tls_sslmode", "ssl", "on");
+        conversion_.put("client_tls_sslmode", "ssl", "on");
         put_file("client_tls_cert_file", "ssl_cert");
         put_file("client_tls_key_file", "ssl_key");
-        const auto auth = lower_case(made_.value("auth_type"));
+        const auto auth = lower_case(conversion_.value("auth_type"));
         // Set ssl_ca_cert only if needed, because it makes pgtorii reject invalid client
         // certificates.
         if (mode.starts_with("verify") || auth == "cert" || auth == "hba")
             put_file("client_tls_ca_file", "ssl_ca_cert");
-        if (!is_shortcut(made_.value("client_tls_ciphers")))
-            made_.put("client_tls_ciphers", "ssl_ciphers");
-        const auto curve = made_.value("client_tls_ecdhcurve");
+        if (!is_cipher_alias(conversion_.value("client_tls_ciphers")))
+            conversion_.put("client_tls_ciphers", "ssl_ciphers");
+        const auto curve = conversion_.value("client_tls_ecdhcurve");
         if (!curve.empty() && curve != "auto" && curve != "none")
-            made_.put("client_tls_ecdhcurve", "ssl_ecdh_curve");
+            conversion_.put("client_tls_ecdhcurve", "ssl_ecdh_curve");
         return true;
     }
 
     /// Returns whether servers may use TLS.
     bool write_servers()
     {
-        auto mode = lower_case(made_.value("server_tls_sslmode"));
+        auto mode = lower_case(conversion_.value("server_tls_sslmode"));
         if (mode == "allow") mode = "prefer";
-        made_.put("server_tls_sslmode", "backend_ssl_mode", mode);
+        conversion_.put("server_tls_sslmode", "backend_ssl_mode", mode);
         if (mode == "disable") return false;
         // If a CA is set, pgtorii verifies the server's certificate in every mode.
         if (mode.starts_with("verify")) {
-            if (made_.value("server_tls_ca_file").empty())
-                made_.add("backend_ssl_ca_cert", "system", "server_tls_ca_file is not set");
+            if (conversion_.value("server_tls_ca_file").empty())
+                conversion_.add("backend_ssl_ca_cert", "system", "server_tls_ca_file is not set");
             put_file("server_tls_ca_file", "backend_ssl_ca_cert");
         }
         put_file("server_tls_cert_file", "backend_ssl_cert");
@@ -108,31 +108,31 @@ public:
         std::size_t oldest = versions.size();
         for (std::size_t side = 0; side < 2; ++side) {
             if (!is_used[side]) continue;
-            const auto version = oldest_version(made_.value(names[side]));
+            const auto version = oldest_version(conversion_.value(names[side]));
             if (version >= oldest) continue;
             oldest = version;
-            from = made_.find(names[side]);
+            from = conversion_.find(names[side]);
         }
         if (from != nullptr)
-            made_.put(*from, "ssl_min_protocol_version", std::string{versions[oldest].ours});
+            conversion_.put(*from, "ssl_min_protocol_version", std::string{versions[oldest].ours});
     }
 
 private:
     void put_file(std::string_view setting, const std::string& parameter)
     {
-        const auto name = made_.value(setting);
-        if (!name.empty()) made_.put(setting, parameter, path_beside(main_, name));
+        const auto name = conversion_.value(setting);
+        if (!name.empty()) conversion_.put(setting, parameter, path_beside(main_, name));
     }
 
-    pgbouncer_conversion& made_;
+    pgbouncer_conversion& conversion_;
     const std::string& main_;
 };
 
 }  // namespace
 
-void convert_tls(pgbouncer_conversion& made, const std::string& main_file)
+void convert_tls(pgbouncer_conversion& conversion, const std::string& main_file)
 {
-    tls_converter tls(made, main_file);
+    tls_converter tls(conversion, main_file);
     const bool has_clients = tls.write_clients();
     const bool has_servers = tls.write_servers();
     tls.write_version(has_clients, has_servers);

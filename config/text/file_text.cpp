@@ -51,15 +51,15 @@ bool looks_like_utf16(std::string_view bytes)
 }
 
 /// Removes all leading byte order marks. Some programs add one each time they save a file.
-std::string_view without_mark(std::string_view bytes)
+std::string_view without_bom(std::string_view bytes)
 {
     while (bytes.starts_with(byte_order_mark)) bytes.remove_prefix(byte_order_mark.size());
     return bytes;
 }
 
-std::optional<problem> refusal_of(std::string_view bytes)
+std::optional<problem> detect_unsupported_format(std::string_view bytes)
 {
-    bytes = without_mark(bytes);  // an editor may have added a byte order mark to any format
+    bytes = without_bom(bytes);  // an editor may have added a byte order mark to any format
     const auto refuse = [](std::string_view name, std::string_view advice) {
         return problem{fmt::format("the file is {}", name), std::string(advice)};
     };
@@ -72,10 +72,12 @@ std::optional<problem> refusal_of(std::string_view bytes)
 
 }  // namespace
 
-file_text::file_text(std::string_view bytes) : rest_(bytes), refusal_(refusal_of(bytes))
+file_text::file_text(std::string_view bytes)
+    : rest_(bytes),
+      refusal_(detect_unsupported_format(bytes))
 {
     if (refusal_) rest_ = {};
-    rest_ = without_mark(rest_);
+    rest_ = without_bom(rest_);
     if (rest_.find('\n') == rest_.npos && rest_.find('\r') != rest_.npos) line_end_ = '\r';
     // DOS editors end a file with Ctrl-Z.
     constexpr char text_end = '\x1a';

@@ -8,42 +8,42 @@
 namespace pgtorii::config {
 namespace {
 
-enum class likeness : unsigned char { quote, blank, nothing, dash, equals };
+enum class ascii_kind : unsigned char { quote, blank, nothing, dash, equals };
 
 struct odd_range {
     char32_t first;
     char32_t last;
-    likeness like;
+    ascii_kind like;
     std::string_view name;
 };
 
 constexpr std::array odd_ranges{
-    odd_range{0x60, 0x60, likeness::quote, "a backtick"},
-    odd_range{0x85, 0x85, likeness::blank, "a line separator"},
-    odd_range{0xa0, 0xa0, likeness::blank, "a no-break space"},
-    odd_range{0xab, 0xab, likeness::quote, "a guillemet"},
-    odd_range{0xad, 0xad, likeness::nothing, "a soft hyphen"},
-    odd_range{0xb4, 0xb4, likeness::quote, "an acute accent"},
-    odd_range{0xbb, 0xbb, likeness::quote, "a guillemet"},
-    odd_range{0x2000, 0x200a, likeness::blank, "a typographic space"},
-    odd_range{0x200b, 0x200b, likeness::nothing, "an invisible character"},
-    odd_range{0x200e, 0x200f, likeness::nothing, "an invisible character"},
-    odd_range{0x2010, 0x2015, likeness::dash, "a typographic dash"},
-    odd_range{0x2018, 0x201f, likeness::quote, "a curly quote"},
-    odd_range{0x2028, 0x2029, likeness::blank, "a line separator"},
-    odd_range{0x202a, 0x202e, likeness::nothing, "an invisible character"},
-    odd_range{0x202f, 0x202f, likeness::blank, "a no-break space"},
-    odd_range{0x2032, 0x2036, likeness::quote, "a prime"},
-    odd_range{0x2039, 0x203a, likeness::quote, "a guillemet"},
-    odd_range{0x205f, 0x205f, likeness::blank, "a typographic space"},
-    odd_range{0x2060, 0x2064, likeness::nothing, "an invisible character"},
-    odd_range{0x2212, 0x2212, likeness::dash, "a minus sign"},
-    odd_range{0x3000, 0x3000, likeness::blank, "a wide space"},
-    odd_range{0xfeff, 0xfeff, likeness::nothing, "a byte order mark"},
-    odd_range{0xff02, 0xff02, likeness::quote, "a wide quote"},
-    odd_range{0xff07, 0xff07, likeness::quote, "a wide quote"},
-    odd_range{0xff0d, 0xff0d, likeness::dash, "a wide dash"},
-    odd_range{0xff1d, 0xff1d, likeness::equals, "a wide equals sign"},
+    odd_range{0x60, 0x60, ascii_kind::quote, "a backtick"},
+    odd_range{0x85, 0x85, ascii_kind::blank, "a line separator"},
+    odd_range{0xa0, 0xa0, ascii_kind::blank, "a no-break space"},
+    odd_range{0xab, 0xab, ascii_kind::quote, "a guillemet"},
+    odd_range{0xad, 0xad, ascii_kind::nothing, "a soft hyphen"},
+    odd_range{0xb4, 0xb4, ascii_kind::quote, "an acute accent"},
+    odd_range{0xbb, 0xbb, ascii_kind::quote, "a guillemet"},
+    odd_range{0x2000, 0x200a, ascii_kind::blank, "a typographic space"},
+    odd_range{0x200b, 0x200b, ascii_kind::nothing, "an invisible character"},
+    odd_range{0x200e, 0x200f, ascii_kind::nothing, "an invisible character"},
+    odd_range{0x2010, 0x2015, ascii_kind::dash, "a typographic dash"},
+    odd_range{0x2018, 0x201f, ascii_kind::quote, "a curly quote"},
+    odd_range{0x2028, 0x2029, ascii_kind::blank, "a line separator"},
+    odd_range{0x202a, 0x202e, ascii_kind::nothing, "an invisible character"},
+    odd_range{0x202f, 0x202f, ascii_kind::blank, "a no-break space"},
+    odd_range{0x2032, 0x2036, ascii_kind::quote, "a prime"},
+    odd_range{0x2039, 0x203a, ascii_kind::quote, "a guillemet"},
+    odd_range{0x205f, 0x205f, ascii_kind::blank, "a typographic space"},
+    odd_range{0x2060, 0x2064, ascii_kind::nothing, "an invisible character"},
+    odd_range{0x2212, 0x2212, ascii_kind::dash, "a minus sign"},
+    odd_range{0x3000, 0x3000, ascii_kind::blank, "a wide space"},
+    odd_range{0xfeff, 0xfeff, ascii_kind::nothing, "a byte order mark"},
+    odd_range{0xff02, 0xff02, ascii_kind::quote, "a wide quote"},
+    odd_range{0xff07, 0xff07, ascii_kind::quote, "a wide quote"},
+    odd_range{0xff0d, 0xff0d, ascii_kind::dash, "a wide dash"},
+    odd_range{0xff1d, 0xff1d, ascii_kind::equals, "a wide equals sign"},
 };
 
 struct windows_character {
@@ -80,8 +80,8 @@ char32_t utf8_point(std::string_view character)
 
 std::string utf8_text(char32_t point)
 {
-    std::string made;
-    const auto add = [&](char32_t bits) { made += static_cast<char>(bits); };
+    std::string output;
+    const auto add = [&](char32_t bits) { output += static_cast<char>(bits); };
     if (point < 0x80) {
         add(point);
     } else if (point < 0x800) {
@@ -92,25 +92,25 @@ std::string utf8_text(char32_t point)
         add(0x80 | (point >> 6 & 0x3f));
         add(0x80 | (point & 0x3f));
     }
-    return made;
+    return output;
 }
 
 /// Describes the character for a message, and shows it if it is visible.
 std::string name_of(const odd_range& range, char32_t point)
 {
-    const bool is_seen = range.like != likeness::blank && range.like != likeness::nothing;
-    return fmt::format("{}{} (U+{:04X})", range.name, is_seen ? " " + utf8_text(point) : "",
+    const bool is_visible = range.like != ascii_kind::blank && range.like != ascii_kind::nothing;
+    return fmt::format("{}{} (U+{:04X})", range.name, is_visible ? " " + utf8_text(point) : "",
                        static_cast<unsigned>(point));
 }
 
-std::string_view plain_of(likeness like)
+std::string_view plain_of(ascii_kind like)
 {
     switch (like) {
-    case likeness::quote: return "'";
-    case likeness::blank: return " ";
-    case likeness::nothing: return "";
-    case likeness::dash: return "-";
-    case likeness::equals: return "=";
+    case ascii_kind::quote: return "'";
+    case ascii_kind::blank: return " ";
+    case ascii_kind::nothing: return "";
+    case ascii_kind::dash: return "-";
+    case ascii_kind::equals: return "=";
     }
     return "";
 }
@@ -131,10 +131,10 @@ std::size_t utf8_length(std::string_view text)
     for (std::size_t i = 1; i < length; ++i) {
         if ((byte(i) & 0xc0) != 0x80) return 0;
     }
-    const bool is_long_form = (head == 0xe0 && byte(1) < 0xa0) || (head == 0xf0 && byte(1) < 0x90);
-    const bool is_no_character =
+    const bool is_overlong = (head == 0xe0 && byte(1) < 0xa0) || (head == 0xf0 && byte(1) < 0x90);
+    const bool is_invalid_code_point =
         (head == 0xed && byte(1) >= 0xa0) || (head == 0xf4 && byte(1) >= 0x90);
-    return is_long_form || is_no_character ? 0 : length;
+    return is_overlong || is_invalid_code_point ? 0 : length;
 }
 
 bool is_utf8(std::string_view text)
@@ -161,8 +161,8 @@ std::optional<odd_character> find_odd_character(std::string_view text)
                                  .length = std::max<std::size_t>(length, 1),
                                  .name = name_of(*found, point),
                                  .plain = plain_of(found->like),
-                                 .is_blank = found->like == likeness::blank ||
-                                             found->like == likeness::nothing};
+                                 .is_blank = found->like == ascii_kind::blank ||
+                                             found->like == ascii_kind::nothing};
         at += std::max<std::size_t>(length, 1);
     }
     return std::nullopt;
@@ -170,14 +170,14 @@ std::optional<odd_character> find_odd_character(std::string_view text)
 
 std::string with_plain_characters(std::string_view text)
 {
-    std::string made;
+    std::string output;
     while (const auto odd = find_odd_character(text)) {
-        made += text.substr(0, odd->at);
-        made += odd->plain;
+        output += text.substr(0, odd->at);
+        output += odd->plain;
         text.remove_prefix(odd->at + odd->length);
     }
-    made += text;
-    return made;
+    output += text;
+    return output;
 }
 
 }  // namespace pgtorii::config

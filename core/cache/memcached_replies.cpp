@@ -11,7 +11,7 @@ namespace {
 constexpr std::string_view line_end = "\r\n";
 
 /// Parses `VALUE <name> <flags> <bytes>`, and returns the name and the size.
-std::optional<std::pair<std::string_view, std::size_t>> read_head(std::string_view line)
+std::optional<std::pair<std::string_view, std::size_t>> parse_value_line(std::string_view line)
 {
     if (!line.starts_with("VALUE ")) return std::nullopt;
     line.remove_prefix(6);
@@ -23,20 +23,20 @@ std::optional<std::pair<std::string_view, std::size_t>> read_head(std::string_vi
     std::size_t bytes = 0;
     const auto [end, failure] =
         std::from_chars(number.data(), number.data() + number.size(), bytes);
-    const bool is_right = failure == std::errc{} && end == number.data() + number.size() &&
-                          bytes <= memcached_answer::value_bytes_max;
-    if (!is_right) return std::nullopt;
+    const bool is_valid = failure == std::errc{} && end == number.data() + number.size() &&
+                          bytes <= memcached_response::value_bytes_max;
+    if (!is_valid) return std::nullopt;
     return std::pair{line.substr(0, name_end), bytes};
 }
 
 }  // namespace
 
-bool memcached_answer::take(std::string& input)
+bool memcached_response::take(std::string& input)
 {
     constexpr std::size_t line_bytes_max = 1024;
     std::size_t at = 0;
-    bool is_over = false;
-    while (!is_over && !is_broken_) {
+    bool is_complete = false;
+    while (!is_complete && !is_broken_) {
         const std::string_view rest{input.data() + at, input.size() - at};
         const auto end = rest.substr(0, line_bytes_max).find(line_end);
         if (end == std::string_view::npos) {
@@ -46,10 +46,10 @@ bool memcached_answer::take(std::string& input)
         const auto line = rest.substr(0, end);
         if (line == "END") {
             at += end + line_end.size();
-            is_over = true;
+            is_complete = true;
             continue;
         }
-        const auto head = read_head(line);
+        const auto head = parse_value_line(line);
         is_broken_ = !head;
         if (!head) break;
         const auto& [name, bytes] = *head;
@@ -61,7 +61,7 @@ bool memcached_answer::take(std::string& input)
         at += begin + bytes + line_end.size();
     }
     input.erase(0, at);
-    return is_over;
+    return is_complete;
 }
 
 std::string item_name(std::string_view generation, char kind, std::string_view rest)
@@ -69,7 +69,7 @@ std::string item_name(std::string_view generation, char kind, std::string_view r
     return fmt::format("pgtorii:{}:{}:{}", generation, kind, rest);
 }
 
-const std::string* value_of(const memcached_answer::values& found, const std::string& name)
+const std::string* value_of(const memcached_response::values& found, const std::string& name)
 {
     const auto at = found.find(name);
     return at == found.end() ? nullptr : &at->second;
@@ -90,9 +90,9 @@ std::string append_command(std::string_view name, std::string_view value)
     return fmt::format("append {} 0 0 {} noreply\r\n{}\r\n", name, value.size(), value);
 }
 
-std::string count_command(std::string_view name, bool is_up, std::uint64_t by)
+std::string count_command(std::string_view name, bool increments, std::uint64_t by)
 {
-    return fmt::format("{} {} {} noreply\r\n", is_up ? "incr" : "decr", name, by);
+    return fmt::format("{} {} {} noreply\r\n", increments ? "incr" : "decr", name, by);
 }
 
 }  // namespace pgtorii::core

@@ -11,7 +11,7 @@
 namespace pgtorii::core {
 
 /// Parses memcached's response to one `get` of its text protocol. No I/O.
-class memcached_answer {
+class memcached_response {
 public:
     using values = std::unordered_map<std::string, std::string>;
 
@@ -33,13 +33,13 @@ private:
 /// version, 'w' for its count of writers, 'm' for the list of members, or 'l' for a member's lease.
 std::string item_name(std::string_view generation, char kind, std::string_view rest);
 /// Returns null if memcached has not sent this item.
-const std::string* value_of(const memcached_answer::values& found, const std::string& name);
+const std::string* value_of(const memcached_response::values& found, const std::string& name);
 
 /// Returns a `set` command with noreply. With zero `seconds`, the item stays until it is evicted.
 std::string set_command(std::string_view name, std::string_view value, long seconds = 0);
 /// These return `add`, `append`, `incr` and `decr` commands with noreply.
 std::string add_command(std::string_view name, std::string_view value);
 std::string append_command(std::string_view name, std::string_view value);
-std::string count_command(std::string_view name, bool is_up, std::uint64_t by = 1);
+std::string count_command(std::string_view name, bool increments, std::uint64_t by = 1);
 
 }  // namespace pgtorii::core

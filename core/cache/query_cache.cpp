@@ -21,7 +21,7 @@ query_cache::query_cache(const result_store::limits& bounds, int worker_count,
 
 query_cache::~query_cache() = default;
 
-void query_cache::forget_all()
+void query_cache::invalidate_all()
 {
     {
         pending_writes everything;  // also invalidates results that are still being recorded
@@ -29,7 +29,7 @@ void query_cache::forget_all()
         everything.begin();
     }
     results.clear();
-    if (shared) shared->forget_all();
+    if (shared) shared->invalidate_all();
 }
 
 void query_cache::invalidate(std::string_view database, std::uint64_t ticket)
@@ -44,8 +44,9 @@ void query_cache::invalidate(std::string_view database, std::uint64_t ticket)
 void invalidate_shared(shared_results& shared, std::string_view database)
 {
     const std::vector names{table_versions::name_of(database, {})};
-    shared.begin_writes(
-        names, [&shared, names](std::string begun) { shared.end_writes(names, std::move(begun)); });
+    shared.begin_writes(names, [&shared, names](std::string write_id) {
+        shared.end_writes(names, std::move(write_id));
+    });
 }
 
 std::unique_ptr<query_cache> query_cache::make(const config::settings& settings, int worker_count,
@@ -77,11 +78,11 @@ cache_report query_cache::report() const
 bool query_cache::forget(std::string_view database, std::string_view user, std::string_view sql)
 {
     if (shared) {
-        shared->forget_all();  // memcached cannot search by a key prefix
+        shared->invalidate_all();  // memcached cannot search by a key prefix
         return true;
     }
-    std::string room;
-    const cache_key head{room, database, user, sql};
+    std::string buffer;
+    const cache_key head{buffer, database, user, sql};
     return results.erase_if(
         [&head](std::string_view each) { return each.starts_with(head.text()); });
 }
@@ -128,13 +129,13 @@ void pending_writes::end(std::uint64_t ticket)
     begun_count_ = 0;
     written_.clear();
     for (auto& each : std::exchange(announced_, {}))
-        each.where->end_writes(std::move(each.tables), std::move(each.begun));
+        each.memcached->end_writes(std::move(each.tables), std::move(each.write_id));
 }
 
-void pending_writes::note_announced(shared_results& where, std::vector<std::string> tables,
-                                    std::string begun)
+void pending_writes::note_announced(shared_results& memcached, std::vector<std::string> tables,
+                                    std::string write_id)
 {
-    announced_.push_back({&where, std::move(tables), std::move(begun)});
+    announced_.push_back({&memcached, std::move(tables), std::move(write_id)});
 }
 
 bool pending_writes::is_announced(const std::string& table) const

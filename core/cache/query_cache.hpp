@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "core/base/tally.hpp"
+#include "core/base/counters.hpp"
 #include "core/cache/admission.hpp"
 #include "core/cache/recent_writers.hpp"
 #include "core/cache/result_store.hpp"
@@ -29,7 +29,7 @@ struct cache_report {
     std::uint64_t hits = 0;
     /// Indexed by cache_refusal. `none` counts results that were missing or no longer valid.
     std::array<std::uint64_t, routing::cache_refusal_count> misses{};
-    result_store::figures store{};
+    result_store::usage store{};
 
     std::uint64_t miss_count() const;
 };
@@ -60,11 +60,11 @@ public:
     }
 
     /// Records the hash of a key. Returns true if this worker has seen that hash recently.
-    bool has_met(int worker, std::uint64_t hash)
+    bool note_seen(int worker, std::uint64_t hash)
     {
-        auto& place = of(worker).met[hash % met_count];
+        auto& slot = of(worker).seen[hash % seen_count];
         const auto mark = static_cast<std::uint32_t>(hash >> 32);
-        return std::exchange(place, mark) == mark;
+        return std::exchange(slot, mark) == mark;
     }
 
     cache_admission& admission(int worker) { return of(worker).admission; }
@@ -75,20 +75,20 @@ public:
     /// Removes the cached results of this SQL text, for all parameters and settings. Returns false
     /// if there are none.
     bool forget(std::string_view database, std::string_view user, std::string_view sql);
-    void forget_all();
+    void invalidate_all();
     /// Invalidates all results of a database, also in memcached. An empty name means all databases.
     /// For `ticket`, see table_version.
     void invalidate(std::string_view database, std::uint64_t ticket);
 
 private:
-    static constexpr std::size_t met_count = 64 * 1024;
+    static constexpr std::size_t seen_count = 64 * 1024;
     /// Written by one worker, and read by any thread.
     struct alignas(64) worker_counts {
-        std::array<std::uint32_t, met_count> met{};
+        std::array<std::uint32_t, seen_count> seen{};
         cache_admission admission;
         std::map<int, std::uint64_t> replayed;
-        tally hits;
-        std::array<tally, routing::cache_refusal_count> misses;
+        relaxed_counter hits;
+        std::array<relaxed_counter, routing::cache_refusal_count> misses;
     };
     worker_counts& of(int worker) { return *counts_[static_cast<std::size_t>(worker)]; }
 
@@ -129,7 +129,8 @@ public:
 
     /// Records that writes to `tables` have been announced in memcached. `write_id` comes from
     /// shared_results::begin_writes().
-    void note_announced(shared_results& where, std::vector<std::string> tables, std::string begun);
+    void note_announced(shared_results& memcached, std::vector<std::string> tables,
+                        std::string write_id);
     bool is_announced(const std::string& table) const;
 
 private:
@@ -140,9 +141,9 @@ private:
     std::vector<write> written_;
     std::size_t begun_count_ = 0;  // the leading elements of written_ that have begun
     struct announcement {
-        shared_results* where;
+        shared_results* memcached;
         std::vector<std::string> tables;
-        std::string begun;
+        std::string write_id;
     };
     std::vector<announcement> announced_;
 };

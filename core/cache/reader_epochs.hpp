@@ -17,35 +17,35 @@ public:
     explicit reader_epochs(std::size_t reader_count) : readers_(reader_count) {}
 
     /// Protects the objects that a reader finds from destruction. A reader has at most one guard.
-    class reading {
+    class read_guard {
     public:
-        reading(reader_epochs& all, std::size_t reader) : place_(all.readers_[reader].since)
+        read_guard(reader_epochs& all, std::size_t reader) : epoch_(all.readers_[reader].since)
         {
-            place_.store(all.now_.load());
+            epoch_.store(all.now_.load());
         }
-        ~reading() { place_.store(nobody); }
-        reading(const reading&) = delete;
-        reading& operator=(const reading&) = delete;
+        ~read_guard() { epoch_.store(inactive); }
+        read_guard(const read_guard&) = delete;
+        read_guard& operator=(const read_guard&) = delete;
 
     private:
-        std::atomic<std::uint64_t>& place_;
+        std::atomic<std::uint64_t>& epoch_;
     };
 
     /// Records that an object has just been removed. Returns the epoch to pass to may_destroy().
-    std::uint64_t note_taken_out() { return now_.fetch_add(1); }
+    std::uint64_t note_retired() { return now_.fetch_add(1); }
     /// Returns true if every reader is inactive or began after that epoch.
-    bool may_destroy(std::uint64_t taken_out) const
+    bool may_destroy(std::uint64_t retired_at) const
     {
         for (const auto& each : readers_) {
-            if (each.since.load() <= taken_out) return false;
+            if (each.since.load() <= retired_at) return false;
         }
         return true;
     }
 
 private:
-    static constexpr std::uint64_t nobody = std::numeric_limits<std::uint64_t>::max();
+    static constexpr std::uint64_t inactive = std::numeric_limits<std::uint64_t>::max();
     struct alignas(64) reader {
-        std::atomic<std::uint64_t> since{nobody};
+        std::atomic<std::uint64_t> since{inactive};
     };
 
     std::atomic<std::uint64_t> now_{0};

@@ -18,10 +18,10 @@ namespace pgtorii::core {
 class recording {
 public:
     /// `node` is the server that will run the read.
-    recording(std::string key, int node, cached_result begun, std::size_t bytes_max)
+    recording(std::string key, int node, cached_result initial, std::size_t bytes_max)
         : key_(std::move(key)),
           node_(node),
-          result_(std::move(begun)),
+          result_(std::move(initial)),
           bytes_max_(bytes_max)
     {
     }

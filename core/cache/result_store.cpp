@@ -50,7 +50,7 @@ std::uint64_t result_store::hash_of(std::string_view key) const
     return mix(hash ^ parts[0], parts[1] ^ seed_);
 }
 
-result_store::entry* result_store::known(std::string_view key, std::uint64_t hash)
+result_store::entry* result_store::find_entry(std::string_view key, std::uint64_t hash)
 {
     for (auto* each = bucket_of(hash).load(); each; each = each->next.load()) {
         if (each->hash == hash && each->key == key) return each;
@@ -58,67 +58,68 @@ result_store::entry* result_store::known(std::string_view key, std::uint64_t has
     return nullptr;
 }
 
-void result_store::take_out(entry& gone)
+void result_store::retire(entry& victim)
 {
-    auto* before = &bucket_of(gone.hash);
-    while (before->load() != &gone) before = &before->load()->next;
+    auto* before = &bucket_of(victim.hash);
+    while (before->load() != &victim) before = &before->load()->next;
     // The entry's own `next` stays intact, so a reader that has reached the entry can continue.
-    before->store(gone.next.load());
-    order_.erase(gone.place);
-    bytes_ -= gone.bytes;
-    gone_.push_back({std::unique_ptr<entry>{&gone}, epochs_.note_taken_out()});
+    before->store(victim.next.load());
+    order_.erase(victim.position);
+    bytes_ -= victim.bytes;
+    retired_.push_back({std::unique_ptr<entry>{&victim}, epochs_.note_retired()});
 }
 
-void result_store::destroy_taken_out()
+void result_store::destroy_retired()
 {
-    while (!gone_.empty() && epochs_.may_destroy(gone_.front().taken_out)) gone_.pop_front();
+    while (!retired_.empty() && epochs_.may_destroy(retired_.front().retired_at))
+        retired_.pop_front();
 }
 
 /// Second-chance eviction: entries that were not used since the last pass are evicted first.
-void result_store::make_room()
+void result_store::evict()
 {
     // If all entries are in use, examining each one would delay the caller.
-    int spares_left = 100;
+    int second_chances = 100;
     while (bytes_ > limits_.bytes_max || order_.size() > limits_.count_max) {
         auto& oldest = *order_.front();
-        const bool is_wanted = oldest.result.holds() && oldest.was_used.exchange(false);
-        if (is_wanted && spares_left-- > 0) {
+        const bool is_wanted = oldest.result.is_valid() && oldest.was_used.exchange(false);
+        if (is_wanted && second_chances-- > 0) {
             order_.splice(order_.end(), order_, order_.begin());
             continue;
         }
-        take_out(oldest);
+        retire(oldest);
         ++evicted_count_;
     }
 }
 
 void result_store::add(std::string key, cached_result result)
 {
-    auto made = std::make_unique<entry>();
-    made->hash = hash_of(key);
-    made->bytes = entry_bytes + key.size() + result.description.size() + result.rows.size() +
-                  result.made_from.size() * sizeof(seen_table);
-    made->key = std::move(key);
-    made->ends_at = limits_.life_time.count() > 0 ? result.made_at + limits_.life_time
-                                                  : clock::time_point::max();
-    made->result = std::move(result);
-    if (made->bytes > limits_.bytes_max || limits_.count_max == 0) return;
+    auto new_entry = std::make_unique<entry>();
+    new_entry->hash = hash_of(key);
+    new_entry->bytes = entry_bytes + key.size() + result.description.size() + result.rows.size() +
+                       result.dependencies.size() * sizeof(table_dependency);
+    new_entry->key = std::move(key);
+    new_entry->ends_at = limits_.life_time.count() > 0 ? result.made_at + limits_.life_time
+                                                       : clock::time_point::max();
+    new_entry->result = std::move(result);
+    if (new_entry->bytes > limits_.bytes_max || limits_.count_max == 0) return;
 
     const std::lock_guard guard{mutex_};
-    if (auto* const older = known(made->key, made->hash)) take_out(*older);
-    auto& bucket = bucket_of(made->hash);
-    made->next.store(bucket.load());
-    made->place = order_.insert(order_.end(), made.get());
-    bytes_ += made->bytes;
-    bucket.store(made.release());
-    make_room();
-    destroy_taken_out();
+    if (auto* const older = find_entry(new_entry->key, new_entry->hash)) retire(*older);
+    auto& bucket = bucket_of(new_entry->hash);
+    new_entry->next.store(bucket.load());
+    new_entry->position = order_.insert(order_.end(), new_entry.get());
+    bytes_ += new_entry->bytes;
+    bucket.store(new_entry.release());
+    evict();
+    destroy_retired();
 }
 
 void result_store::erase(std::string_view key)
 {
     const std::lock_guard guard{mutex_};
-    if (auto* const found = known(key, hash_of(key))) take_out(*found);
-    destroy_taken_out();
+    if (auto* const found = find_entry(key, hash_of(key))) retire(*found);
+    destroy_retired();
 }
 
 void result_store::clear()
@@ -126,7 +127,7 @@ void result_store::clear()
     erase_if([](std::string_view) { return true; });
 }
 
-result_store::figures result_store::now() const
+result_store::usage result_store::now() const
 {
     const std::lock_guard guard{mutex_};
     return {.count = order_.size(),

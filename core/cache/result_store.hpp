@@ -20,7 +20,7 @@
 namespace pgtorii::core {
 
 /// The version that a table had when a query was sent.
-struct seen_table {
+struct table_dependency {
     table_versions::pointer version;
     table_version::state state = 0;
 
@@ -32,16 +32,16 @@ struct cached_result {
     /// ParameterDescription and RowDescription, each if the server was asked for it.
     std::string description;
     std::string rows;  ///< DataRows and CommandComplete.
-    std::vector<seen_table> made_from;
+    std::vector<table_dependency> dependencies;
     /// The ticket of ha::causal_board from just before the query was sent.
     std::uint64_t ticket = 0;
     clock::time_point made_at{};
     /// The result reflects all commits of this ha::wal_position::snapshot. Zero if that is unknown.
     std::uint64_t snapshot = 0;
 
-    bool holds() const
+    bool is_valid() const
     {
-        for (const auto& each : made_from) {
+        for (const auto& each : dependencies) {
             if (!each.is_unchanged()) return false;
         }
         return true;
@@ -84,10 +84,10 @@ public:
     bool find(std::size_t reader, std::string_view key, std::uint64_t hash, clock::time_point now,
               Use use)
     {
-        const reader_epochs::reading reading{epochs_, reader};
+        const reader_epochs::read_guard read_guard{epochs_, reader};
         for (const auto* each = bucket_of(hash).load(); each; each = each->next.load()) {
             if (each->hash != hash || each->key != key) continue;
-            if (now >= each->ends_at || !each->result.holds()) return false;
+            if (now >= each->ends_at || !each->result.is_valid()) return false;
             each->was_used.store(true, std::memory_order_relaxed);
             return use(each->result);
         }
@@ -100,35 +100,35 @@ public:
     /// Erases the results whose key satisfies `matches`, and returns false if there are none.
     /// Releases the mutex between batches, so that add() is blocked only briefly.
     template <class Predicate>
-    bool erase_if(Predicate is_meant)
+    bool erase_if(Predicate matches)
     {
-        constexpr std::size_t portion = 256;
+        constexpr std::size_t batch_size = 256;
         bool has_found = false;
-        for (std::size_t begin = 0; begin < buckets_.size(); begin += portion) {
+        for (std::size_t begin = 0; begin < buckets_.size(); begin += batch_size) {
             const std::lock_guard guard{mutex_};
-            const auto end = std::min(begin + portion, buckets_.size());
+            const auto end = std::min(begin + batch_size, buckets_.size());
             for (auto at = begin; at < end; ++at) {
                 for (auto* each = buckets_[at].load(); each;) {
                     auto& one = *std::exchange(each, each->next.load());
-                    if (!is_meant(std::string_view{one.key})) continue;
-                    take_out(one);
+                    if (!matches(std::string_view{one.key})) continue;
+                    retire(one);
                     has_found = true;
                 }
             }
-            destroy_taken_out();
+            destroy_retired();
         }
         return has_found;
     }
     void clear();
 
-    struct figures {
+    struct usage {
         std::size_t count = 0;
         std::size_t bytes = 0;
         std::size_t bytes_max = 0;
         std::size_t count_max = 0;
         std::uint64_t evicted_count = 0;
     };
-    figures now() const;
+    usage now() const;
 
 private:
     struct entry {
@@ -138,22 +138,22 @@ private:
         clock::time_point ends_at{};
         mutable std::atomic<bool> was_used{false};  // since eviction last examined the entry
         std::atomic<entry*> next{nullptr};
-        std::list<entry*>::iterator place{};
+        std::list<entry*>::iterator position{};
         std::size_t bytes = 0;
     };
-    struct gone_entry {
+    struct retired_entry {
         std::unique_ptr<entry> what;
-        std::uint64_t taken_out = 0;
+        std::uint64_t retired_at = 0;
     };
 
     std::atomic<entry*>& bucket_of(std::uint64_t hash)
     {
         return buckets_[hash & (buckets_.size() - 1)];
     }
-    entry* known(std::string_view key, std::uint64_t hash);
-    void take_out(entry& gone);
-    void make_room();
-    void destroy_taken_out();
+    entry* find_entry(std::string_view key, std::uint64_t hash);
+    void retire(entry& victim);
+    void evict();
+    void destroy_retired();
 
     const limits limits_;
     const std::uint64_t seed_;
@@ -161,8 +161,8 @@ private:
     std::vector<std::atomic<entry*>> buckets_;  // the size is a power of two
     // Serializes all changes, and protects the members below.
     mutable std::mutex mutex_;
-    std::list<entry*> order_;      // the next candidate for eviction comes first
-    std::deque<gone_entry> gone_;  // removed entries that readers may still use
+    std::list<entry*> order_;            // the next candidate for eviction comes first
+    std::deque<retired_entry> retired_;  // removed entries that readers may still use
     std::size_t bytes_ = 0;
     std::uint64_t evicted_count_ = 0;
 };

@@ -21,11 +21,11 @@ digest mac_of(std::string_view name, std::string_view body, std::string_view sec
 {
     std::string text{name};
     text.append(1, '\0').append(body);
-    digest made{};
+    digest output{};
     unsigned int size = 0;
     ::HMAC(EVP_sha256(), secret.data(), static_cast<int>(secret.size()),
-           reinterpret_cast<const unsigned char*>(text.data()), text.size(), made.data(), &size);
-    return made;
+           reinterpret_cast<const unsigned char*>(text.data()), text.size(), output.data(), &size);
+    return output;
 }
 
 void add(std::string& to, std::string_view part)
@@ -93,10 +93,10 @@ std::optional<cached_result> open_sealed(std::string_view name, std::string_view
 
 std::string short_name(std::string_view text)
 {
-    digest made{};
-    ::EVP_Digest(text.data(), text.size(), made.data(), nullptr, EVP_sha256(), nullptr);
+    digest output{};
+    ::EVP_Digest(text.data(), text.size(), output.data(), nullptr, EVP_sha256(), nullptr);
     std::string name;
-    for (std::size_t i = 0; i < made.size() / 2; ++i) name += fmt::format("{:02x}", made[i]);
+    for (std::size_t i = 0; i < output.size() / 2; ++i) name += fmt::format("{:02x}", output[i]);
     return name;
 }
 

@@ -19,16 +19,16 @@ using runtime::tuple_token;
 namespace {
 
 constexpr std::string_view generation_item = "pgtorii:generation";
-constexpr std::chrono::seconds rest_after_failure{1};
+constexpr std::chrono::seconds retry_delay{1};
 /// Heartbeats prevent even the shortest idle_timeout of memcached, and detect a closed connection.
-constexpr std::chrono::milliseconds beat_period{500};
-static_assert(beat_period * 10 < write_leases::lease_life);
-constexpr std::chrono::minutes absence_reminder{1};
-constexpr std::size_t errand_count_max = 10'000;
+constexpr std::chrono::milliseconds heartbeat_period{500};
+static_assert(heartbeat_period * 10 < write_leases::lease_life);
+constexpr std::chrono::minutes failure_log_interval{1};
+constexpr std::size_t request_count_max = 10'000;
 constexpr std::size_t batch_count_max = 64;
 constexpr int try_count_max = 4;
 
-std::string random_word()
+std::string random_token()
 {
     thread_local std::random_device source;
     return fmt::format("{:08x}{:08x}", source(), source());
@@ -43,7 +43,7 @@ std::vector<std::string> short_names(const std::vector<std::string>& tables)
 
 /// Returns a version suffix that changes every minute if a lease has expired. A statement of a dead
 /// pgtorii process may still be running, and may commit at any time.
-std::string lapse_mark(const std::string& lapsed)
+std::string expired_lease_suffix(const std::string& lapsed)
 {
     if (lapsed.empty()) return {};
     const auto now = std::chrono::system_clock::now().time_since_epoch();
@@ -51,7 +51,7 @@ std::string lapse_mark(const std::string& lapsed)
 }
 
 /// This command follows those with noreply, so that there is a response to wait for.
-std::string ask_generation()
+std::string get_generation_command()
 {
     return fmt::format("get {}\r\n", generation_item);
 }
@@ -74,13 +74,13 @@ shared_results::shared_results(boost::asio::io_context& control, const config::s
     : control_(control),
       life_time_(life_time_of(settings)),
       secret_(settings.memqcache_memcached_authkey.empty()
-                  ? random_word() + random_word() + random_word() + random_word()
+                  ? random_token() + random_token() + random_token() + random_token()
                   : settings.memqcache_memcached_authkey),
       addresses_(control.get_executor(), settings.memqcache_memcached_host,
                  settings.memqcache_memcached_port),
       hostname_(settings.memqcache_memcached_host),
       port_(settings.memqcache_memcached_port),
-      leases_(random_word()),
+      leases_(random_token()),
       wake_(control.get_executor()),
       tasks_(control.get_executor())
 {
@@ -97,42 +97,42 @@ void shared_results::stop()
     give_up();
 }
 
-void shared_results::add(errand what)
+void shared_results::add(request what)
 {
     boost::asio::post(control_, [this, what = std::move(what)]() mutable {
         // A dropped request may be a write, so reconnect, which invalidates the whole cache.
-        if (errands_.size() >= errand_count_max) {
-            is_silent_ = true;
+        if (requests_.size() >= request_count_max) {
+            is_unresponsive_ = true;
             give_up();
         }
         // memcached may be up again, and other pgtorii processes may already be using it.
-        const bool may_connect = !is_silent_ && (what.is_write || is_reachable());
+        const bool may_connect = !is_unresponsive_ && (what.is_write || is_reachable());
         if (tasks_.is_stopped() || (!connection_ && !may_connect)) {
             abandon(what);
             return;
         }
-        if (std::exchange(is_unhurried_, false) && connection_)
-            connection_->limit_to(clock::now() + fixed_limits.memcached);
-        errands_.push_back(std::move(what));
+        if (std::exchange(is_heartbeat_only_, false) && connection_)
+            connection_->set_deadline(clock::now() + fixed_limits.memcached);
+        requests_.push_back(std::move(what));
         wake_.cancel();
     });
 }
 
-void shared_results::abandon(errand& what)
+void shared_results::abandon(request& what)
 {
     if (what.first) std::exchange(what.first, {})();
-    if (what.told) what.told({}, nullptr);
+    if (what.callback) what.callback({}, nullptr);
 }
 
-void shared_results::look(std::vector<std::string> tables, std::string item,
-                          std::function<void(sight)> told)
+void shared_results::lookup(std::vector<std::string> tables, std::string item,
+                            std::function<void(lookup_result)> callback)
 {
     const auto names = std::make_shared<const std::vector<std::string>>(short_names(tables));
-    auto text = [this, names, item](const std::string& generation, bool is_again) {
+    auto text = [this, names, item](const std::string& generation, bool is_retry) {
         std::string commands;
         for (const auto& each : *names) {
             // A version is missing if the table was not written recently, or after an eviction.
-            if (is_again) commands += add_command(item_name(generation, 'v', each), random_word());
+            if (is_retry) commands += add_command(item_name(generation, 'v', each), random_token());
         }
         commands += "get";
         for (const auto& each : *names) commands += " " + item_name(generation, 'w', each);
@@ -141,90 +141,91 @@ void shared_results::look(std::vector<std::string> tables, std::string item,
         commands += " " + item_name(generation, 'r', item);
         return fmt::format("{} {}\r\n", commands, generation_item);
     };
-    auto answer = [this, names, item, told = std::move(told)](const std::string& generation,
-                                                              const values* found) {
-        sight seen;
+    auto answer = [this, names, item, callback = std::move(callback)](const std::string& generation,
+                                                                      const values* found) {
+        lookup_result seen;
         if (!found) {
-            told(std::move(seen));
+            callback(std::move(seen));
             return true;
         }
-        seen.what = sight::kind::known;
+        seen.what = lookup_result::kind::known;
         for (const auto& each : *names) {
             const auto writers = leases_.judge(generation, each, *found);
-            if (writers.is_written) seen.what = sight::kind::being_written;
+            if (writers.is_written) seen.what = lookup_result::kind::being_written;
             const auto* const version = value_of(*found, item_name(generation, 'v', each));
             if (!version) return false;
-            seen.versions.push_back(*version + lapse_mark(writers.lapsed));
+            seen.versions.push_back(*version + expired_lease_suffix(writers.lapsed));
         }
         if (const auto* const result = value_of(*found, item_name(generation, 'r', item)))
             seen.result = *result;
-        told(std::move(seen));
+        callback(std::move(seen));
         return true;
     };
-    add({.text = std::move(text), .told = std::move(answer)});
+    add({.text = std::move(text), .callback = std::move(answer)});
 }
 
 void shared_results::keep(std::string item, std::string sealed)
 {
     add({.text = [this, item = std::move(item),
                   sealed = std::move(sealed)](const std::string& generation, bool) {
-        return set_command(item_name(generation, 'r', item), sealed, life_time_) + ask_generation();
+        return set_command(item_name(generation, 'r', item), sealed, life_time_) +
+               get_generation_command();
     }});
 }
 
 void shared_results::begin_writes(std::vector<std::string> tables,
-                                  std::function<void(std::string)> told)
+                                  std::function<void(std::string)> callback)
 {
     const auto write = std::to_string(++write_count_);
     auto text = [this](const std::string& generation, bool) {
-        return leases_.tell(generation) + ask_generation();
+        return leases_.renew(generation) + get_generation_command();
     };
-    auto answer = [write, told = std::move(told)](const std::string&, const values*) {
-        told(write);
+    auto answer = [write, callback = std::move(callback)](const std::string&, const values*) {
+        callback(write);
         return true;
     };
     add({.text = std::move(text),
-         .told = std::move(answer),
+         .callback = std::move(answer),
          .first = [this, write, names = short_names(tables)] { leases_.begin(write, names); },
          .is_write = true});
 }
 
 /// Sets the new versions first, so a reader that sees no write in progress also sees them. A
 /// generation that began during the write may contain results from before its end.
-void shared_results::end_writes(std::vector<std::string> tables, std::string begun)
+void shared_results::end_writes(std::vector<std::string> tables, std::string write_id)
 {
     auto text = [this, names = short_names(tables)](const std::string& generation, bool) {
         std::string commands;
         for (const auto& each : names)
-            commands += set_command(item_name(generation, 'v', each), random_word());
-        return commands + leases_.tell(generation) + ask_generation();
+            commands += set_command(item_name(generation, 'v', each), random_token());
+        return commands + leases_.renew(generation) + get_generation_command();
     };
     add({.text = std::move(text),
-         .told = [](const std::string&, const values*) { return true; },
-         .first = [this, begun = std::move(begun)] { leases_.end(begun); },
+         .callback = [](const std::string&, const values*) { return true; },
+         .first = [this, write_id = std::move(write_id)] { leases_.end(write_id); },
          .is_write = true});
 }
 
-void shared_results::forget_all()
+void shared_results::invalidate_all()
 {
     add({.text = [](const std::string&, bool) {
-        return set_command(generation_item, random_word()) + ask_generation();
+        return set_command(generation_item, random_token()) + get_generation_command();
     }});
 }
 
 /// Renews the lease. In a new generation the request is retried at once, which announces the writes
 /// in progress there.
-shared_results::errand shared_results::heartbeat()
+shared_results::request shared_results::heartbeat()
 {
     auto text = [this](const std::string& generation, bool) {
-        return fmt::format("{}get{} {}\r\n", leases_.tell(generation), leases_.items(generation),
+        return fmt::format("{}get{} {}\r\n", leases_.renew(generation), leases_.items(generation),
                            generation_item);
     };
     auto answer = [this](const std::string& generation, const values* found) {
         if (found) leases_.check_listing(generation, *found);
         return true;
     };
-    return {.text = std::move(text), .told = std::move(answer)};
+    return {.text = std::move(text), .callback = std::move(answer)};
 }
 
 awaitable<> shared_results::serve()
@@ -233,28 +234,29 @@ awaitable<> shared_results::serve()
     while (!tasks_.is_stopped()) {
         if (!connection_ && !co_await open()) {
             give_up();
-            co_await rest_until(clock::now() + rest_after_failure);
-        } else if (errands_.empty() && clock::now() < beat_at_) {
-            co_await rest_until(beat_at_);
-        } else if (co_await ask_next()) {
+            co_await sleep_until(clock::now() + retry_delay);
+        } else if (requests_.empty() && clock::now() < heartbeat_at_) {
+            co_await sleep_until(heartbeat_at_);
+        } else if (co_await send_next_batch()) {
             is_second_try = false;
-        } else if (!is_silent_ && !tasks_.is_stopped() && !std::exchange(is_second_try, true)) {
+        } else if (!is_unresponsive_ && !tasks_.is_stopped() &&
+                   !std::exchange(is_second_try, true)) {
             // memcached has closed the connection. Commands that it has run already do no harm:
             // the next connection has another generation.
             disconnect();
         } else {
-            is_silent_ = true;
+            is_unresponsive_ = true;
             give_up();
             if (tasks_.is_stopped()) break;
             log(config::message_level::warning, "memcached is not responding",
                 "Reads bypass the query cache until it responds.");
-            co_await rest_until(clock::now() + rest_after_failure);
+            co_await sleep_until(clock::now() + retry_delay);
         }
     }
 }
 
 /// A new request interrupts the sleep.
-awaitable<> shared_results::rest_until(clock::time_point until)
+awaitable<> shared_results::sleep_until(clock::time_point until)
 {
     wake_.expires_at(until);
     const auto woken = co_await wake_.async_wait(tuple_token);
@@ -263,25 +265,25 @@ awaitable<> shared_results::rest_until(clock::time_point until)
 
 /// Sends the requests at the head of the queue, and a heartbeat if one is due. If the connection
 /// fails, requeues the unanswered requests and returns false.
-awaitable<bool> shared_results::ask_next()
+awaitable<bool> shared_results::send_next_batch()
 {
-    is_unhurried_ = errands_.empty();
-    std::deque<errand> some;
-    if (const auto now = clock::now(); now >= beat_at_) {
-        beat_at_ = now + beat_period;
-        some.push_back(heartbeat());
+    is_heartbeat_only_ = requests_.empty();
+    std::deque<request> batch;
+    if (const auto now = clock::now(); now >= heartbeat_at_) {
+        heartbeat_at_ = now + heartbeat_period;
+        batch.push_back(heartbeat());
     }
-    while (!errands_.empty() && some.size() < batch_count_max) {
-        some.push_back(std::move(errands_.front()));
-        errands_.pop_front();
+    while (!requests_.empty() && batch.size() < batch_count_max) {
+        batch.push_back(std::move(requests_.front()));
+        requests_.pop_front();
     }
-    const auto with = connection_;
-    const bool is_answered = co_await ask(some);
-    is_unhurried_ = false;
+    const auto connection = connection_;
+    const bool is_answered = co_await send_batch(batch);
+    is_heartbeat_only_ = false;
     if (is_answered) co_return true;
-    if (with->is_late()) is_silent_ = true;
-    std::ranges::move(errands_, std::back_inserter(some));
-    errands_ = std::move(some);
+    if (connection->is_late()) is_unresponsive_ = true;
+    std::ranges::move(requests_, std::back_inserter(batch));
+    requests_ = std::move(batch);
     co_return false;
 }
 
@@ -290,41 +292,40 @@ awaitable<bool> shared_results::ask_next()
 awaitable<bool> shared_results::open()
 {
     const auto began = clock::now();
-    const std::chrono::milliseconds limit =
-        is_silent_ ? rest_after_failure : fixed_limits.memcached;
+    const std::chrono::milliseconds limit = is_unresponsive_ ? retry_delay : fixed_limits.memcached;
     const auto found = co_await addresses_.resolve(began + limit);
     if (!found) {
-        is_silent_ = true;
-        tell_of_absence("could not resolve host name");
+        is_unresponsive_ = true;
+        log_connect_failure("could not resolve host name");
         co_return false;
     }
-    const auto made = std::make_shared<runtime::control_connection>(control_.get_executor());
+    const auto opened = std::make_shared<runtime::control_connection>(control_.get_executor());
     const auto failure =
-        co_await ha::connect(*made, *found, hostname_, nullptr, limit, began + limit);
-    is_silent_ = failure && clock::now() - began >= fixed_limits.memcached;
-    if (failure) tell_of_absence(failure.message());
+        co_await ha::connect(*opened, *found, hostname_, nullptr, limit, began + limit);
+    is_unresponsive_ = failure && clock::now() - began >= fixed_limits.memcached;
+    if (failure) log_connect_failure(failure.message());
     if (failure || tasks_.is_stopped()) co_return false;
-    connection_ = made;
+    connection_ = opened;
     input_.clear();
-    generation_ = random_word();
-    std::deque<errand> first;
+    generation_ = random_token();
+    std::deque<request> first;
     first.push_back({.text = [this](const std::string& generation, bool) {
         // Announce the writes in progress before another process can use the generation.
-        return leases_.tell(generation) + set_command(generation_item, generation) +
-               ask_generation();
+        return leases_.renew(generation) + set_command(generation_item, generation) +
+               get_generation_command();
     }});
-    const bool is_answered = co_await ask(first);
-    if (made->is_late()) is_silent_ = true;
+    const bool is_answered = co_await send_batch(first);
+    if (opened->is_late()) is_unresponsive_ = true;
     is_reachable_ = is_answered && connection_;
-    if (!is_reachable()) tell_of_absence("no response");
+    if (!is_reachable()) log_connect_failure("no response");
     co_return is_reachable();
 }
 
-void shared_results::tell_of_absence(std::string_view why)
+void shared_results::log_connect_failure(std::string_view why)
 {
     const auto now = clock::now();
     if (tasks_.is_stopped() || now < quiet_until_) return;
-    quiet_until_ = now + absence_reminder;
+    quiet_until_ = now + failure_log_interval;
     log(config::message_level::warning,
         fmt::format("could not connect to memcached on \"{}:{}\": {}", hostname_, port_, why),
         "Reads bypass the query cache until the connection is established.");
@@ -332,37 +333,38 @@ void shared_results::tell_of_absence(std::string_view why)
 
 /// Pipelines the requests and reads their responses. Returns false if the connection has failed;
 /// `batch` then holds the unanswered requests.
-awaitable<bool> shared_results::ask(std::deque<errand>& some)
+awaitable<bool> shared_results::send_batch(std::deque<request>& batch)
 {
-    const auto with = connection_;
-    const auto asked = generation_;
-    with->limit_to(clock::now() + (is_unhurried_ ? rest_after_failure : fixed_limits.memcached));
+    const auto connection = connection_;
+    const auto sent_generation = generation_;
+    connection->set_deadline(clock::now() +
+                             (is_heartbeat_only_ ? retry_delay : fixed_limits.memcached));
     std::string out;
     leases_.follow_members();
-    for (auto& each : some) {
+    for (auto& each : batch) {
         if (each.first) std::exchange(each.first, {})();
-        out += each.text(asked, each.tries > 0);
+        out += each.text(sent_generation, each.tries > 0);
     }
-    if (co_await with->send(std::as_bytes(std::span{out}))) co_return false;
-    while (!some.empty()) {
-        memcached_answer answer;
+    if (co_await connection->send(std::as_bytes(std::span{out}))) co_return false;
+    while (!batch.empty()) {
+        memcached_response answer;
         if (!co_await read_answer(answer)) co_return false;
-        auto done = std::move(some.front());
-        some.pop_front();
-        settle(std::move(done), answer.found(), asked);
+        auto done = std::move(batch.front());
+        batch.pop_front();
+        complete(std::move(done), answer.found(), sent_generation);
     }
-    with->limit_to(clock::time_point::max());
+    connection->set_deadline(clock::time_point::max());
     co_return true;
 }
 
-awaitable<bool> shared_results::read_answer(memcached_answer& into)
+awaitable<bool> shared_results::read_answer(memcached_response& into)
 {
     std::array<std::byte, 16 * 1024> buffer;
-    const auto with = connection_;
+    const auto connection = connection_;
     while (!into.take(input_)) {
-        if (into.is_broken()) is_silent_ = true;
-        if (into.is_broken() || !with) co_return false;
-        const auto got = co_await with->receive(buffer);
+        if (into.is_broken()) is_unresponsive_ = true;
+        if (into.is_broken() || !connection) co_return false;
+        const auto got = co_await connection->receive(buffer);
         if (!got || tasks_.is_stopped()) co_return false;
         input_.append(reinterpret_cast<const char*>(buffer.data()), *got);
     }
@@ -370,18 +372,20 @@ awaitable<bool> shared_results::read_answer(memcached_answer& into)
 }
 
 /// Delivers a response if its request used the current generation, and otherwise retries.
-void shared_results::settle(errand done, const values& found, const std::string& asked)
+void shared_results::complete(request done, const values& found, const std::string& sent_generation)
 {
     const auto* const now = value_of(found, std::string{generation_item});
     if (now) generation_ = *now;
-    if (generation_ != asked) beat_at_ = {};
-    leases_.note_members(asked, found);
-    if (!now) forget_all();  // memcached has lost the generation, and perhaps other items
-    if (!done.told || (now && *now == asked && done.told(asked, &found))) return;
+    if (generation_ != sent_generation) heartbeat_at_ = {};
+    leases_.note_members(sent_generation, found);
+    if (!now) invalidate_all();  // memcached has lost the generation, and perhaps other items
+    if (!done.callback ||
+        (now && *now == sent_generation && done.callback(sent_generation, &found)))
+        return;
     if (now && ++done.tries < try_count_max) {
-        errands_.push_front(std::move(done));
+        requests_.push_front(std::move(done));
     } else {
-        done.told({}, nullptr);
+        done.callback({}, nullptr);
     }
 }
 
@@ -395,7 +399,7 @@ void shared_results::give_up()
 {
     is_reachable_ = false;
     disconnect();
-    for (auto& each : std::exchange(errands_, {})) abandon(each);
+    for (auto& each : std::exchange(requests_, {})) abandon(each);
 }
 
 }  // namespace pgtorii::core

@@ -37,7 +37,7 @@ namespace pgtorii::core {
 class shared_results {
 public:
     /// The result of lookup().
-    struct sight {
+    struct lookup_result {
         enum class kind : std::uint8_t { unreachable, being_written, known };
         kind what = kind::unreachable;
         std::vector<std::string> versions{};  ///< One for each requested table, in order.
@@ -54,29 +54,30 @@ public:
 
     /// Fetches a result and the versions of its tables. `tables` come from
     /// table_versions::name_of(), and `item` is the short_name() of the cache key.
-    void look(std::vector<std::string> tables, std::string item, std::function<void(sight)> told);
+    void lookup(std::vector<std::string> tables, std::string item,
+                std::function<void(lookup_result)> callback);
     void keep(std::string item, std::string sealed);
     /// Announces that a server may commit a write to these tables. The callback receives an ID for
     /// the write, even if memcached is unreachable. The write is announced again in each new
     /// generation, until end_writes() is called with that ID.
-    void begin_writes(std::vector<std::string> tables, std::function<void(std::string)> told);
+    void begin_writes(std::vector<std::string> tables, std::function<void(std::string)> callback);
     /// Ends a write, whatever its outcome. `write_id` comes from begin_writes(); if it is empty,
     /// the tables only get new versions.
-    void end_writes(std::vector<std::string> tables, std::string begun);
-    void forget_all();
+    void end_writes(std::vector<std::string> tables, std::string write_id);
+    void invalidate_all();
 
     const std::string& secret() const { return secret_; }
     bool is_reachable() const { return is_reachable_.load(std::memory_order_relaxed); }
 
 private:
-    using values = memcached_answer::values;
+    using values = memcached_response::values;
     /// A request to memcached: commands with noreply, followed by one `get`.
-    struct errand {
+    struct request {
         /// Builds the commands for a generation. `is_retry` is true after an unsuccessful attempt.
-        std::function<std::string(const std::string& generation, bool is_again)> text;
+        std::function<std::string(const std::string& generation, bool is_retry)> text;
         /// Receives the items, or null if memcached is unreachable, and returns false to retry. It
         /// is empty if no caller waits and the request is valid in any generation.
-        std::function<bool(const std::string& generation, const values* found)> told{};
+        std::function<bool(const std::string& generation, const values* found)> callback{};
         /// Runs once: before the first call of `text`, or when the request is abandoned.
         std::function<void()> first{};
         /// A write justifies a connection attempt if there is no connection.
@@ -84,17 +85,17 @@ private:
         int tries = 0;
     };
 
-    void add(errand what);
-    static void abandon(errand& what);
-    errand heartbeat();
+    void add(request what);
+    static void abandon(request& what);
+    request heartbeat();
     runtime::awaitable<> serve();
-    runtime::awaitable<> rest_until(clock::time_point until);
-    runtime::awaitable<bool> ask_next();
+    runtime::awaitable<> sleep_until(clock::time_point until);
+    runtime::awaitable<bool> send_next_batch();
     runtime::awaitable<bool> open();
-    runtime::awaitable<bool> ask(std::deque<errand>& some);
-    runtime::awaitable<bool> read_answer(memcached_answer& into);
-    void settle(errand done, const values& found, const std::string& asked);
-    void tell_of_absence(std::string_view why);
+    runtime::awaitable<bool> send_batch(std::deque<request>& batch);
+    runtime::awaitable<bool> read_answer(memcached_response& into);
+    void complete(request done, const values& found, const std::string& sent_generation);
+    void log_connect_failure(std::string_view why);
     void disconnect();
     void give_up();
 
@@ -108,15 +109,15 @@ private:
     std::atomic<bool> is_reachable_{false};                    // the connection is established
     /// memcached has timed out, has violated the protocol, or has not been tried yet. Sessions do
     /// not wait for it then.
-    bool is_silent_ = true;
-    bool is_unhurried_ = false;  // only a heartbeat is in progress, and no session is waiting
-    clock::time_point beat_at_{};
+    bool is_unresponsive_ = true;
+    bool is_heartbeat_only_ = false;  // only a heartbeat is in progress, and no session is waiting
+    clock::time_point heartbeat_at_{};
     clock::time_point quiet_until_{};  // no connection failure is logged before this time
     write_leases leases_;
     std::atomic<std::uint64_t> write_count_{0};
     std::string input_;
     std::string generation_;
-    std::deque<errand> errands_;
+    std::deque<request> requests_;
     runtime::timer wake_;
     runtime::task_group tasks_;
 };

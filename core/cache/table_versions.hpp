@@ -42,8 +42,8 @@ public:
     void cancel_write() { state_.fetch_sub(1); }
     /// Stores a hash of the table's version in memcached. Returns true if the hash has changed, as
     /// it does after a write by another pgtorii process.
-    bool is_new_elsewhere(std::uint64_t word) { return elsewhere_.exchange(word) != word; }
-    void note_written_elsewhere(std::uint64_t ticket) { raise_ticket(ticket); }
+    bool note_remote_version(std::uint64_t hash) { return remote_version_.exchange(hash) != hash; }
+    void note_remote_write(std::uint64_t ticket) { raise_ticket(ticket); }
     /// Returns the ticket of the last write. If it is read after now(), it belongs to that state or
     /// to a later one.
     std::uint64_t ticket() const { return ticket_.load(); }
@@ -61,7 +61,7 @@ private:
 
     std::atomic<state> state_{0};
     std::atomic<std::uint64_t> ticket_;
-    std::atomic<std::uint64_t> elsewhere_{0};
+    std::atomic<std::uint64_t> remote_version_{0};
 };
 
 /// The versions of all recently read or written tables. A whole database also has a version, for
@@ -92,15 +92,15 @@ public:
     static constexpr std::size_t count_max = 64 * 1024;
 
 private:
-    static constexpr std::size_t part_count = 16;
-    struct part {
+    static constexpr std::size_t shard_count = 16;
+    struct shard {
         mutable std::mutex mutex;
         std::unordered_map<std::string, pointer> known;
-        std::size_t sweep_at = count_max / part_count;
+        std::size_t sweep_at = count_max / shard_count;
     };
 
     std::function<std::uint64_t()> ticket_now_;
-    std::array<part, part_count> parts_;
+    std::array<shard, shard_count> shards_;
 };
 
 }  // namespace pgtorii::core

@@ -53,10 +53,10 @@ std::string write_leases::lease_text() const
     return text;
 }
 
-std::string write_leases::tell(const std::string& generation)
+std::string write_leases::renew(const std::string& generation)
 {
-    if (told_generation_ != generation) {
-        told_generation_ = generation;
+    if (announced_generation_ != generation) {
+        announced_generation_ = generation;
         is_listed_ = false;
         counted_.clear();
     }
@@ -81,7 +81,7 @@ std::string write_leases::tell(const std::string& generation)
 }
 
 void write_leases::check_listing(const std::string& generation,
-                                 const memcached_answer::values& found)
+                                 const memcached_response::values& found)
 {
     const auto* const list = value_of(found, item_name(generation, 'm', {}));
     if (!list || list->find(own_name_) == std::string::npos) is_listed_ = false;
@@ -97,7 +97,7 @@ std::string write_leases::items(const std::string& generation) const
 }
 
 void write_leases::note_members(const std::string& generation,
-                                const memcached_answer::values& found)
+                                const memcached_response::values& found)
 {
     const auto* const list = value_of(found, item_name(generation, 'm', {}));
     if (list && *list != newest_members_ && is_member_list(*list)) newest_members_ = *list;
@@ -109,7 +109,7 @@ void write_leases::follow_members()
 }
 
 write_leases::verdict write_leases::judge(const std::string& generation, const std::string& table,
-                                          const memcached_answer::values& found) const
+                                          const memcached_response::values& found) const
 {
     const auto count = writer_count_in(value_of(found, item_name(generation, 'w', table)));
     verdict made{.is_written = count % member_share != 0};

@@ -43,16 +43,16 @@ public:
     void end(const std::string& write);
     /// Returns the commands that renew the lease and bring the counts up to date. They must reach
     /// memcached, or else this generation must not be used again.
-    std::string tell(const std::string& generation);
+    std::string renew(const std::string& generation);
     /// Checks the response to a `get` of items() that followed renew(). If memcached has lost the
     /// list of members, the next renew() adds this process again.
-    void check_listing(const std::string& generation, const memcached_answer::values& found);
+    void check_listing(const std::string& generation, const memcached_response::values& found);
 
     /// Returns the item names of the member list and of the leases, each preceded by a space. A
     /// `get` must have them after the counts and before the versions.
     std::string items(const std::string& generation) const;
     /// Reads the list of members from a response. items() uses it after the next follow_members().
-    void note_members(const std::string& generation, const memcached_answer::values& found);
+    void note_members(const std::string& generation, const memcached_response::values& found);
     /// Must not be called between items() and the judge() call for that response.
     void follow_members();
 
@@ -65,7 +65,7 @@ public:
     /// Determines whether a table is being written. `found` is the response to a `get` of the
     /// table's count and items().
     verdict judge(const std::string& generation, const std::string& table,
-                  const memcached_answer::values& found) const;
+                  const memcached_response::values& found) const;
 
 private:
     std::string lease_text() const;
@@ -73,7 +73,7 @@ private:
     std::string own_name_;
     std::map<std::string, std::vector<std::string>> writes_;
     std::map<std::string, std::size_t> write_counts_;  // by table; never zero
-    std::string told_generation_;
+    std::string announced_generation_;
     bool is_listed_ = false;         // this process is in the member list of that generation
     std::set<std::string> counted_;  // tables whose count has our share in that generation
     std::string members_;            // the concatenated member names that items() uses

@@ -136,15 +136,15 @@ bool add_fetched_row(fetched_rows& into, entry_kind kind, std::span<const std::b
     routing::catalog_row row{std::string{fields[1]}, routing::leading_oid(fields[2]),
                              std::string{fields[3]}, std::string{fields[4]},
                              std::string{fields[5]}};
-    const auto place = kind == entry_kind::search_path ? into.lower_bound(key) : into.find(key);
+    const auto position = kind == entry_kind::search_path ? into.lower_bound(key) : into.find(key);
     const auto writes = kind == entry_kind::relation
                             ? into.find({entry_kind::relation_writes, key.object})
                             : into.end();
     if (writes != into.end()) {
         if (auto part = routing::part_for_writes(row)) writes->second.push_back(std::move(*part));
     }
-    if (place == into.end()) return writes != into.end();
-    if (routing::concerns_reads(row)) place->second.push_back(std::move(row));
+    if (position == into.end()) return writes != into.end();
+    if (routing::concerns_reads(row)) position->second.push_back(std::move(row));
     return true;
 }
 

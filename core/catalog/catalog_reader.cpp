@@ -71,10 +71,10 @@ void catalog_reader::take_requests()
         finish(checks_, 0);
 }
 
-void catalog_reader::finish(std::deque<pending>& list, std::size_t place)
+void catalog_reader::finish(std::deque<pending>& list, std::size_t position)
 {
-    if (list[place].wake) finished_.push_back(std::move(list[place].wake));
-    list.erase(list.begin() + static_cast<std::ptrdiff_t>(place));
+    if (list[position].wake) finished_.push_back(std::move(list[position].wake));
+    list.erase(list.begin() + static_cast<std::ptrdiff_t>(position));
 }
 
 void catalog_reader::wake_finished()
@@ -102,7 +102,8 @@ std::vector<entry_key> catalog_reader::missing_keys()
     for (std::size_t i = 0; i < std::min(lookups_.size(), batch_max);) {
         auto& each = lookups_[i];
         auto missing =
-            catalog_.resolve(*each.space, *each.text, catalog_.floor_for(each.floor)).missing;
+            catalog_.resolve(*each.space, *each.text, catalog_.min_revision_for(each.floor))
+                .missing;
         if (missing.empty() || home_.loop.now() < each.space->retry_at.load() ||
             (i == 0 && ++each.round_count > round_count_max)) {
             finish(lookups_, i);
@@ -174,30 +175,30 @@ void catalog_reader::note_reloads()
 
 task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& request)
 {
-    database_catalog::check made{clock::now(), check_interval(*home_.settings), {}};
+    database_catalog::check new_check{clock::now(), check_interval(*home_.settings), {}};
     if (const auto expire = home_.settings->relcache_expire; expire.count() > 0)
-        made.path_lifetime = std::min<clock::duration>(made.path_lifetime, expire / 2);
+        new_check.path_lifetime = std::min<clock::duration>(new_check.path_lifetime, expire / 2);
     // Another database's check may just have taken the snapshot.
     if (auto last = all_.last_snapshot();
-        catalog_.is_confirmed(made.began) &&
-        last.asked_at >= std::max(request.asked_at, made.began - made.interval / 10)) {
-        made.began = last.asked_at;
-        made.snapshot = std::move(last.value);
+        catalog_.is_confirmed(new_check.began) &&
+        last.asked_at >= std::max(request.asked_at, new_check.began - new_check.interval / 10)) {
+        new_check.began = last.asked_at;
+        new_check.snapshot = std::move(last.value);
         note_reloads();
-        catalog_.begin_check(check_.emplace(std::move(made)));
+        catalog_.begin_check(check_.emplace(std::move(new_check)));
         co_return std::nullopt;
     }
     if (auto failure = co_await connect(request, true)) co_return failure;
-    made.began = clock::now();
+    new_check.began = clock::now();
     const auto take_snapshot = [&](std::uint32_t tag, std::span<const std::byte> body) {
         std::array<std::string_view, 1> value;
         if (!routing::read_row(body, value)) return false;
         if (tag == 1)
-            made.snapshot = value[0];
+            new_check.snapshot = value[0];
         else if (tag == 3)
             all_.note_load_time(node_, value[0]);
-        else if (const auto said = routing::effect_check::read(value[0]))
-            catalog_.keep_counters(said->shared);
+        else if (const auto observed = routing::effect_check::read(value[0]))
+            catalog_.keep_counters(observed->shared);
         return true;
     };
     connection_.query(routing::queries::snapshot, 1);
@@ -207,18 +208,19 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     if (!catalog_.peek({}) && request.space->failure_count == 0)
         connection_.query(routing::queries::effect_check, 2);
     auto failure = co_await connection_.exchange(take_snapshot);
-    observers_.counters.count_internal(query_purpose::catalog_check, clock::now() - made.began);
+    observers_.counters.count_internal(query_purpose::catalog_check,
+                                       clock::now() - new_check.began);
     if (failure) co_return failure;
-    if (!made.snapshot.empty()) all_.note_snapshot({made.snapshot, made.began});
+    if (!new_check.snapshot.empty()) all_.note_snapshot({new_check.snapshot, new_check.began});
     note_reloads();
-    catalog_.begin_check(check_.emplace(std::move(made)));
+    catalog_.begin_check(check_.emplace(std::move(new_check)));
     co_return std::nullopt;
 }
 
 /// A name or a source that is invalid in an encoding fails its query each time. Stores empty
 /// entries for the suspects, whose statements then have unknown effects.
-bool catalog_reader::set_aside(const internal_connection::error& failure, const fetched_rows& rows,
-                               routing::revision read_at)
+bool catalog_reader::skip_unreadable(const internal_connection::error& failure,
+                                     const fetched_rows& rows, routing::revision read_at)
 {
     if (failure.sqlstate != "22021" && failure.sqlstate != "22P05") return false;
     database_catalog::entry_list entries;
@@ -267,7 +269,7 @@ task<catalog_reader::outcome> catalog_reader::read(const lookup_request& request
     auto failure = co_await fetch_rows(connection_, *request.space, rows);
     const auto length = clock::now() - began;
     observers_.counters.count_internal(purpose, length);
-    if (failure && set_aside(*failure, rows, read_at)) co_return std::nullopt;
+    if (failure && skip_unreadable(*failure, rows, read_at)) co_return std::nullopt;
     if (failure) co_return failure;
     if (length > std::chrono::seconds{1}) {
         log_lookup(config::message_level::log, *request.pool,

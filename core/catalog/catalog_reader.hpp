@@ -47,7 +47,7 @@ private:
     };
 
     void take_requests();
-    void finish(std::deque<pending>& list, std::size_t place);
+    void finish(std::deque<pending>& list, std::size_t position);
     void wake_finished();
     void note_reloads();
     bool must_begin_check();
@@ -58,8 +58,8 @@ private:
     runtime::task<outcome> begin_check(const lookup_request& request);
     runtime::task<outcome> read(const lookup_request& request,
                                 std::vector<routing::entry_key> keys);
-    bool set_aside(const internal_connection::error& failure, const fetched_rows& rows,
-                   routing::revision read_at);
+    bool skip_unreadable(const internal_connection::error& failure, const fetched_rows& rows,
+                         routing::revision read_at);
     void store(database_catalog::entry_list entries, routing::revision read_at);
     void fail(const lookup_request& request, const internal_connection::error& failure);
     runtime::task<> commit();

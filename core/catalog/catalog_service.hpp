@@ -42,7 +42,7 @@ public:
     {
         if (!who.settings.is_certain()) return nullptr;
         if (!is_confirmed(who)) return routing::is_nameless(*text) ? &no_names_ : nullptr;
-        const auto floor = who.catalog.floor_for(who.begun);
+        const auto floor = who.catalog.min_revision_for(who.begun);
         const auto* const known =
             memo_.find(who.settings.known_namespace().get(), text.get(), floor);
         return known ? known : resolve(who, text, floor);

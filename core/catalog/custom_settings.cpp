@@ -49,16 +49,16 @@ void custom_settings::expire(clock::duration age)
 {
     const std::lock_guard guard{mutex_};
     if (age == clock::duration::zero()) expired_at_ = clock::now();
-    due_at_ = std::min(due_at_, surveyed_at_ + age);
+    due_at_ = std::min(due_at_, scanned_at_ + age);
 }
 
 /// The caller holds the mutex.
 void custom_settings::publish()
 {
     std::vector<std::string_view> names;
-    std::ranges::set_union(surveyed_.names, analyzed_.names, std::back_inserter(names));
+    std::ranges::set_union(scanned_.names, analyzed_.names, std::back_inserter(names));
     known made;
-    made.has_computed_name = surveyed_.has_computed_name || analyzed_.has_computed_name;
+    made.has_computed_name = scanned_.has_computed_name || analyzed_.has_computed_name;
     made.are_too_many = names.size() > setting_count_max;
     if (!names.empty() && !made.are_too_many) {
         made.sql = values_sql(names);
@@ -81,8 +81,8 @@ void custom_settings::add_analyzed(std::span<const std::string> names, bool has_
     if (is_new) publish();
 }
 
-custom_settings::known_ptr custom_settings::add_survey(std::span<const std::string> rows,
-                                                       clock::time_point began)
+custom_settings::known_ptr custom_settings::add_scan_result(std::span<const std::string> rows,
+                                                            clock::time_point began)
 {
     name_set found;
     for (const auto& row : rows) {
@@ -101,9 +101,9 @@ custom_settings::known_ptr custom_settings::add_survey(std::span<const std::stri
         }
     }
     const std::lock_guard guard{mutex_};
-    if (began < surveyed_at_) return known_;
-    surveyed_ = std::move(found);
-    surveyed_at_ = began;
+    if (began < scanned_at_) return known_;
+    scanned_ = std::move(found);
+    scanned_at_ = began;
     // DDL on a direct connection may add code that no lookup ever reads.
     if (began > expired_at_) due_at_ = began + std::chrono::minutes{1};
     publish();

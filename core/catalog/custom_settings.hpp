@@ -35,7 +35,7 @@ public:
     /// Returns null if the sources must be scanned first.
     known_ptr find(clock::time_point now) const;
     /// Takes the DataRow bodies of queries::setting_sources, which was sent at `began`.
-    known_ptr add_survey(std::span<const std::string> rows, clock::time_point began);
+    known_ptr add_scan_result(std::span<const std::string> rows, clock::time_point began);
     void add_analyzed(std::span<const std::string> names, bool has_computed_name);
     /// Requires a new scan of the sources once the last one is `age` old.
     void expire(clock::duration age);
@@ -48,10 +48,10 @@ private:
     void publish();
 
     mutable std::mutex mutex_;
-    name_set surveyed_;
+    name_set scanned_;
     name_set analyzed_;
     known_ptr known_;
-    clock::time_point surveyed_at_{};
+    clock::time_point scanned_at_{};
     clock::time_point expired_at_{};
     clock::time_point due_at_{};
 };

@@ -8,11 +8,11 @@ using routing::ddl_scope;
 
 routing::resolution database_catalog::resolve(const routing::catalog_namespace& space,
                                               const routing::query_facts& text,
-                                              routing::revision floor)
+                                              routing::revision min_revision)
 {
     std::unique_lock guard{mutex_};
-    auto found = routing::resolve_text(store_, floor, space.key, text);
-    if (found.has_new_rival) name_hidden_at_ = clock::now();
+    auto found = routing::resolve_text(store_, min_revision, space.key, text);
+    if (found.may_shadow_object) name_hidden_at_ = clock::now();
     guard.unlock();
     if (!found.custom_settings.empty() || found.facts.computes_setting_name)
         settings.add_analyzed(found.custom_settings, found.facts.computes_setting_name);
@@ -69,10 +69,10 @@ void database_catalog::suspect(ddl_scope scope)
     altered_at_ = changed_at_ = all_changed_at_ = invalidate(scope);
 }
 
-ddl_scope database_catalog::changes_in(const routing::effect_check& said) const
+ddl_scope database_catalog::changes_in(const routing::effect_check& observed) const
 {
     const std::lock_guard guard{mutex_};
-    return said.changes_since(counters_);
+    return observed.changes_since(counters_);
 }
 
 void database_catalog::keep_counters(const routing::effect_check::counters& counters)
@@ -96,7 +96,7 @@ void database_catalog::reread_roles()
 void database_catalog::doubt()
 {
     const std::lock_guard guard{mutex_};
-    doubted_at_ = invalidate(ddl_scope::database);
+    required_revision_ = invalidate(ddl_scope::database);
 }
 
 void database_catalog::note_shared_version(std::string_view version)
@@ -104,7 +104,7 @@ void database_catalog::note_shared_version(std::string_view version)
     const std::lock_guard guard{mutex_};
     if (version == shared_version_) return;
     shared_version_ = version;
-    doubted_at_ = invalidate(ddl_scope::database);
+    required_revision_ = invalidate(ddl_scope::database);
 }
 
 bool database_catalog::note_reload_count(std::uint64_t count)
@@ -136,20 +136,20 @@ void database_catalog::confirm(const check& by)
     due_at_ = by.began + by.interval;
 }
 
-void database_catalog::begin_check(check& made)
+void database_catalog::begin_check(check& new_check)
 {
     const std::lock_guard guard{mutex_};
     // The workers resolve their texts again, which shows the entries that are in use.
     const auto now = ++revision_;
-    if (made.snapshot.empty() || made.snapshot != snapshot_) made.since = now;
-    if (made.began - paths_read_from_ >= made.path_lifetime) {
+    if (new_check.snapshot.empty() || new_check.snapshot != snapshot_) new_check.since = now;
+    if (new_check.began - paths_read_from_ >= new_check.path_lifetime) {
         store_.invalidate_paths(now);
-        paths_read_from_ = made.began;
+        paths_read_from_ = new_check.began;
     }
-    made.keys = store_.begin_check(made.since);
+    new_check.keys = store_.begin_check(new_check.since);
     if (is_confirmed(clock::now())) return;
-    if (made.since != 0) doubted_at_ = invalidate(ddl_scope::database);
-    confirm(made);
+    if (new_check.since != 0) required_revision_ = invalidate(ddl_scope::database);
+    confirm(new_check);
 }
 
 void database_catalog::end_check(const check& done)

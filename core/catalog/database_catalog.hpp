@@ -3,7 +3,7 @@
 #include "core/base/clock.hpp"
 #include "core/catalog/custom_settings.hpp"
 #include "core/catalog/lookup_queue.hpp"
-#include "core/links/catalog_signs.hpp"
+#include "core/links/catalog_change_counter.hpp"
 #include "routing/catalog/effect_check.hpp"
 #include "routing/effects/reachable_code.hpp"
 
@@ -23,7 +23,7 @@ namespace pgtorii::core {
 /// - Facts and cached results are used only while is_confirmed().
 /// - A request records revision() when it begins. Its facts reflect every change known by then.
 ///   has_changed_since() detects later changes at the end of its transaction.
-class database_catalog : public catalog_signs {
+class database_catalog : public catalog_change_counter {
 public:
     lookup_queue lookups;
     custom_settings settings;
@@ -32,9 +32,9 @@ public:
 
     routing::revision revision() const { return revision_.load(std::memory_order_acquire); }
     /// Returns the oldest revision whose facts a request that began at `begun` may use.
-    routing::revision floor_for(routing::revision begun) const
+    routing::revision min_revision_for(routing::revision begun) const
     {
-        return std::max(begun, doubted_at_.load(std::memory_order_acquire));
+        return std::max(begun, required_revision_.load(std::memory_order_acquire));
     }
     /// Returns true if a definition may have changed after this revision.
     bool has_changed_since(routing::revision since) const { return changed_at_ > since; }
@@ -51,7 +51,7 @@ public:
     clock::time_point name_hidden_at() const { return name_hidden_at_; }
 
     routing::resolution resolve(const routing::catalog_namespace& space,
-                                const routing::query_facts& text, routing::revision floor);
+                                const routing::query_facts& text, routing::revision min_revision);
 
     // Reports of changes.
 
@@ -70,7 +70,7 @@ public:
     /// Records that user code may have run DDL.
     void suspect(routing::ddl_scope scope);
     /// Returns the scope of the DDL that the checked connection may have run.
-    routing::ddl_scope changes_in(const routing::effect_check& said) const;
+    routing::ddl_scope changes_in(const routing::effect_check& observed) const;
     /// Records counters whose changes have been reported.
     void keep_counters(const routing::effect_check::counters& counters);
     /// Marks entries as stale, without affecting the requests in progress.
@@ -110,7 +110,7 @@ public:
     };
     /// Fills in the rest of the check. If the catalog is not confirmed, marks possibly changed
     /// entries as stale at once, and confirms it.
-    void begin_check(check& made);
+    void begin_check(check& new_check);
     /// Confirms the catalog for two intervals. The next check is due after one.
     void end_check(const check& done);
     /// Returns when the last complete check began.
@@ -139,7 +139,7 @@ private:
     routing::revision last_change_of(routing::name_mask names) const;
 
     std::atomic<routing::revision> revision_{1};
-    std::atomic<routing::revision> doubted_at_{1};
+    std::atomic<routing::revision> required_revision_{1};
     std::atomic<routing::revision> changed_at_{0};
     std::atomic<routing::revision> altered_at_{0};
     std::atomic<clock::time_point> due_at_{clock::time_point::min()};

@@ -3,27 +3,28 @@
 namespace pgtorii::core {
 
 runtime::task<> check_pool_defaults(internal_connection& connection, link_pool& links,
-                                    std::shared_ptr<pool> of, int primary)
+                                    std::shared_ptr<pool> target, int primary)
 {
     using kind = internal_connection::error::kind;
-    auto& history = of->family->history;
-    auto failure = co_await connection.open_soon(of, primary);
+    auto& history = target->family->history;
+    auto failure = co_await connection.open_soon(target, primary);
     const auto known = history.at(primary);
     bool is_confirmed = !failure && !known.defaults;  // the defaults cannot be read
     if (!failure && known.defaults) {
-        login_query query{known.way, false};
+        login_query query{known.method, false};
         const auto take_row = [&query](std::uint32_t, std::span<const std::byte> body) {
             return query.take_row(body);
         };
-        connection.query(query.sql_for(of->user), 1);
+        connection.query(query.sql_for(target->user), 1);
         failure = co_await connection.exchange(take_row);
         // The entry may be from the time when this server was a standby.
         is_confirmed = !failure && history.confirm(primary, query.answer()) &&
-                       known.defaults->id() == of->defaults_id;
+                       known.defaults->id() == target->defaults_id;
     }
     connection.release();
     // A login would not reach the server either.
-    if (!is_confirmed && (!failure || failure->what != kind::no_server)) links.require_login(of);
+    if (!is_confirmed && (!failure || failure->what != kind::no_server))
+        links.require_login(target);
     history.end_check();
 }
 

@@ -14,7 +14,7 @@ namespace {
 
 constexpr std::uint32_t event_in = 1;
 constexpr std::uint32_t event_out = 2;
-constexpr std::uint32_t event_late = 4;
+constexpr std::uint32_t event_timeout = 4;
 constexpr std::uint32_t event_interrupt = 8;
 
 internal_connection::error no_server(std::string why)
@@ -27,7 +27,7 @@ internal_connection::error no_server(std::string why)
 internal_connection::internal_connection(link_home& home)
     : home_(home),
       events_(home.loop.ready()),
-      deadline_(events_, event_late)
+      deadline_(events_, event_timeout)
 {
 }
 
@@ -38,7 +38,7 @@ std::chrono::milliseconds internal_connection::time_limit() const
 
 void internal_connection::on_view_changed()
 {
-    if (link_) events_.raise(event_late);
+    if (link_) events_.raise(event_timeout);
 }
 
 void internal_connection::interrupt()
@@ -65,8 +65,8 @@ task<bool> internal_connection::wait()
 
 task<internal_connection::outcome> internal_connection::log_in()
 {
-    const server_dial::listener told{home_.loop.source(), events_, event_in, event_out};
-    link_opener opener{home_, *link_, told, event_in, pool_->key, pool_->user, false};
+    const server_dial::listener dial_events{home_.loop.source(), events_, event_in, event_out};
+    link_opener opener{home_, *link_, dial_events, event_in, pool_->key, pool_->user, false};
     while (opener.go_on() != link_opener::step::over) {
         if (!co_await wait()) co_return no_server("The server did not answer.");
     }
@@ -79,12 +79,12 @@ task<internal_connection::outcome> internal_connection::log_in()
     }
 }
 
-task<internal_connection::outcome> internal_connection::open(std::shared_ptr<pool> of, int node,
+task<internal_connection::outcome> internal_connection::open(std::shared_ptr<pool> target, int node,
                                                              bool must_be_new)
 {
     always_assert(!link_);
     auto& links = home_.links;
-    pool_ = std::move(of);
+    pool_ = std::move(target);
     if (!must_be_new) home_.idle.release_until_parked(*pool_, node);
     slot_ = links.take_look_up_turn(*pool_, home_.loop.index());
     outcome failure = error{error::kind::busy, "A connection limit is reached."};
@@ -103,14 +103,14 @@ task<internal_connection::outcome> internal_connection::open(std::shared_ptr<poo
     co_return failure;
 }
 
-task<internal_connection::outcome> internal_connection::open_soon(std::shared_ptr<pool> of,
+task<internal_connection::outcome> internal_connection::open_soon(std::shared_ptr<pool> target,
                                                                   int node)
 {
     // Logins and the lookups of other databases hold the extra slots only briefly.
     const auto until = clock::now() + std::chrono::milliseconds{100};
     for (;;) {
-        auto failure = co_await open(of, node);
-        if (!failure || failure->what != error::kind::busy || of->cannot_grow() ||
+        auto failure = co_await open(target, node);
+        if (!failure || failure->what != error::kind::busy || target->cannot_grow() ||
             clock::now() >= until)
             co_return failure;
         (void)co_await pause(std::chrono::milliseconds{2});
@@ -129,11 +129,11 @@ void internal_connection::execute(const std::string& name, std::string_view sql,
                                   std::uint32_t tag)
 {
     using protocol::expected_kind;
-    if (auto& there = link_->statements[name]; there.id != catalog_statement) {
+    if (auto& existing = link_->statements[name]; existing.id != catalog_statement) {
         out_.close_statement(name).parse(name, sql);
         link_->ledger.expect(expected_kind::close, tag, true);
         link_->ledger.expect(expected_kind::parse, tag, true);
-        there = {.id = catalog_statement};
+        existing = {.id = catalog_statement};
     }
     link_->statements.erase(std::string{});
     out_.bind({}, name, parameters).execute({});

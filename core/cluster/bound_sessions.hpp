@@ -44,7 +44,7 @@ struct bound_query {
 
 struct bound_list {
     std::vector<bound_session> sessions{};
-    std::vector<int> silent_nodes{};  ///< Watchdog nodes whose sessions are unknown.
+    std::vector<int> unresponsive_nodes{};  ///< Watchdog nodes whose sessions are unknown.
 };
 
 /// One message between watchdog nodes has at most this many sessions.

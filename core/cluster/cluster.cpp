@@ -27,16 +27,16 @@ std::unordered_map<int, std::size_t> node_limits_of(const config::settings& sett
     return limits;
 }
 
-turn_limits turn_limits_of(const config::settings& settings)
+slot_limits slot_limits_of(const config::settings& settings)
 {
     const auto children = static_cast<std::size_t>(settings.num_init_children);
     const auto pools_of_child = static_cast<std::size_t>(std::max(settings.max_pool, 1));
     return {.count_max = children * pools_of_child,
-            .count_max_of_pool = children,
+            .count_max_per_pool = children,
             .queue_count_max = static_cast<std::size_t>(settings.query_wait_queue_max),
-            .of_users = config::connection_limits(settings.user_connection_limit_list),
-            .of_databases = config::connection_limits(settings.database_connection_limit_list),
-            .of_nodes = node_limits_of(settings)};
+            .user_limits = config::connection_limits(settings.user_connection_limit_list),
+            .database_limits = config::connection_limits(settings.database_connection_limit_list),
+            .node_limits = node_limits_of(settings)};
 }
 
 routing::written_table_clock::limits table_limits_of(const config::settings& settings)
@@ -62,7 +62,7 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
       status_(status),
       settings_(std::move(settings)),
       login_(std::move(login)),
-      pool_(turn_limits_of(*settings_), std::bind_front(&cluster::recall_slots, this)),
+      pool_(slot_limits_of(*settings_), std::bind_front(&cluster::recall_slots, this)),
       causal_(
           [this] { boost::asio::post(process_.control, [this] { causal_watch_->on_wake(); }); }),
       tables_(table_limits_of(*settings_), clock::now()),
@@ -193,7 +193,7 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
     failover_->reconfigure(*settings_);
     causal_watch_->reconfigure(settings_);
     tables_.set_limits(table_limits_of(*settings_));
-    pool_.set_limits(turn_limits_of(*settings_));
+    pool_.set_limits(slot_limits_of(*settings_));
     if (is_resized) {
         checked_counts_.clear();
         for (const auto& node : view_->nodes) check_budget(node);
@@ -242,20 +242,21 @@ void cluster::publish_view()
         pool_.drop_node(static_cast<int>(removed));
     // Commits that only the old primary had are lost. Sessions may cache them until their worker
     // receives this view, so each worker invalidates the cache again.
-    const bool is_another = cache_ && (view_->primary != view->primary || is_other_server);
-    if (is_another) cache_->forget_all();
+    const bool has_new_primary = cache_ && (view_->primary != view->primary || is_other_server);
+    if (has_new_primary) cache_->invalidate_all();
     view_ = view;
     pool_.set_primary(view->primary);
     causal_watch_->on_view(*view);  // must precede the sessions; see causal_watch
     users_.on_view(view);
     roles_.on_view(view);
-    on_each_context([view, ended = is_another ? cache_.get() : nullptr](cluster_context& context) {
-        context.publish(view);
-        if (!ended) return;
-        pending_writes everything;
-        everything.add(ended->tables.of({}, {}));
-        everything.begin();
-    });
+    on_each_context(
+        [view, ended = has_new_primary ? cache_.get() : nullptr](cluster_context& context) {
+            context.publish(view);
+            if (!ended) return;
+            pending_writes everything;
+            everything.add(ended->tables.of({}, {}));
+            everything.begin();
+        });
 }
 
 /// Warns once for each connection limit that a node reports.
@@ -268,10 +269,10 @@ void cluster::check_budget(const ha::node_view& node)
         node.connection_count_max) {
         return;
     }
-    if (const auto short_of = find_budget_shortage(*settings_, node)) {
+    if (const auto shortage = find_budget_shortage(*settings_, node)) {
         runtime::log::write(
             config::message_level::warning, {},
-            {.message = short_of->message, .detail = short_of->detail, .hint = short_of->hint});
+            {.message = shortage->message, .detail = shortage->detail, .hint = shortage->hint});
     }
 }
 
@@ -332,14 +333,14 @@ void cluster::leave_database(const std::string& database)
 }
 
 /// Opens min_pool_size connections to each node before clients need them.
-void cluster::open_missing_links()
+void cluster::open_spare_connections()
 {
     const auto wanted = static_cast<std::size_t>(settings_->min_pool_size);
     if (!settings_->connection_cache) return;
     for (auto& [pool, node] : pool_.missing_links(wanted)) {
         if (!view_->is_valid(node) || is_paused(pool->database)) continue;
-        auto* const there = contexts_[next_opener_++ % contexts_.size()];
-        there->loop.post([there, of = pool, at = node] { there->catalog().open_spare(of, at); });
+        auto* const opener = contexts_[next_opener_++ % contexts_.size()];
+        opener->loop.post([opener, of = pool, at = node] { opener->catalog().open_spare(of, at); });
     }
 }
 
@@ -349,7 +350,7 @@ void cluster::sweep(clock::time_point now)
     pool_.drop_ended();
     pool_.expire(now, idle_life_of(*settings_), static_cast<std::size_t>(settings_->min_pool_size),
                  settings_->server_lifetime);
-    open_missing_links();
+    open_spare_connections();
     auto loads = pool_.loads(now, false);
     for (auto& each : pool_.take_failed_checkouts()) loads.push_back(std::move(each));
     if (auto full = full_pools_.take_due(loads, now))
@@ -358,7 +359,7 @@ void cluster::sweep(clock::time_point now)
         if (each->idle.count() == 0 && each->unfinished().count() == 0) continue;
         each->loop.post([each, now] {
             each->idle.release_unused_since(now - sweep_period);
-            each->unfinished().look();
+            each->unfinished().poll();
         });
     }
 }

@@ -93,11 +93,11 @@ public:
     // For administrators: cluster_administration.cpp and cluster_reports.cpp.
     const ha::cluster_view_ptr& view() const override { return view_; }
     cluster_details details() const override;
-    runtime::awaitable<std::optional<census>> take_census() override;
+    runtime::awaitable<std::optional<census>> list_sessions() override;
     runtime::awaitable<std::optional<query_report>> report_queries() override;
     void reset_queries() override;
     std::vector<pool_load> pool_loads() const override { return pool_.loads(clock::now(), true); }
-    const figures_board& figures() const override { return process_.services.figures; }
+    const session_stats& figures() const override { return process_.services.figures; }
     std::vector<node_counts> counters() const override { return status_.counters.snapshot(); }
     internal_counts internal_queries(query_purpose why) const override
     {
@@ -134,12 +134,12 @@ private:
     void clear_statistics(int node);
     bool has_connections(int node);
     void log_outage(clock::time_point now);
-    void open_missing_links();
+    void open_spare_connections();
     void recall_idle();
     std::size_t recall_slots(slot_recall wanted, const std::function<void()>& done);
     void leave_database(const std::string& database);
 
-    runtime::awaitable<std::optional<census>> ask_workers(census_scope scope);
+    runtime::awaitable<std::optional<census>> collect_from_workers(census_scope scope);
     runtime::awaitable<> log_full_pool(pool_load full);
     runtime::awaitable<ha::outcome> drain(int node);
     ha::outcome refuses_removal(const std::vector<int>& nodes) const;

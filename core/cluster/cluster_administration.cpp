@@ -29,10 +29,10 @@ constexpr std::chrono::seconds decision_limit{15};
 constexpr std::chrono::minutes promotion_limit{10};
 
 /// Session state that lasts this long, such as an advisory lock, blocks a switchover.
-constexpr std::chrono::milliseconds blocker_patience{1'000};
+constexpr std::chrono::milliseconds blocker_timeout{1'000};
 
 /// How long a switchover waits for open transactions before it terminates them.
-constexpr std::chrono::milliseconds termination_patience{2'000};
+constexpr std::chrono::milliseconds termination_timeout{2'000};
 
 /// An error message names at most this many sessions.
 constexpr std::size_t named_blocker_count_max = 100;
@@ -180,7 +180,7 @@ awaitable<ha::outcome> cluster::decide_here(ha::proposal wanted)
                  : wanted.what == ha::proposal::kind::adopt_slot ? kind::adopt_slot
                                                                  : kind::attach,
          .node = wanted.node,
-         .until_left = wanted.is_forced ? forced_promotion_limit : settings_->recovery_timeout});
+         .drain_timeout = wanted.is_forced ? forced_promotion_limit : settings_->recovery_timeout});
 }
 
 void cluster::publish_paused(std::set<std::string> names)
@@ -199,7 +199,7 @@ void cluster::pause(const std::string& database)
 
 awaitable<bool> cluster::wait_until_unused(std::string database, std::function<bool()> is_wanted)
 {
-    runtime::timer look{process_.control.get_executor()};
+    runtime::timer poll{process_.control.get_executor()};
     for (;;) {
         if (!paused_ || !paused_->contains(database) || !is_wanted()) co_return false;
         // Closes the connections released since the last pass.
@@ -210,8 +210,8 @@ awaitable<bool> cluster::wait_until_unused(std::string database, std::function<b
             });
         });
         if (pool_.link_count_of(database) == 0) co_return true;
-        look.expires_after(poll_period);
-        const auto passed = co_await look.async_wait(tuple_token);
+        poll.expires_after(poll_period);
+        const auto passed = co_await poll.async_wait(tuple_token);
         static_cast<void>(passed);
     }
 }
@@ -253,7 +253,7 @@ awaitable<> cluster::settle()
 {
     const auto until = clock::now() + settling_limit;
     runtime::timer pause{process_.control.get_executor()};
-    while ((!view_->is_settled() || failover_->is_at_work()) && clock::now() < until) {
+    while ((!view_->is_settled() || failover_->is_in_progress()) && clock::now() < until) {
         for (const auto& node : view_->nodes) {
             if (node.is_doubtful) monitor_->kick(node.id, ha::trouble::unspecified);
         }
@@ -289,18 +289,18 @@ awaitable<promotion_result> cluster::check_promotion(promotion_request request, 
     if (request.terminates && !request.is_dry_run) co_return result;
 
     const bool waits = request.is_graceful && !request.is_dry_run && !preview.refused;
-    const auto patience = waits ? query.limit : blocker_patience;
+    const auto timeout = waits ? query.limit : blocker_timeout;
     // A transaction that outlasts query.limit becomes blocking.
     const auto limit =
-        request.is_dry_run || preview.refused ? blocker_patience : query.limit + blocker_patience;
+        request.is_dry_run || preview.refused ? blocker_timeout : query.limit + blocker_timeout;
     const auto begun = clock::now();
-    result.bound = co_await switchover_->observe(query, patience, limit);
+    result.bound = co_await switchover_->observe(query, timeout, limit);
     if (!request.terminates) refuse_for_blockers(result);
     if (result.refused && preview.refused) result.refused = preview.refused;
     if (result.refused) co_return result;
     // A long wait must not turn a switchover into a forced promotion.
     const auto later = failover_->preview(result.candidate);
-    const bool has_waited = clock::now() >= begun + blocker_patience;
+    const bool has_waited = clock::now() >= begun + blocker_timeout;
     if (!later.is_switchover && (has_waited || request.is_switchover_only))
         result.refused = later.refused.value_or(ha::not_promotable("the primary has failed"));
     co_return result;
@@ -326,10 +326,10 @@ awaitable<promotion_result> cluster::promote(promotion_request request)
 
     const auto terminated = std::make_shared<std::vector<bound_session>>();
     if (request.terminates) {
-        const auto patience =
-            request.is_graceful ? query.limit - termination_patience : termination_patience;
-        process_.tasks.spawn([this, query, patience, list = std::weak_ptr{terminated}] {
-            return switchover_->terminate(query, patience, list);
+        const auto timeout =
+            request.is_graceful ? query.limit - termination_timeout : termination_timeout;
+        process_.tasks.spawn([this, query, timeout, list = std::weak_ptr{terminated}] {
+            return switchover_->terminate(query, timeout, list);
         });
     }
     const ha::proposal wanted{.what = ha::proposal::kind::promote,

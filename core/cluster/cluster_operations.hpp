@@ -5,12 +5,12 @@
 #include "core/links/link_pool.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/runtime/executor.hpp"
-#include "core/session/worker/console_question.hpp"
+#include "core/session/worker/console_request.hpp"
 #include "core/session/worker/hosted_session.hpp"
 #include "core/statistics/census.hpp"
 #include "core/statistics/node_counters.hpp"
 #include "core/statistics/pin_board.hpp"
-#include "core/statistics/session_figures.hpp"
+#include "core/statistics/session_stats.hpp"
 #include "ha/monitor/check_statistics.hpp"
 #include "ha/record/cluster_record.hpp"
 #include "ha/view/cluster_view.hpp"
@@ -62,12 +62,12 @@ public:
     virtual cluster_details details() const = 0;
     /// Lists the sessions and server connections of all workers. Returns nullopt if a worker does
     /// not answer within ten seconds.
-    virtual runtime::awaitable<std::optional<census>> take_census() = 0;
-    /// Sums the query statistics of all workers. Returns nullopt as take_census() does.
+    virtual runtime::awaitable<std::optional<census>> list_sessions() = 0;
+    /// Sums the query statistics of all workers. Returns nullopt as list_sessions() does.
     virtual runtime::awaitable<std::optional<query_report>> report_queries() = 0;
     virtual void reset_queries() = 0;
 
-    virtual const figures_board& figures() const = 0;
+    virtual const session_stats& figures() const = 0;
     /// Counts of statements sent to servers, indexed by node id.
     virtual std::vector<node_counts> counters() const = 0;
     virtual internal_counts internal_queries(query_purpose why) const = 0;

@@ -10,33 +10,33 @@ namespace pgtorii::core {
 
 using runtime::awaitable;
 
-awaitable<std::optional<census>> cluster::ask_workers(census_scope scope)
+awaitable<std::optional<census>> cluster::collect_from_workers(census_scope scope)
 {
     const auto until = clock::now() + census_wait_limit;
     const auto done = std::make_shared<runtime::timer>(process_.control.get_executor(), until);
     const auto wake = [this, done] {
         boost::asio::post(process_.control, [done] { done->cancel(); });
     };
-    const auto taking = start_census(process_.services, wake, scope);
-    while (!taking->is_complete() && clock::now() < until) {
+    const auto collector = start_census(process_.services, wake, scope);
+    while (!collector->is_complete() && clock::now() < until) {
         const auto woken = co_await done->async_wait(runtime::tuple_token);
         static_cast<void>(woken);
     }
-    if (!taking->is_complete()) co_return std::nullopt;
-    co_return census{.sessions = taking->collect(),
+    if (!collector->is_complete()) co_return std::nullopt;
+    co_return census{.sessions = collector->collect(),
                      .parked = pool_.parked_links(),
                      .link_count_max = pool_.link_count_max(),
-                     .queries = taking->collect_queries()};
+                     .queries = collector->collect_queries()};
 }
 
-awaitable<std::optional<census>> cluster::take_census()
+awaitable<std::optional<census>> cluster::list_sessions()
 {
-    return ask_workers(census_scope::sessions);
+    return collect_from_workers(census_scope::sessions);
 }
 
 awaitable<std::optional<query_report>> cluster::report_queries()
 {
-    const auto found = co_await ask_workers(census_scope::queries);
+    const auto found = co_await collect_from_workers(census_scope::queries);
     if (!found) co_return std::nullopt;
     co_return sum_reports(found->queries);
 }
@@ -58,7 +58,7 @@ void cluster::reset_queries()
 
 awaitable<> cluster::log_full_pool(pool_load full)
 {
-    const auto found = co_await take_census();
+    const auto found = co_await list_sessions();
     const auto entry = full_pool_log::describe(full, found ? std::span{found->sessions}
                                                            : std::span<const session_facts>{});
     runtime::log::write(config::message_level::warning, {},

@@ -11,7 +11,7 @@ namespace pgtorii::core {
 
 namespace {
 
-using limit_kind = turn_bound::kind;
+using limit_kind = reached_slot_limit::kind;
 
 /// Names the limit that a full pool has reached.
 std::string limit_name(const pool_load& full)

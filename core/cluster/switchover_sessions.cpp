@@ -34,19 +34,19 @@ switchover_sessions::switchover_sessions(runtime::executor home, cluster_operati
         watchdog_->queries().serve(std::bind_front(&switchover_sessions::answer_peer, this));
 }
 
-awaitable<bound_list> switchover_sessions::observe(bound_query query, clock::duration patience,
+awaitable<bound_list> switchover_sessions::observe(bound_query query, clock::duration timeout,
                                                    clock::duration limit)
 {
     bound_list suspects;
-    suspects = co_await list(query, suspects.silent_nodes);
+    suspects = co_await list(query, suspects.unresponsive_nodes);
     const auto begun = clock::now();
     while (!suspects.sessions.empty()) {
         co_await pause(observation_period);
-        const auto later = co_await list(query, suspects.silent_nodes);
+        const auto later = co_await list(query, suspects.unresponsive_nodes);
         narrow_suspects(suspects.sessions, later.sessions);
-        suspects.silent_nodes = later.silent_nodes;
+        suspects.unresponsive_nodes = later.unresponsive_nodes;
         const bool is_blocked = std::ranges::any_of(suspects.sessions, &bound_session::is_blocking);
-        if (clock::now() >= begun + (is_blocked ? patience : limit)) break;
+        if (clock::now() >= begun + (is_blocked ? timeout : limit)) break;
     }
     co_return suspects;
 }
@@ -57,8 +57,8 @@ awaitable<std::string> switchover_sessions::wait_until_left(int node,
     const bound_query query{.node = node, .limit = limit};
     const auto until = clock::now() + limit;
     for (bound_list found;;) {
-        found = co_await list(query, found.silent_nodes);
-        if (std::ranges::count(found.silent_nodes, self_) > 0)
+        found = co_await list(query, found.unresponsive_nodes);
+        if (std::ranges::count(found.unresponsive_nodes, self_) > 0)
             co_return "could not collect the session list";
         if (found.sessions.empty() || clock::now() >= until)
             co_return describe_bound(found.sessions, node, stored_session_count_max, "; ");
@@ -66,7 +66,7 @@ awaitable<std::string> switchover_sessions::wait_until_left(int node,
     }
 }
 
-awaitable<> switchover_sessions::terminate(bound_query query, clock::duration patience,
+awaitable<> switchover_sessions::terminate(bound_query query, clock::duration timeout,
                                            std::weak_ptr<std::vector<bound_session>> terminated)
 {
     query.terminates = true;
@@ -76,13 +76,13 @@ awaitable<> switchover_sessions::terminate(bound_query query, clock::duration pa
             held_since = clock::now();
             continue;
         }
-        if (clock::now() >= held_since + patience) query.limit = {};
+        if (clock::now() >= held_since + timeout) query.limit = {};
         found = co_await list(query, std::vector<int>());
         const auto known = terminated.lock();
         if (!known) break;
         for (const auto& each : found.sessions) {
-            const auto is_it = [&](const auto& other) { return each.is_same_session(other); };
-            if (!each.is_terminated || std::ranges::any_of(*known, is_it)) continue;
+            const auto is_same = [&](const auto& other) { return each.is_same_session(other); };
+            if (!each.is_terminated || std::ranges::any_of(*known, is_same)) continue;
             known->push_back(each);
             runtime::log::write(config::message_level::log, {},
                                 {.message = "terminating a session that blocks the switchover",
@@ -91,20 +91,21 @@ awaitable<> switchover_sessions::terminate(bound_query query, clock::duration pa
     }
 }
 
-/// Does not ask `silent_nodes` again.
-awaitable<bound_list> switchover_sessions::list(bound_query query, std::vector<int> silent_nodes)
+/// Does not ask `unresponsive_nodes` again.
+awaitable<bound_list> switchover_sessions::list(bound_query query,
+                                                std::vector<int> unresponsive_nodes)
 {
-    bound_list all{.silent_nodes = std::move(silent_nodes)};
+    bound_list all{.unresponsive_nodes = std::move(unresponsive_nodes)};
     const auto add = [&all](int node, session_list found) {
         if (found)
             std::ranges::move(*found, std::back_inserter(all.sessions));
         else
-            all.silent_nodes.push_back(node);
+            all.unresponsive_nodes.push_back(node);
     };
     add(self_, co_await list_local(query, SIZE_MAX));
     if (!watchdog_) co_return all;
     for (const int peer : watchdog_->queries().serving_peers()) {
-        if (std::ranges::count(all.silent_nodes, peer) == 0)
+        if (std::ranges::count(all.unresponsive_nodes, peer) == 0)
             add(peer, co_await list_remote(peer, query));
     }
     co_return all;
@@ -114,7 +115,7 @@ awaitable<bound_list> switchover_sessions::list(bound_query query, std::vector<i
 awaitable<switchover_sessions::session_list> switchover_sessions::list_local(bound_query query,
                                                                              std::size_t count_max)
 {
-    const auto all = co_await cluster_.take_census();
+    const auto all = co_await cluster_.list_sessions();
     if (!all) co_return std::nullopt;
     const bool is_held = query.node >= 0 && cluster_.view()->leaving == query.node;
     query.terminates = query.terminates && is_held;

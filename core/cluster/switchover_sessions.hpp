@@ -20,8 +20,8 @@ public:
                         ha::watchdog* watchdog, std::function<void(int node)> evict_idle);
 
     /// Waits for the sessions that are bound now, and returns those that remain. Gives up after
-    /// `patience` if one is blocking, and after `limit` in any case. Does not pause any client.
-    runtime::awaitable<bound_list> observe(bound_query query, clock::duration patience,
+    /// `timeout` if one is blocking, and after `limit` in any case. Does not pause any client.
+    runtime::awaitable<bound_list> observe(bound_query query, clock::duration timeout,
                                            clock::duration limit);
 
     /// Waits, while new transactions are held, until no session is bound to the node. Returns the
@@ -29,15 +29,15 @@ public:
     runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);
 
     /// Terminates the blocking sessions once new transactions are held, and all bound sessions
-    /// after `patience`. Any earlier, a refused switchover would cost sessions, and their clients
+    /// after `timeout`. Any earlier, a refused switchover would cost sessions, and their clients
     /// would be back in time to block it again. Runs for as long as `terminated` exists.
-    runtime::awaitable<> terminate(bound_query query, clock::duration patience,
+    runtime::awaitable<> terminate(bound_query query, clock::duration timeout,
                                    std::weak_ptr<std::vector<bound_session>> terminated);
 
 private:
     using session_list = std::optional<std::vector<bound_session>>;
 
-    runtime::awaitable<bound_list> list(bound_query query, std::vector<int> silent_nodes);
+    runtime::awaitable<bound_list> list(bound_query query, std::vector<int> unresponsive_nodes);
     runtime::awaitable<session_list> list_local(bound_query query, std::size_t count_max);
     runtime::awaitable<session_list> list_remote(int peer, bound_query query);
     runtime::awaitable<std::string> answer_peer(std::string request);

@@ -22,7 +22,7 @@ bool commit_wait::may_report_commit(const reply& next) const
 {
     const bool is_certain = sign_ == sign::warning;
     if (next.type == 'Z')
-        return !next.has_failed && (is_certain || (next.is_of_sync && next.text == "I"));
+        return !next.has_failed && (is_certain || (next.answers_sync && next.text == "I"));
     if (next.type != 'C') return next.type == 'V';
     constexpr std::array<std::string_view, 14> never_commit{
         "SELECT", "INSERT", "UPDATE", "DELETE", "MERGE",     "COPY",    "FETCH",

@@ -21,7 +21,7 @@ public:
         char type = 0;
         std::string_view text{};  ///< The command tag, the SQLSTATE, or the transaction status.
         bool ends_query = false;  ///< The reply belongs to the last statement of a Query.
-        bool is_of_sync = false;
+        bool answers_sync = false;
         bool has_failed = false;
         /// False if the client may need the reply to end the request, or if too many bytes are
         /// held.

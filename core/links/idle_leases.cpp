@@ -73,7 +73,7 @@ void idle_leases::put(link_ptr link, session_key kept_for)
 /// Returns true if the link must not even go to a waiting client.
 bool idle_leases::is_reserved(const lease& which) const
 {
-    return which.kept_for != session_key{} && which.link->home()->keeps_numbers &&
+    return which.kept_for != session_key{} && which.link->home()->reserves_for_currval &&
            loop_.now() < which.link->returned_at + fixed_limits.currval_reservation;
 }
 
@@ -248,7 +248,7 @@ void idle_leases::release_unkept()
 void idle_leases::release_unreserved()
 {
     release_if([](const lease& each) {
-        return each.kept_for == session_key{} || !each.link->home()->keeps_numbers;
+        return each.kept_for == session_key{} || !each.link->home()->reserves_for_currval;
     });
 }
 

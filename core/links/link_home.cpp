@@ -20,8 +20,8 @@ link_home::link_home(runtime::worker& worker_loop, link_pool& shared_links,
 server_place link_home::place_of(int node) const
 {
     if (node < 0 || static_cast<std::size_t>(node) >= view->nodes.size()) return {};
-    const auto& there = view->nodes[static_cast<std::size_t>(node)];
-    return {there.addresses, there.certificate_name(), tls.servers};
+    const auto& target = view->nodes[static_cast<std::size_t>(node)];
+    return {target.addresses, target.certificate_name(), tls.servers};
 }
 
 server_place link_home::place_of(const server_link& link) const

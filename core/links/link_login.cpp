@@ -150,7 +150,7 @@ link_login::step link_login::on_message(char type)
         return step::need_more;
     case 'E':
         outcome_.error = protocol::read_error(body).to_error();
-        outcome_.what = protocol::speaks_of_server(outcome_.error.sqlstate)
+        outcome_.what = protocol::is_server_unavailable(outcome_.error.sqlstate)
                             ? opening::outcome::unreachable
                             : opening::outcome::refused;
         return step::failed;

@@ -7,18 +7,18 @@
 
 namespace pgtorii::core {
 
-link_opener::link_opener(link_home& home, server_link& link, const server_dial::listener& told,
-                         std::uint32_t key_bit, std::string packet, std::string_view user,
-                         bool relays)
+link_opener::link_opener(link_home& home, server_link& link,
+                         const server_dial::listener& dial_events, std::uint32_t key_bit,
+                         std::string packet, std::string_view user, bool relays)
     : home_(home),
       link_(link),
-      told_(told),
+      dial_events_(dial_events),
       key_bit_(key_bit),
       packet_(std::move(packet)),
       user_(user),
       relays_(relays),
       secrets_(credential::for_servers(link.home()->credential)),
-      dial_(std::in_place, link.transport, told, home.place_of(link.node()))
+      dial_(std::in_place, link.transport, dial_events, home.place_of(link.node()))
 {
     const auto id = static_cast<std::size_t>(link.node());
     if (id >= home.view->nodes.size()) return;
@@ -32,7 +32,7 @@ link_opener::step link_opener::go_on()
     if (!attempts_ && link_.home()->family) begin_attempts();
     for (;;) {
         if (is_closing_ && !close_for_next_attempt()) return step::waits;
-        const auto reached = go_on_with_attempt();
+        const auto reached = advance_attempt();
         if (reached != step::over) return reached;
         if (!attempts_ || !must_log_in_again()) break;
         is_closing_ = true;
@@ -45,11 +45,11 @@ link_opener::step link_opener::go_on()
     return step::over;
 }
 
-link_opener::step link_opener::go_on_with_attempt()
+link_opener::step link_opener::advance_attempt()
 {
-    if (command_) return go_on_with_command();
-    auto reached = login_ ? go_on_logging_in() : go_on_dialing();
-    if (reached == step::over && retry_with_previous_password()) reached = go_on_dialing();
+    if (command_) return advance_with_command();
+    auto reached = login_ ? advance_login() : advance_connect();
+    if (reached == step::over && retry_with_previous_password()) reached = advance_connect();
     return reached;
 }
 
@@ -73,7 +73,7 @@ void link_opener::note_login()
                                of.user)});
 }
 
-link_opener::step link_opener::go_on_dialing()
+link_opener::step link_opener::advance_connect()
 {
     const auto reached = dial_->go_on();
     if (reached == server_dial::state::waiting) return step::waits;
@@ -87,10 +87,10 @@ link_opener::step link_opener::go_on_dialing()
     login_->use(secrets_.current);
     if (attempts_) login_->ask_defaults(*attempts_);
     link_.send(std::as_bytes(std::span{attempts_ ? attempts_->packet() : packet_}));
-    return go_on_logging_in();
+    return advance_login();
 }
 
-link_opener::step link_opener::go_on_logging_in()
+link_opener::step link_opener::advance_login()
 {
     using login_step = link_login::step;
     constexpr auto lost = "the server closed the connection unexpectedly";
@@ -115,12 +115,12 @@ link_opener::step link_opener::go_on_logging_in()
             break;
         }
         case login_step::derive:
-            keys_.emplace(home_.loop, told_.events, key_bit_);
+            keys_.emplace(home_.loop, dial_events_.events, key_bit_);
             home_.derive_keys(secrets_.current, login_->wanted(), *keys_);
             break;
         case login_step::answer: link_.send(login_->answer()); break;
-        case login_step::ask: return step::asks;
-        case login_step::tell: return step::tells;
+        case login_step::ask: return step::prompt_client;
+        case login_step::tell: return step::notify_client;
         case login_step::ready:
         case login_step::failed: outcome_ = login_->outcome(); return step::over;
         }

@@ -24,14 +24,15 @@ class link_opener {
 public:
     enum class step : std::uint8_t {
         waits,
-        asks,   ///< Send message() to the client, and forward its response before the next call.
-        tells,  ///< Send message() to the client, which does not respond.
-        over,   ///< See outcome().
+        prompt_client,  ///< Send message() to the client, and forward its response before the next
+                        ///< call.
+        notify_client,  ///< Send message() to the client, which does not respond.
+        over,           ///< See outcome().
     };
 
     /// `packet` is the startup message. `key_bit` is raised when keys or a password arrive. For
     /// `relays`, see link_login. All arguments except the packet must outlive this object.
-    link_opener(link_home& home, server_link& link, const server_dial::listener& told,
+    link_opener(link_home& home, server_link& link, const server_dial::listener& dial_events,
                 std::uint32_t key_bit, std::string packet, std::string_view user, bool relays);
 
     /// Accepts the role and defaults that the server gives, and moves the connection to the pool
@@ -55,22 +56,22 @@ private:
 
     // Passwords: link_opener_passwords.cpp
     struct command_login;
-    void dial_again();
+    void reconnect();
     bool is_password_rejected() const;
     bool retry_with_previous_password();
     void use_password_command(const ha::node_view& node);
-    step go_on_with_command();
+    step advance_with_command();
     step give_up_on_command(const std::string& failure);
 
-    step go_on_with_attempt();
-    step go_on_dialing();
-    step go_on_logging_in();
+    step advance_attempt();
+    step advance_connect();
+    step advance_login();
     void note_login();
     step fail(std::string why);
 
     link_home& home_;
     server_link& link_;
-    server_dial::listener told_;
+    server_dial::listener dial_events_;
     std::uint32_t key_bit_;
     std::string packet_;
     std::string_view user_;

@@ -10,16 +10,17 @@ void link_opener::begin_attempts()
 {
     const auto& of = link_.home();
     auto& links = home_.links;
-    login_attempts::request asked{.history = of->family->history,
-                                  .node = link_.node(),
-                                  .packet = packet_,
-                                  .wanted = is_for_new_session_ ? nullptr : links.defaults_of(*of),
-                                  .allows_empty = home_.settings->allow_empty_custom_settings};
+    login_attempts::request options{.history = of->family->history,
+                                    .node = link_.node(),
+                                    .packet = packet_,
+                                    .wanted =
+                                        is_for_new_session_ ? nullptr : links.defaults_of(*of),
+                                    .allows_empty = home_.settings->allow_empty_custom_settings};
     // A client answers only one challenge, so its own login cannot be repeated with options.
     const bool is_repeatable = !relays_ || of->credential;
     if (is_for_new_session_ && is_repeatable && link_.node() != home_.view->primary)
-        asked.latest = links.current_defaults(*of);
-    attempts_.emplace(std::move(asked), clock::now());
+        options.latest = links.current_defaults(*of);
+    attempts_.emplace(std::move(options), clock::now());
 }
 
 bool link_opener::must_log_in_again()
@@ -73,7 +74,7 @@ bool link_opener::close_for_next_attempt()
     is_closing_ = false;
     login_.reset();
     link_.restart_login();
-    dial_.emplace(link_.transport, told_, home_.place_of(link_));
+    dial_.emplace(link_.transport, dial_events_, home_.place_of(link_));
     return true;
 }
 

@@ -21,12 +21,12 @@ struct link_opener::command_login {
     std::optional<runtime::awaited_value<ha::password_answer>> next;
 };
 
-void link_opener::dial_again()
+void link_opener::reconnect()
 {
     login_.reset();
     link_.transport.close();
     link_.output.clear();
-    dial_.emplace(link_.transport, told_, home_.place_of(link_));
+    dial_.emplace(link_.transport, dial_events_, home_.place_of(link_));
 }
 
 bool link_opener::is_password_rejected() const
@@ -45,7 +45,7 @@ bool link_opener::retry_with_previous_password()
                                 link_.node(), user_),
          .detail = "Trying the previous password."});
     secrets_.current = std::exchange(secrets_.previous, nullptr);
-    dial_again();
+    reconnect();
     return true;
 }
 
@@ -57,7 +57,7 @@ void link_opener::use_password_command(const ha::node_view& node)
         secrets_.current = home_.credential_of(first);
 }
 
-link_opener::step link_opener::go_on_with_command()
+link_opener::step link_opener::advance_with_command()
 {
     auto& [attempts, next] = *command_;
     if (next) {
@@ -66,16 +66,16 @@ link_opener::step link_opener::go_on_with_command()
         next.reset();
         if (!attempts.take(answer)) return give_up_on_command(answer.failure);
         secrets_.current = home_.credential_of(attempts.current());
-        dial_again();
+        reconnect();
     }
-    const auto reached = login_ ? go_on_logging_in() : go_on_dialing();
+    const auto reached = login_ ? advance_login() : advance_connect();
     if (reached != step::over) return reached;
     if (outcome_.is_proven && link_.is_authenticated) attempts.on_accepted();
     const bool is_missing = outcome_.asked && !attempts.current();
     if (!is_missing && !(is_password_rejected() && outcome_.error.sqlstate.starts_with("28")))
         return step::over;
     link_.transport.close();
-    attempts.request_next(next.emplace(home_.loop, told_.events, key_bit_).deliver());
+    attempts.request_next(next.emplace(home_.loop, dial_events_.events, key_bit_).deliver());
     return step::waits;
 }
 

@@ -46,7 +46,7 @@ std::size_t hash_of_reported(const server_link& link)
 
 }  // namespace
 
-link_pool::link_pool(turn_limits limits, recall_function recall)
+link_pool::link_pool(slot_limits limits, recall_function recall)
     : budget_(std::move(limits)),
       recall_(std::move(recall))
 {
@@ -81,7 +81,7 @@ std::shared_ptr<pool> link_pool::find(std::string_view packet, std::string_view 
         found->database = database;
         found->application_name = application.value_or(std::string_view{});
         found->shares_names = shares_names;
-        found->keeps_numbers = number_keepers_.contains(who_and_where(*found));
+        found->reserves_for_currval = number_keepers_.contains(who_and_where(*found));
         found->family->accounts = budget_.add_pool(found->user, found->database);
     }
     auto current = current_sibling(found);
@@ -101,7 +101,7 @@ std::unique_ptr<server_link> link_pool::take(pool& from, int node, const custom_
             // The newest: its server process is the warmest, and the oldest may expire.
             auto& parked = found->second;
             const auto newest = std::find_if(parked.rbegin(), parked.rend(), [known](auto& each) {
-                return !known || each->custom_names.are_within(*known);
+                return !known || each->custom_names.is_subset_of(*known);
             });
             if (has_passed_over) *has_passed_over = newest != parked.rbegin();
             if (newest == parked.rend()) return nullptr;
@@ -207,7 +207,8 @@ bool link_pool::keep_numbers(const pool& of)
     const std::lock_guard guard{mutex_};
     if (!number_keepers_.insert(who_and_where(of)).second) return false;
     for (auto& [name, each] : pools_) {
-        if (each->user == of.user && each->database == of.database) each->keeps_numbers = true;
+        if (each->user == of.user && each->database == of.database)
+            each->reserves_for_currval = true;
     }
     return true;
 }

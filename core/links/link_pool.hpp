@@ -77,7 +77,7 @@ struct pool : pool_origin {
     /// and not too old, a login needs no server.
     std::shared_ptr<const core::welcome> welcome;
     /// Its sessions ask for numbers from sequences in a later transaction than they take them.
-    std::atomic<bool> keeps_numbers{false};
+    std::atomic<bool> reserves_for_currval{false};
     std::atomic<unsigned> sequence_trials{0};  ///< See lease::note_sequence_advanced().
     /// When the log may report again that custom setting names cost this pool connections.
     std::atomic<clock::time_point> next_names_report{};
@@ -136,8 +136,8 @@ struct pool_load {
     std::size_t link_count = 0;
     std::size_t waiting_count = 0;  ///< Includes unauthenticated clients.
     clock::duration longest_wait{};
-    std::optional<turn_bound> limit{};  ///< Set if clients wait because a limit is reached.
-    std::size_t failed_count = 0;       ///< See link_pool::take_failed_checkouts().
+    std::optional<reached_slot_limit> limit{};  ///< Set if clients wait because a limit is reached.
+    std::size_t failed_count = 0;               ///< See link_pool::take_failed_checkouts().
 };
 
 /// Keeps the pools and their idle connections, and applies the decisions of the pool_budget.
@@ -151,14 +151,14 @@ public:
     /// then calls `done`, unless that is empty. May be called under the mutex.
     using recall_function =
         std::function<std::size_t(slot_recall, const std::function<void()>& done)>;
-    explicit link_pool(turn_limits limits, recall_function recall = {});
+    explicit link_pool(slot_limits limits, recall_function recall = {});
     ~link_pool();
 
     static constexpr std::size_t extra_turn_count_max = pool_budget::extra_count_max;
 
     std::size_t link_count_max() const;
     /// Connections beyond the new limits are closed as they become idle.
-    void set_limits(const turn_limits& limits);
+    void set_limits(const slot_limits& limits);
     /// Negative: there is no primary.
     void set_primary(int node);
 
@@ -201,7 +201,7 @@ public:
     /// How many stand before `who` in the queue of its pool.
     std::size_t count_ahead_of(const waiting_session& who) const;
     /// Returns the limit that the account has reached.
-    turn_bound bound_of(const budget_account& of) const;
+    reached_slot_limit bound_of(const budget_account& of) const;
     /// See pool_budget::is_within_share().
     bool is_within_share(const budget_account& of, clock::time_point now);
 
@@ -264,8 +264,8 @@ public:
     void set_demand(const pool& of, challenge asked, clock::time_point now);
     /// Nothing: none has said so for demand_life.
     std::optional<challenge> demand_of(const pool& of, clock::time_point now) const;
-    /// Sets `keeps_numbers` of all pools of this user and database, now and in future. False: it
-    /// was set already.
+    /// Sets `reserves_for_currval` of all pools of this user and database, now and in future.
+    /// False: it was set already.
     bool keep_numbers(const pool& of);
     /// The pool's login is no longer valid. Until a server accepts it again, new clients must ask
     /// one, and the connections stay only as long as the pool has sessions.

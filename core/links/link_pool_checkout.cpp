@@ -12,18 +12,18 @@ namespace pgtorii::core {
 /// `worker` is the calling worker, or negative for another thread. The caller holds the mutex.
 void link_pool::apply_effects(int worker)
 {
-    const auto wake = [worker](waiting_session& who) {
-        who.wake(who.slot.worker == worker);
+    const auto wake = [worker](waiting_session& waiter) {
+        waiter.wake(waiter.slot.worker == worker);
         // After this store, the session may destroy the waiter without the mutex.
-        who.is_queued.store(false, std::memory_order_release);
+        waiter.is_queued.store(false, std::memory_order_release);
     };
     auto& due = budget_.pending();
     for (auto* const each : due.granted) wake(static_cast<waiting_session&>(*each));
     for (auto* const each : due.rejected) {
-        auto& who = static_cast<waiting_session&>(*each);
-        who.is_rejected = true;
-        note_failed_checkout(who);
-        wake(who);
+        auto& waiter = static_cast<waiting_session&>(*each);
+        waiter.is_rejected = true;
+        note_failed_checkout(waiter);
+        wake(waiter);
     }
     for (const auto each : due.recalls) {
         if (recall_) recall_(each, {});
@@ -33,7 +33,7 @@ void link_pool::apply_effects(int worker)
     due.recalls.clear();
 }
 
-void link_pool::set_limits(const turn_limits& limits)
+void link_pool::set_limits(const slot_limits& limits)
 {
     link_list closed;  // destroyed after the guard
     const std::lock_guard guard{mutex_};
@@ -76,14 +76,14 @@ bool link_pool::take_slot(pool_slot slot, const budget_limit** exhausted)
     return false;
 }
 
-pool_budget::outcome link_pool::take_slot_or_queue(waiting_session& who)
+pool_budget::outcome link_pool::take_slot_or_queue(waiting_session& waiter)
 {
     const std::lock_guard guard{mutex_};
-    const auto outcome = budget_.take_or_queue(who);
-    who.is_queued.store(outcome == pool_budget::outcome::queued, std::memory_order_relaxed);
-    who.is_rejected = outcome == pool_budget::outcome::refused;
-    if (who.is_rejected) note_failed_checkout(who);
-    apply_effects(who.slot.worker);
+    const auto outcome = budget_.take_or_queue(waiter);
+    waiter.is_queued.store(outcome == pool_budget::outcome::queued, std::memory_order_relaxed);
+    waiter.is_rejected = outcome == pool_budget::outcome::refused;
+    if (waiter.is_rejected) note_failed_checkout(waiter);
+    apply_effects(waiter.slot.worker);
     return outcome;
 }
 
@@ -94,10 +94,10 @@ void link_pool::return_slot(pool_slot slot)
     apply_effects(slot.worker);
 }
 
-std::size_t link_pool::recall_for(const waiting_session& who, const std::function<void()>& done)
+std::size_t link_pool::recall_for(const waiting_session& waiter, const std::function<void()>& done)
 {
     const std::lock_guard guard{mutex_};
-    return who.is_queued && recall_ ? recall_(pool_budget::recall_for(who), done) : 0;
+    return waiter.is_queued && recall_ ? recall_(pool_budget::recall_for(waiter), done) : 0;
 }
 
 bool link_pool::is_within_share(const budget_account& of, clock::time_point now)
@@ -119,23 +119,23 @@ void link_pool::end_strangers_turn()
     apply_effects(-1);
 }
 
-bool link_pool::leave_queue(waiting_session& who)
+bool link_pool::leave_queue(waiting_session& waiter)
 {
-    if (!who.is_queued.load(std::memory_order_acquire)) return false;
+    if (!waiter.is_queued.load(std::memory_order_acquire)) return false;
     const std::lock_guard guard{mutex_};
-    if (!who.is_queued.exchange(false, std::memory_order_relaxed)) return false;
-    note_failed_checkout(who);
-    budget_.leave(who);
-    apply_effects(who.slot.worker);
+    if (!waiter.is_queued.exchange(false, std::memory_order_relaxed)) return false;
+    note_failed_checkout(waiter);
+    budget_.leave(waiter);
+    apply_effects(waiter.slot.worker);
     return true;
 }
 
-bool link_pool::is_queued(const waiting_session& who) const
+bool link_pool::is_queued(const waiting_session& waiter) const
 {
-    if (!who.is_queued.load(std::memory_order_acquire)) return false;
+    if (!waiter.is_queued.load(std::memory_order_acquire)) return false;
     // Another thread may be granting the slot right now.
     const std::lock_guard guard{mutex_};
-    return who.is_queued.load(std::memory_order_relaxed);
+    return waiter.is_queued.load(std::memory_order_relaxed);
 }
 
 link_pool::look_up_turn link_pool::take_look_up_turn(pool& of, int worker)
@@ -219,9 +219,9 @@ bool link_pool::is_over_limit(const pool& of, int node)
 }
 
 /// While an extra slot is taken, its connection is the one to close. The caller holds the mutex.
-bool link_pool::must_close(const server_link& link, clock::time_point now, bool is_of_look_up) const
+bool link_pool::must_close(const server_link& link, clock::time_point now, bool is_for_lookup) const
 {
-    const auto extra = is_of_look_up ? 0 : static_cast<std::ptrdiff_t>(budget_.extra_count());
+    const auto extra = is_for_lookup ? 0 : static_cast<std::ptrdiff_t>(budget_.extra_count());
     return now < link.home()->left_until || is_outdated(link) ||
            pool_budget::would_exceed(*link.counted_in_, -extra);
 }
@@ -245,15 +245,15 @@ bool link_pool::pass_locally(std::unique_ptr<server_link>& link)
     return true;
 }
 
-void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bool is_of_look_up)
+void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bool is_for_lookup)
 {
     link->returned_at = now;
     if (pass_locally(link)) return;
     link->park();
     std::unique_ptr<server_link> closed;  // destroyed after the guard, which releases its slot
     const std::lock_guard guard{mutex_};
-    if (is_of_look_up) pool_budget::allow_spare(*link->counted_in_, now);
-    if (must_close(*link, now, is_of_look_up)) {
+    if (is_for_lookup) pool_budget::allow_spare(*link->counted_in_, now);
+    if (must_close(*link, now, is_for_lookup)) {
         closed = std::move(link);
         return;
     }
@@ -281,26 +281,26 @@ void link_pool::forget(server_link& gone)
     apply_effects(gone.slot.worker);
 }
 
-std::size_t link_pool::count_ahead_of(const waiting_session& who) const
+std::size_t link_pool::count_ahead_of(const waiting_session& waiter) const
 {
     const std::lock_guard guard{mutex_};
-    return who.is_queued ? pool_budget::count_ahead_of(who) : 0;
+    return waiter.is_queued ? pool_budget::count_ahead_of(waiter) : 0;
 }
 
-turn_bound link_pool::bound_of(const budget_account& of) const
+reached_slot_limit link_pool::bound_of(const budget_account& of) const
 {
     const std::lock_guard guard{mutex_};
     return budget_.bound_of(of);
 }
 
-[[gnu::noinline]] void link_pool::note_failed_checkout(const waiting_session& who)
+[[gnu::noinline]] void link_pool::note_failed_checkout(const waiting_session& waiter)
 {
     // A client that leaves the queue sooner does not leave because of the wait.
     constexpr std::chrono::milliseconds wait_min{100};
     constexpr std::size_t listed_pool_count_max = 100;
-    const auto& of = *who.of;
-    if (who.is_brief || !pool_budget::exhausted_limit(*who.slot.account) ||
-        (!who.is_rejected && clock::now() - who.since < wait_min))
+    const auto& of = *waiter.of;
+    if (waiter.is_brief || !pool_budget::exhausted_limit(*waiter.slot.account) ||
+        (!waiter.is_rejected && clock::now() - waiter.since < wait_min))
         return;
     ++failed_checkout_count_;
     const auto id = reinterpret_cast<std::uintptr_t>(&of);
@@ -311,7 +311,7 @@ turn_bound link_pool::bound_of(const budget_account& of) const
         failed_checkouts_.push_back({.id = id,
                                      .user = of.user,
                                      .database = of.database,
-                                     .limit = budget_.bound_of(*who.slot.account),
+                                     .limit = budget_.bound_of(*waiter.slot.account),
                                      .failed_count = 1});
     }
 }
@@ -325,16 +325,16 @@ std::vector<pool_load> link_pool::take_failed_checkouts()
 std::vector<pool_load> link_pool::loads(clock::time_point now, bool includes_links) const
 {
     std::vector<pool_load> found;
-    std::unordered_map<const pool*, std::size_t> places;
+    std::unordered_map<const pool*, std::size_t> positions;
     const auto load_of = [&](const pool& of) -> pool_load& {
-        const auto [place, is_new] = places.try_emplace(&of, found.size());
+        const auto [position, is_new] = positions.try_emplace(&of, found.size());
         if (is_new) {
             found.push_back({.id = reinterpret_cast<std::uintptr_t>(&of),
                              .user = of.user,
                              .database = of.database,
                              .link_count = of.link_count});
         }
-        return found[place->second];
+        return found[position->second];
     };
     const std::lock_guard guard{mutex_};
     for (const auto* const queue : budget_.queues()) {

@@ -30,7 +30,7 @@ std::shared_ptr<pool> link_pool::sibling(const pool& of, const login_defaults_pt
     if (found) return found;
     found = std::make_shared<pool>();
     static_cast<pool_origin&>(*found) = static_cast<const pool_origin&>(of);
-    found->keeps_numbers = of.keeps_numbers.load();
+    found->reserves_for_currval = of.reserves_for_currval.load();
     found->left_until = of.left_until;
     found->generation_min = of.generation_min.load();
     give_defaults(*found, defaults);

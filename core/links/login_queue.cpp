@@ -12,13 +12,13 @@ login_queue::entry::entry(std::shared_ptr<login_queue> queue, std::function<void
     if (!queue_->is_shared_) return;
     round_ = queue_->round_;
     state_ = std::exchange(queue_->has_leader_, true) ? state::waiting : state::leading;
-    if (state_ == state::waiting) place_ = queue_->waiters_.insert(queue_->waiters_.end(), this);
+    if (state_ == state::waiting) position_ = queue_->waiters_.insert(queue_->waiters_.end(), this);
 }
 
 login_queue::entry::~entry()
 {
     const std::lock_guard guard{queue_->mutex_};
-    if (state_ == state::waiting) queue_->waiters_.erase(place_);
+    if (state_ == state::waiting) queue_->waiters_.erase(position_);
     if (state_ == state::leading) queue_->choose_leader();
 }
 

@@ -46,7 +46,7 @@ public:
         const std::function<void()> wake_;
         state state_ = state::released;
         std::uint64_t round_ = 0;  // the queue's round_ when this entry arrived
-        std::list<entry*>::iterator place_;
+        std::list<entry*>::iterator position_;
         std::shared_ptr<const opening> rejection_;
     };
 

@@ -9,7 +9,7 @@ namespace pgtorii::core {
 class message_run {
 public:
     /// Counts the message and returns true if it continues the current run.
-    bool takes(char type)
+    bool try_extend(char type)
     {
         if (type != type_) return false;
         ++repeat_count_;

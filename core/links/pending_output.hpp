@@ -30,7 +30,7 @@ private:
 };
 
 /// A pending_output that is allocated only while it is not empty, because clients are numerous.
-class rare_output {
+class lazy_output {
 public:
     bool is_empty() const { return !pending_; }
     std::span<const std::byte> bytes() const

@@ -44,20 +44,20 @@ slot_recall recall_of(const budget_limit& limit, int server)
 /// A node's own limit includes the extra connections, which mostly go to the primary.
 std::size_t pool_budget::limit_of_server(int server) const
 {
-    auto listed = limit_in(limits_.of_nodes, server == primary_budget ? primary_ : server);
+    auto listed = limit_in(limits_.node_limits, server == primary_budget ? primary_ : server);
     if (server == primary_budget) listed = listed > extra_count_max ? listed - extra_count_max : 1;
     return std::min(listed, limits_.count_max);
 }
 
 void pool_budget::apply_limits(const pool_accounts& pool, budget_account& to) const
 {
-    to.limits_[pool_limit]->count_max = limits_.count_max_of_pool;
-    to.limits_[user_limit]->count_max = limit_in(limits_.of_users, pool.user_);
-    to.limits_[database_limit]->count_max = limit_in(limits_.of_databases, pool.database_);
+    to.limits_[pool_limit]->count_max = limits_.count_max_per_pool;
+    to.limits_[user_limit]->count_max = limit_in(limits_.user_limits, pool.user_);
+    to.limits_[database_limit]->count_max = limit_in(limits_.database_limits, pool.database_);
     to.limits_[server_limit]->count_max = limit_of_server(to.server_);
 }
 
-void pool_budget::set_limits(turn_limits limits)
+void pool_budget::set_limits(slot_limits limits)
 {
     limits_ = std::move(limits);
     unauthenticated_->count_max = std::max<std::size_t>(1, limit_of_server(primary_budget) / 4);
@@ -91,20 +91,20 @@ std::shared_ptr<pool_accounts> pool_budget::add_pool(std::string user, std::stri
     return pool;
 }
 
-budget_account& pool_budget::account(pool_accounts& of, int server)
+budget_account& pool_budget::account(pool_accounts& owner, int server)
 {
-    if (auto* const known = of.find(server)) return *known;
+    if (auto* const known = owner.find(server)) return *known;
     const auto shared = [&](limit_index index, const std::string& name) {
         auto& limit = shared_[{server, index, name}];
         if (!limit) limit = std::make_shared<budget_limit>();
         return limit;
     };
-    auto& made = *of.all_.emplace_back(std::make_unique<budget_account>());
+    auto& made = *owner.all_.emplace_back(std::make_unique<budget_account>());
     made.server_ = server;
-    made.limits_ = {std::make_shared<budget_limit>(), shared(user_limit, of.user_),
-                    shared(database_limit, of.database_), shared(server_limit, {})};
-    apply_limits(of, made);
-    of.by_server_[index_of_budget(server)] = &made;
+    made.limits_ = {std::make_shared<budget_limit>(), shared(user_limit, owner.user_),
+                    shared(database_limit, owner.database_), shared(server_limit, {})};
+    apply_limits(owner, made);
+    owner.by_server_[index_of_budget(server)] = &made;
     return made;
 }
 
@@ -123,9 +123,9 @@ void pool_budget::count_slot(pool_slot slot, int change)
 {
     const auto more = static_cast<std::size_t>(change);
     for (const auto& limit : slot.account->limits_) {
-        auto& of_worker = entry_of_worker(limit->slots_by_worker, slot.worker);
-        always_assert(change > 0 || of_worker > 0);
-        of_worker += more;
+        auto& worker_slots = entry_of_worker(limit->slots_by_worker, slot.worker);
+        always_assert(change > 0 || worker_slots > 0);
+        worker_slots += more;
         limit->slot_count += more;
     }
     slot_count_ += more;
@@ -137,14 +137,14 @@ void pool_budget::count_request(const slot_request& request)
     if (request.is_unauthenticated) ++unauthenticated_->slot_count;
 }
 
-const budget_limit* pool_budget::exhausted_limit(const budget_account& of)
+const budget_limit* pool_budget::exhausted_limit(const budget_account& owner)
 {
-    const auto found = std::ranges::find_if(of.limits_, &budget_limit::is_exhausted);
-    return found == of.limits_.end() ? nullptr : found->get();
+    const auto found = std::ranges::find_if(owner.limits_, &budget_limit::is_exhausted);
+    return found == owner.limits_.end() ? nullptr : found->get();
 }
 
 /// Returns the exhausted limit that the fewest other pools share, or null.
-budget_limit* pool_budget::obstacle_of(const slot_request& request)
+budget_limit* pool_budget::blocking_limit_of(const slot_request& request)
 {
     if (request.is_unauthenticated && unauthenticated_->is_exhausted())
         return unauthenticated_.get();
@@ -156,10 +156,11 @@ budget_limit* pool_budget::obstacle_of(const slot_request& request)
     return nullptr;
 }
 
-clock::time_point pool_budget::place_of(const slot_request& request) const
+clock::time_point pool_budget::queue_time_of(const slot_request& request) const
 {
     if (!request.is_unauthenticated) return request.since;
-    return std::max(request.since, unauthenticated_place_) + clock::duration{1};  // yields on a tie
+    return std::max(request.since, unauthenticated_queue_time_) +
+           clock::duration{1};  // yields on a tie
 }
 
 /// A queue's requests determine its position in two sets, so it must leave them for each change.
@@ -180,7 +181,7 @@ void pool_budget::list(slot_queue& queue)
         return;
     }
     const auto& first = queue.requests.front();
-    if (auto* const obstacle = obstacle_of(first)) queue.blocked_by = obstacle;
+    if (auto* const obstacle = blocking_limit_of(first)) queue.blocked_by = obstacle;
     queue.blocked_by->blocked[first.is_unauthenticated].insert(queue);
     queues_[first.is_unauthenticated].insert(queue);
 }
@@ -208,14 +209,14 @@ void pool_budget::dequeue(slot_request& request)
     list(queue);
 }
 
-void pool_budget::publish(const budget_account& of)
+void pool_budget::publish(const budget_account& owner)
 {
-    for (const auto& limit : of.limits_) {
+    for (const auto& limit : owner.limits_) {
         const bool is_contended = !limit->blocked[0].empty() || !limit->blocked[1].empty() ||
                                   limit->slot_count > limit->count_max;
         if (is_contended == limit->is_contended.load(std::memory_order_relaxed)) continue;
         limit->is_contended = is_contended;
-        if (is_contended) pending_.recalls.push_back(recall_of(*limit, of.server_));
+        if (is_contended) pending_.recalls.push_back(recall_of(*limit, owner.server_));
     }
 }
 
@@ -227,7 +228,8 @@ slot_queue* pool_budget::oldest_with_room(std::span<budget_limit* const> limits)
         for (auto& blocked : limit->blocked) {
             if (blocked.empty()) continue;
             auto& queue = *blocked.begin();
-            if (!oldest || place_of(queue.requests.front()) < place_of(oldest->requests.front()))
+            if (!oldest ||
+                queue_time_of(queue.requests.front()) < queue_time_of(oldest->requests.front()))
                 oldest = &queue;
         }
     }
@@ -240,7 +242,7 @@ void pool_budget::serve(std::span<budget_limit* const> limits)
     while (auto* const queue = oldest_with_room(limits)) {
         auto& first = queue->requests.front();
         const auto& own = first.slot.account->limits_;
-        if (const auto* const obstacle = obstacle_of(first)) {
+        if (const auto* const obstacle = blocking_limit_of(first)) {
             // Neither of the limits of a user and a database contains the other, so other pools
             // could keep one of them exhausted at all times.
             if (queue->blocked_by == own[user_limit].get() &&
@@ -251,7 +253,7 @@ void pool_budget::serve(std::span<budget_limit* const> limits)
             unlist(*queue);
             list(*queue);
         } else {
-            if (first.is_unauthenticated) unauthenticated_place_ = newest_arrival_;
+            if (first.is_unauthenticated) unauthenticated_queue_time_ = newest_arrival_;
             count_request(first);
             dequeue(first);
             pending_.granted.push_back(&first);
@@ -260,11 +262,11 @@ void pool_budget::serve(std::span<budget_limit* const> limits)
     }
 }
 
-void pool_budget::serve(const budget_account& of)
+void pool_budget::serve(const budget_account& owner)
 {
-    const auto& own = of.limits_;
+    const auto& own = owner.limits_;
     serve(std::array{own[0].get(), own[1].get(), own[2].get(), own[3].get()});
-    publish(of);
+    publish(owner);
 }
 
 bool pool_budget::take(pool_slot slot)
@@ -289,7 +291,7 @@ bool pool_budget::make_room_in_queue(const slot_request& request)
 
 pool_budget::outcome pool_budget::take_or_queue(slot_request& request)
 {
-    if (!obstacle_of(request)) {
+    if (!blocking_limit_of(request)) {
         count_request(request);
         return outcome::taken;
     }
@@ -321,40 +323,41 @@ void pool_budget::release(pool_slot slot)
 
 /// Returns the time by which a client of the account must have arrived to get a connection that
 /// the account releases, ahead of all others.
-clock::time_point pool_budget::latest_rightful_arrival(const budget_account& of,
+clock::time_point pool_budget::latest_eligible_arrival(const budget_account& owner,
                                                        clock::time_point now)
 {
     const auto yields = [&](slot_queue& queue) {
         const auto& rival = *queue.requests.front().slot.account;
-        if (&rival == &of ||
-            rival.limits_[pool_limit]->slot_count < of.limits_[pool_limit]->slot_count)
+        if (&rival == &owner ||
+            rival.limits_[pool_limit]->slot_count < owner.limits_[pool_limit]->slot_count)
             return false;
         if (!queue.passed_over_at) queue.passed_over_at = now;
         return now - *queue.passed_over_at < stall_max;
     };
     auto latest = clock::time_point::max();
-    if (const auto& own = of.queues_[0].requests; !own.empty())
+    if (const auto& own = owner.queues_[0].requests; !own.empty())
         latest = own.front().since + local_preference;
-    for (const auto& limit : of.limits_) {
+    for (const auto& limit : owner.limits_) {
         if (limit->slot_count > limit->count_max) return clock::time_point::min();
         auto& [sessions, logins] = limit->blocked;
-        if (!logins.empty()) latest = std::min(latest, place_of(logins.begin()->requests.front()));
+        if (!logins.empty())
+            latest = std::min(latest, queue_time_of(logins.begin()->requests.front()));
         if (!sessions.empty() && !yields(*sessions.begin()))
             latest = std::min(latest, sessions.begin()->requests.front().since + local_preference);
     }
     return latest;
 }
 
-bool pool_budget::is_within_share(const budget_account& of, clock::time_point now)
+bool pool_budget::is_within_share(const budget_account& owner, clock::time_point now)
 {
-    return latest_rightful_arrival(of, now) == clock::time_point::max();
+    return latest_eligible_arrival(owner, now) == clock::time_point::max();
 }
 
 slot_request* pool_budget::successor(pool_slot slot, clock::time_point now)
 {
     auto& queue = slot.account->queues_[0];
     if (queue.requests.empty()) return nullptr;
-    const auto latest = latest_rightful_arrival(*slot.account, now);
+    const auto latest = latest_eligible_arrival(*slot.account, now);
     auto& local = entry_of_worker(queue.by_worker, slot.worker);
     if (!local.empty() && local.front().since <= latest) return &local.front();
     return queue.requests.front().since <= latest ? &queue.requests.front() : nullptr;
@@ -390,24 +393,24 @@ void pool_budget::release_extra()
     --extra_count_;
 }
 
-std::array<const budget_limit*, 4> pool_budget::exceeded_limits(const budget_account& of,
+std::array<const budget_limit*, 4> pool_budget::exceeded_limits(const budget_account& owner,
                                                                 std::ptrdiff_t change)
 {
     std::array<const budget_limit*, 4> found{};
     std::size_t count = 0;
-    for (const auto& limit : of.limits_) {
+    for (const auto& limit : owner.limits_) {
         auto wanted = static_cast<std::ptrdiff_t>(limit->connection_count) + change;
-        if (of.spare_until_ && limit == of.limits_[pool_limit]) --wanted;
+        if (owner.spare_until_ && limit == owner.limits_[pool_limit]) --wanted;
         if (std::cmp_greater(wanted, limit->count_max)) found[count++] = limit.get();
     }
     return found;
 }
 
-bool pool_budget::add_connection(pool_accounts& of, int node)
+bool pool_budget::add_connection(pool_accounts& owner, int node)
 {
-    const auto& limits = account(of, node).limits_;
-    if (limits[server_limit]->connection_count >= limit_in(limits_.of_nodes, node)) return false;
-    const auto& slots = node == primary_ ? of.primary().limits_ : limits;
+    const auto& limits = account(owner, node).limits_;
+    if (limits[server_limit]->connection_count >= limit_in(limits_.node_limits, node)) return false;
+    const auto& slots = node == primary_ ? owner.primary().limits_ : limits;
     for (std::size_t i = 0; i < limits.size(); ++i) {
         // A slot from before a limit was lowered is still good for a connection.
         const auto allowed = std::max(limits[i]->count_max, slots[i]->slot_count);
@@ -417,16 +420,16 @@ bool pool_budget::add_connection(pool_accounts& of, int node)
     return true;
 }
 
-void pool_budget::remove_connection(budget_account& of)
+void pool_budget::remove_connection(budget_account& owner)
 {
-    always_assert(of.limits_[pool_limit]->connection_count > 0);
-    for (const auto& limit : of.limits_) --limit->connection_count;
+    always_assert(owner.limits_[pool_limit]->connection_count > 0);
+    for (const auto& limit : owner.limits_) --limit->connection_count;
 }
 
-void pool_budget::allow_spare(budget_account& of, clock::time_point now)
+void pool_budget::allow_spare(budget_account& owner, clock::time_point now)
 {
-    const auto& own = *of.limits_[pool_limit];
-    if (own.connection_count > own.count_max) of.spare_until_ = now + spare_life;
+    const auto& own = *owner.limits_[pool_limit];
+    if (own.connection_count > own.count_max) owner.spare_until_ = now + spare_life;
 }
 
 void pool_budget::expire_spares(clock::time_point now)
@@ -449,16 +452,16 @@ slot_recall pool_budget::recall_for(const slot_request& request)
     return recall_of(*queue_of(request).blocked_by, request.slot.account->server_);
 }
 
-turn_bound pool_budget::bound_of(const budget_account& of) const
+reached_slot_limit pool_budget::bound_of(const budget_account& owner) const
 {
-    using enum turn_bound::kind;
+    using enum reached_slot_limit::kind;
     for (const auto& [index, what] :
          {std::pair{user_limit, user}, {database_limit, database}, {pool_limit, pool}}) {
-        if (of.limits_[index]->is_exhausted())
-            return {what, of.limits_[index]->count_max, of.server_};
+        if (owner.limits_[index]->is_exhausted())
+            return {what, owner.limits_[index]->count_max, owner.server_};
     }
-    const auto count = of.limits_[server_limit]->count_max;
-    return {count < limits_.count_max ? node : all, count, of.server_};
+    const auto count = owner.limits_[server_limit]->count_max;
+    return {count < limits_.count_max ? node : all, count, owner.server_};
 }
 
 std::vector<const slot_queue*> pool_budget::queues() const

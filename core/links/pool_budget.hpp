@@ -46,22 +46,22 @@ public:
     };
     effects& pending() { return pending_; }
 
-    explicit pool_budget(turn_limits limits) { set_limits(std::move(limits)); }
-    const turn_limits& limits() const { return limits_; }
+    explicit pool_budget(slot_limits limits) { set_limits(std::move(limits)); }
+    const slot_limits& limits() const { return limits_; }
     /// Slots beyond a lowered limit stay valid until they are released.
-    void set_limits(turn_limits limits);
+    void set_limits(slot_limits limits);
     /// Applies this node's own limit to the primary's budget. `node` is negative if there is no
     /// primary.
     void set_primary(int node);
 
     /// The caller must keep the result while the pool has slots, requests or connections.
     std::shared_ptr<pool_accounts> add_pool(std::string user, std::string database);
-    budget_account& account(pool_accounts& of, int server);
+    budget_account& account(pool_accounts& owner, int server);
     void forget_unused_pools();
 
     // Slots and queues.
     /// Returns the narrowest limit that has no slot left for the account, or null.
-    static const budget_limit* exhausted_limit(const budget_account& of);
+    static const budget_limit* exhausted_limit(const budget_account& owner);
     /// Takes the slot if it is free. No waiting client could have used it then.
     bool take(pool_slot slot);
     enum class outcome : std::uint8_t { taken, queued, refused };
@@ -75,7 +75,7 @@ public:
     slot_request* successor(pool_slot slot, clock::time_point now);
     void pass(pool_slot slot, slot_request& successor);
     /// Returns true if only pools with at least as many slots are next in line for the account's.
-    bool is_within_share(const budget_account& of, clock::time_point now);
+    bool is_within_share(const budget_account& owner, clock::time_point now);
     /// An unauthenticated client with a slot has been authenticated, or is about to release it.
     void end_authentication();
     /// The extra slots serve brief work that must not wait.
@@ -85,18 +85,18 @@ public:
 
     // Connections, including idle ones, are counted in the account of their node.
     /// Returns the limits that `change` more connections would exceed, narrowest first, then nulls.
-    static std::array<const budget_limit*, 4> exceeded_limits(const budget_account& of,
+    static std::array<const budget_limit*, 4> exceeded_limits(const budget_account& owner,
                                                               std::ptrdiff_t change);
-    static bool would_exceed(const budget_account& of, std::ptrdiff_t change)
+    static bool would_exceed(const budget_account& owner, std::ptrdiff_t change)
     {
-        return exceeded_limits(of, change).front() != nullptr;
+        return exceeded_limits(owner, change).front() != nullptr;
     }
     /// Counts a new connection, unless it would exceed a limit by more than the extra ones.
-    bool add_connection(pool_accounts& of, int node);
-    static void remove_connection(budget_account& of);
+    bool add_connection(pool_accounts& owner, int node);
+    static void remove_connection(budget_account& owner);
     /// Lets a pool that exceeds its own limit keep one of the extra connections for `spare_life`.
     /// Each catalog lookup of a full pool would otherwise start a server process.
-    static void allow_spare(budget_account& of, clock::time_point now);
+    static void allow_spare(budget_account& owner, clock::time_point now);
     void expire_spares(clock::time_point now);
 
     // Reports.
@@ -104,7 +104,7 @@ public:
     static std::size_t count_ahead_of(const slot_request& request);
     /// Names the workers that hold the slots for which a queued request waits.
     static slot_recall recall_for(const slot_request& request);
-    turn_bound bound_of(const budget_account& of) const;
+    reached_slot_limit bound_of(const budget_account& owner) const;
     std::size_t slot_count() const { return slot_count_; }
     std::size_t waiting_count(bool unauthenticated) const { return waiting_[unauthenticated]; }
     std::vector<const slot_queue*> queues() const;
@@ -115,27 +115,27 @@ private:
     void apply_limits(const pool_accounts& pool, budget_account& to) const;
     void count_slot(pool_slot slot, int change);
     void count_request(const slot_request& request);
-    budget_limit* obstacle_of(const slot_request& request);
-    clock::time_point place_of(const slot_request& request) const;
-    clock::time_point latest_rightful_arrival(const budget_account& of, clock::time_point now);
+    budget_limit* blocking_limit_of(const slot_request& request);
+    clock::time_point queue_time_of(const slot_request& request) const;
+    clock::time_point latest_eligible_arrival(const budget_account& owner, clock::time_point now);
     bool make_room_in_queue(const slot_request& request);
     void unlist(slot_queue& queue);
     void list(slot_queue& queue);
     void dequeue(slot_request& request);
     static void drop_claim(slot_queue& queue);
-    void publish(const budget_account& of);
+    void publish(const budget_account& owner);
     slot_queue* oldest_with_room(std::span<budget_limit* const> limits) const;
     void serve(std::span<budget_limit* const> limits);
-    void serve(const budget_account& of);
+    void serve(const budget_account& owner);
 
-    turn_limits limits_;
+    slot_limits limits_;
     int primary_ = -1;
     std::vector<std::shared_ptr<pool_accounts>> pools_;
     // The limits that pools share, by server, index in budget_account::limits_, and name.
     std::map<std::tuple<int, std::size_t, std::string>, std::shared_ptr<budget_limit>> shared_;
     std::unique_ptr<budget_limit> unauthenticated_ = std::make_unique<budget_limit>();
     // Clients that arrived by this time precede the unauthenticated ones.
-    clock::time_point unauthenticated_place_{};
+    clock::time_point unauthenticated_queue_time_{};
     clock::time_point newest_arrival_{};
     std::array<slot_queue::set<&slot_queue::in_budget, slot_queue::longer>, 2> queues_;
     std::array<std::size_t, 2> waiting_{};

@@ -8,19 +8,19 @@
 namespace pgtorii::core {
 
 /// The limits on the slots and connections of each server.
-struct turn_limits {
-    std::size_t count_max = 1;          ///< num_init_children * max_pool, for each node
-    std::size_t count_max_of_pool = 1;  ///< num_init_children
-    std::size_t queue_count_max = 0;    ///< The limit on waiting clients. Zero means no limit.
+struct slot_limits {
+    std::size_t count_max = 1;           ///< num_init_children * max_pool, for each node
+    std::size_t count_max_per_pool = 1;  ///< num_init_children
+    std::size_t queue_count_max = 0;     ///< The limit on waiting clients. Zero means no limit.
     /// The limits of individual users and databases, by name.
-    std::unordered_map<std::string, std::size_t> of_users{};
-    std::unordered_map<std::string, std::size_t> of_databases{};
+    std::unordered_map<std::string, std::size_t> user_limits{};
+    std::unordered_map<std::string, std::size_t> database_limits{};
     /// The limits of individual nodes, by ID.
-    std::unordered_map<int, std::size_t> of_nodes{};
+    std::unordered_map<int, std::size_t> node_limits{};
 };
 
 /// The limit that keeps a session waiting, and its value.
-struct turn_bound {
+struct reached_slot_limit {
     enum class kind : std::uint8_t {
         all,       ///< num_init_children * max_pool
         pool,      ///< num_init_children

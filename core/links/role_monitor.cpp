@@ -62,16 +62,16 @@ void role_monitor::reconfigure(settings_ptr settings)
     wake_.cancel();
 }
 
-void role_monitor::watch(std::weak_ptr<pool> of, role_login login, std::uint32_t oid)
+void role_monitor::watch(std::weak_ptr<pool> owner, role_login login, std::uint32_t oid)
 {
-    boost::asio::post(control_, [this, of = std::move(of), login = std::move(login), oid] {
+    boost::asio::post(control_, [this, owner = std::move(owner), login = std::move(login), oid] {
         // Without an OID, only an early check can distinguish the role from a later one with the
         // same name.
         if (oid == 0 && std::ranges::count(watched_, login, &watched_pool::login) == 0)
             next_check_at_ = {};
         else if (watched_.empty())
             next_check_at_ = clock::now() + settings_->role_check_period;
-        watched_.push_back({of, login, lockout{login, oid}});
+        watched_.push_back({owner, login, lockout{login, oid}});
         wake_.cancel();
     });
 }
@@ -104,13 +104,13 @@ awaitable<> role_monitor::run()
 
 std::vector<role_login> role_monitor::select_due(clock::time_point now)
 {
-    std::erase_if(watched_, [](const watched_pool& each) { return each.of.expired(); });
+    std::erase_if(watched_, [](const watched_pool& each) { return each.owner.expired(); });
     std::erase_if(failed_at_,
                   [now](const auto& each) { return each.second + failure_pause < now; });
     std::set<role_login> due;
     for (auto& each : watched_) {
         each.is_due = !failed_at_.contains(each.login) &&
-                      links_.is_in_service(each.of, now - settings_->auth_cache_expire);
+                      links_.is_in_service(each.owner, now - settings_->auth_cache_expire);
         if (each.is_due) due.insert(each.login);
     }
     return {due.begin(), due.end()};
@@ -125,14 +125,14 @@ awaitable<bool> role_monitor::connect()
     if (primary.is_closed || primary.addresses.empty()) co_return false;
     auto login = login_of_directory(*settings_);
     login.application_name = "pgtorii role check";
-    const auto made =
+    const auto opened =
         std::make_shared<lookup_connection>(control_.get_executor(), std::move(login), primary);
-    connection_ = made;
-    bool is_open = co_await made->connect(tls_);
+    connection_ = opened;
+    bool is_open = co_await opened->connect(tls_);
     const bool is_reached = is_open;
-    if (is_open) is_open = co_await made->exchange();
-    if (connection_ != made) {
-        made->close();
+    if (is_open) is_open = co_await opened->exchange();
+    if (connection_ != opened) {
+        opened->close();
         co_return false;
     }
     if (is_open) co_return true;
@@ -142,7 +142,7 @@ awaitable<bool> role_monitor::connect()
     // The first failure may be that of a server that restarts.
     const bool is_repeated = clock::now() < reconnect_at_ + 2 * settings_->role_check_period;
     reconnect_at_ = is_repeated ? clock::now() + failure_pause : clock::now();
-    if (is_repeated) log_failure(made->failure());
+    if (is_repeated) log_failure(opened->failure());
     co_return false;
 }
 
@@ -154,18 +154,18 @@ awaitable<> role_monitor::read(std::span<const role_login> logins, statuses& fou
     while (!parts.empty() && connection_) {
         const auto part = parts.back();
         parts.pop_back();
-        const auto with = connection_;
-        auto& talk = with->talk();
+        const auto connection = connection_;
+        auto& talk = connection->talk();
         talk.ask_statuses(part);
-        const bool is_answered = co_await with->exchange();
-        if (!is_answered || with != connection_) co_return close();
+        const bool is_answered = co_await connection->exchange();
+        if (!is_answered || connection != connection_) co_return close();
         if (talk.statuses().size() == part.size()) {
             for (std::size_t i = 0; i < part.size(); ++i) found[part[i]] = talk.statuses()[i];
         } else if (part.size() > 1 && talk.has_rejected_a_name()) {
             parts.push_back(part.first(part.size() / 2));
             parts.push_back(part.subspan(part.size() / 2));
         } else {
-            log_failure(fmt::format("Server {}: {}", with->node(), talk.refusal()));
+            log_failure(fmt::format("Server {}: {}", connection->node(), talk.refusal()));
             for (const auto& each : part) failed_at_[each] = clock::now();
             if (!talk.has_rejected_a_name()) close();  // the statement may not be prepared
         }
@@ -179,23 +179,23 @@ void role_monitor::apply(const statuses& found, clock::time_point at)
     std::set<role_login> logged;
     for (auto& each : watched_) {
         const auto result = found.find(each.login);
-        const auto of = each.of.lock();
-        if (!each.is_due || result == found.end() || !of) continue;
+        const auto owner = each.owner.lock();
+        if (!each.is_due || result == found.end() || !owner) continue;
         const auto& status = result->second;
-        of->login.note_role_check(status.can_be_superuser);
+        owner->login.note_role_check(status.can_be_superuser);
         const auto state = each.lockout.note(status, at);
         if (state == lockout::state::none) continue;
-        links_.retire(*of);
+        links_.retire(*owner);
         if (state == lockout::state::suspected) {
             next_check_at_ = std::min(next_check_at_, at + lockout::grace);
             continue;
         }
-        locked_out.insert(of);
+        locked_out.insert(owner);
         if (!logged.insert(each.login).second) continue;
         runtime::log::write(
             config::message_level::log, {},
             {.message = fmt::format("terminating all sessions of user \"{}\" in database \"{}\"",
-                                    of->user, of->database),
+                                    owner->user, owner->database),
              .detail = describe_lockout(each.login, status)});
     }
     if (!locked_out.empty()) terminate_(std::move(locked_out), at);

@@ -37,14 +37,14 @@ public:
     void reconfigure(settings_ptr settings);
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
     /// Call it once for a pool, when a client has logged in. See lockout for `oid`. Any thread.
-    void watch(std::weak_ptr<pool> of, role_login login, std::uint32_t oid);
+    void watch(std::weak_ptr<pool> owner, role_login login, std::uint32_t oid);
 
     void stop();
     runtime::awaitable<> join() { return tasks_.join(); }
 
 private:
     struct watched_pool {
-        std::weak_ptr<pool> of;
+        std::weak_ptr<pool> owner;
         role_login login;
         core::lockout lockout;
         bool is_due = false;  // the running check covers this pool

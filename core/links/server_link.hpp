@@ -3,8 +3,8 @@
 #include "core/base/clock.hpp"
 #include "core/base/session_key.hpp"
 #include "core/commit/commit_rule.hpp"
+#include "core/links/catalog_change_counter.hpp"
 #include "core/links/catalog_counters.hpp"
-#include "core/links/catalog_signs.hpp"
 #include "core/links/connection_residue.hpp"
 #include "core/links/message_run.hpp"
 #include "core/links/pending_output.hpp"
@@ -96,7 +96,7 @@ public:
     core::listed_settings listed_settings;
 
     /// Called when it is first shared. `catalog` outlives the link.
-    void watch_catalog(const catalog_signs& catalog)
+    void watch_catalog(const catalog_change_counter& catalog)
     {
         catalog_ = &catalog;
         seen_generation_ = catalog.generation;
@@ -225,7 +225,7 @@ private:
     void settle_unit(bool has_failed);
 
     std::optional<std::size_t> sendable_bytes_;  // of `output`, while the rest is withheld
-    const catalog_signs* catalog_ = nullptr;
+    const catalog_change_counter* catalog_ = nullptr;
     std::uint64_t seen_generation_ = 0;
     bool has_unsettled_ = false;              // any of the next four
     bool has_failed_ = false;                 // this unit, or one before it that is not settled

@@ -14,18 +14,18 @@ protocol::startup_parameters with_client_address(protocol::startup_parameters pa
 {
     constexpr std::string_view key = "application_name";
     constexpr std::size_t name_bytes_max = 63;  // NAMEDATALEN - 1
-    auto place = std::ranges::find_if(
+    auto position = std::ranges::find_if(
         parameters, [key](const auto& each) { return lower_case(each.first) >= key; });
-    if (place == parameters.end() || lower_case(place->first) != key)
-        place = parameters.emplace(place, key, "");
+    if (position == parameters.end() || lower_case(position->first) != key)
+        position = parameters.emplace(position, key, "");
     const bool is_ipv6 = host.find(':') != std::string_view::npos;
     const auto address = port == 0 ? fmt::format(" - {}", host)
                          : is_ipv6 ? fmt::format(" - [{}]:{}", host, port)
                                    : fmt::format(" - {}:{}", host, port);
-    auto name = place->second.empty() ? std::string{"app"} : place->second;
+    auto name = position->second.empty() ? std::string{"app"} : position->second;
     name.resize(std::min(name.size(), name_bytes_max - std::min(address.size(), name_bytes_max)));
     std::ranges::replace_if(name, [](char each) { return each < ' ' || each > '~'; }, '?');
-    *place = {std::string{key}, name + address};
+    *position = {std::string{key}, name + address};
     return parameters;
 }
 

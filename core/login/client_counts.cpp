@@ -16,9 +16,9 @@ std::optional<client_counts::reached_limit> client_counts::add(const config::set
     };
     const std::lock_guard guard{mutex_};
     if (of_user && count_of(users_, user) >= *of_user)
-        return reached_limit{.is_of_user = true, .count = *of_user};
+        return reached_limit{.is_user_limit = true, .count = *of_user};
     if (of_database && count_of(databases_, database) >= *of_database)
-        return reached_limit{.is_of_user = false, .count = *of_database};
+        return reached_limit{.is_user_limit = false, .count = *of_database};
     ++users_[std::string{user}];
     ++databases_[std::string{database}];
     return std::nullopt;

@@ -18,7 +18,7 @@ namespace pgtorii::core {
 class client_counts {
 public:
     struct reached_limit {
-        bool is_of_user = false;  ///< False for the limit of the database.
+        bool is_user_limit = false;  ///< False for the limit of the database.
         std::size_t count = 0;
     };
 

@@ -31,7 +31,7 @@ runtime::awaitable<bool> lookup_connection::connect(runtime::tls_context_ptr tls
 runtime::awaitable<bool> lookup_connection::exchange()
 {
     const auto deadline = clock::now() + answer_limit;
-    connection_->limit_to(deadline);
+    connection_->set_deadline(deadline);
     error_code error;
     if (std::exchange(has_begun_login_, true)) {
         error = co_await ha::converse(*connection_, talk_);
@@ -40,7 +40,7 @@ runtime::awaitable<bool> lookup_connection::exchange()
                                       node_.connect_timeout, node_.ssl_name};
         error = co_await ha::complete_login(*connection_, talk_, target, deadline);
     }
-    connection_->limit_to(clock::time_point::max());
+    connection_->set_deadline(clock::time_point::max());
     if (!error) error = talk_.failure();
     if (!error) co_return true;
     const auto& refusal = talk_.refusal();

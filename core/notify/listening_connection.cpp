@@ -152,10 +152,11 @@ task<bool> listening_connection::log_in(const pool& as)
     own->database = as.database;
     own->credential = as.credential;
     link_ = home_.links.make(own, node_);
-    const server_dial::listener told{home_.loop.source(), events_, listening_event,
-                                     listening_event};
-    link_opener opener{home_,     *link_, told, listening_event, listening_startup_message(as),
-                       own->user, false};
+    const server_dial::listener dial_events{home_.loop.source(), events_, listening_event,
+                                            listening_event};
+    link_opener opener{
+        home_,     *link_, dial_events, listening_event, listening_startup_message(as),
+        own->user, false};
     while (opener.go_on() != link_opener::step::over) {
         co_await events_;
         if (timeout_.has_passed()) co_return fail("The login timed out.");

@@ -32,7 +32,7 @@ private:
     void review_connections();
 
     const link_home& host_;
-    link_pool links_{turn_limits{}};
+    link_pool links_{slot_limits{}};
     link_home home_;
     std::map<std::string, std::unique_ptr<listening_connection>> connections_;  // by database
     std::vector<std::function<void()>> waiters_;

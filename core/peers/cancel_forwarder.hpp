@@ -5,7 +5,7 @@
 #include "core/peers/cancel_budget.hpp"
 #include "core/peers/peer_directory.hpp"
 #include "core/runtime/tls_context.hpp"
-#include "core/statistics/session_figures.hpp"
+#include "core/statistics/session_stats.hpp"
 
 #include <deque>
 #include <functional>

@@ -1,6 +1,6 @@
 #include "core/peers/peer_directory.hpp"
 
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "ha/client/address_source_io.hpp"
 
 #include <algorithm>
@@ -44,7 +44,7 @@ runtime::awaitable<> peer_directory::keep_resolving(entry_ptr name)
     constexpr std::chrono::milliseconds period_min{500};
     while (std::ranges::count(entries_, name) > 0) {
         const auto began = clock::now();
-        runtime::errand<result<std::vector<ha::socket_address>>> lookup{
+        runtime::background_job<result<std::vector<ha::socket_address>>> lookup{
             tasks_.home(), [host = name->host] { return ha::ask_resolver(host.name, host.port); }};
         while (!lookup.is_over()) {
             co_await lookup.wait(clock::now() + period);

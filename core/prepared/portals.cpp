@@ -26,7 +26,7 @@ const portal* portals::find(std::string_view name) const
     return known && known->is_open ? known : nullptr;
 }
 
-std::vector<prepared_ptr> portals::statements_away(int main) const
+std::vector<prepared_ptr> portals::statements_on_other_nodes(int main) const
 {
     std::vector<prepared_ptr> found;
     const auto add_if_away = [&](const portal& each) {
@@ -70,7 +70,7 @@ std::vector<prepared_ptr> portals::lost_statements(bool includes_unnamed) const
     };
     add_if_lost({}, unnamed_);
     for (const auto& [name, each] : named_) add_if_lost(name, each);
-    for (const auto& each : journal_) add_if_lost(each.name, each.was);
+    for (const auto& each : journal_) add_if_lost(each.name, each.previous);
     return found;
 }
 
@@ -139,7 +139,7 @@ void portals::lose(portal_loss loss)
     };
     mark(unnamed_);
     for (auto& each : named_) mark(each.second);
-    for (auto& each : journal_) mark(each.was);
+    for (auto& each : journal_) mark(each.previous);
     if (has_lost) last_loss_ = std::move(loss);
 }
 
@@ -161,8 +161,10 @@ void portals::forget_elsewhere(int node)
 void portals::keep(char type, std::string_view name)
 {
     const auto* const known = find_entry(name);
-    journal_.push_back(
-        {.type = type, .name = std::string{name}, .was = known ? *known : portal{}, .number = 0});
+    journal_.push_back({.type = type,
+                        .name = std::string{name},
+                        .previous = known ? *known : portal{},
+                        .number = 0});
 }
 
 void portals::note_sent(char type, int node, std::uint32_t number)
@@ -171,7 +173,8 @@ void portals::note_sent(char type, int node, std::uint32_t number)
     auto& oldest = journal_[sent_count_];
     if (oldest.type != type) return;
     oldest.number = number;
-    if (oldest.was.is_open && oldest.was.node == portal::unplaced) oldest.was.node = node;
+    if (oldest.previous.is_open && oldest.previous.node == portal::unplaced)
+        oldest.previous.node = node;
     ++sent_count_;
 }
 
@@ -193,17 +196,17 @@ void portals::note_answered(char type, std::uint32_t number)
 void portals::undo_last()
 {
     auto& last = journal_.back();
-    if (!last.was.is_open && last.was.node != portal::lost) {
+    if (!last.previous.is_open && last.previous.node != portal::lost) {
         close(last.name);
     } else if (last.name.empty()) {
-        unnamed_ = std::move(last.was);
+        unnamed_ = std::move(last.previous);
     } else {
-        named_[last.name] = std::move(last.was);
+        named_[last.name] = std::move(last.previous);
     }
     journal_.pop_back();
 }
 
-void portals::bring_back()
+void portals::undo_unanswered()
 {
     while (journal_.size() > answered_count_) undo_last();
     forget_journal();
@@ -219,7 +222,7 @@ void portals::forget_journal()
     answered_count_ = sent_count_ = 0;
 }
 
-void portals::go_back()
+void portals::rewind()
 {
     while (journal_.size() > sent_count_) undo_last();
     unplaced_.clear();

@@ -56,9 +56,9 @@ public:
     const portal* find(std::string_view name) const;
     bool is_empty() const { return named_.empty() && !unnamed_.is_open; }
     /// Returns true if a portal is open on a node other than `main`.
-    bool has_away(int main) const { return !statements_away(main).empty(); }
+    bool has_on_other_nodes(int main) const { return !statements_on_other_nodes(main).empty(); }
     /// Returns the statements of the portals that are open on nodes other than `main`.
-    std::vector<prepared_ptr> statements_away(int main) const;
+    std::vector<prepared_ptr> statements_on_other_nodes(int main) const;
     bool has_named() const { return !named_.empty() && has_open_named(); }
     bool has_named_on(int node) const;
     std::size_t named_command_count() const;
@@ -101,11 +101,11 @@ public:
     void note_answered(char type, std::uint32_t number);
     /// Undoes the unanswered messages after a request has failed in a transaction that is still
     /// open.
-    void bring_back();
+    void undo_unanswered();
     void forget_journal();
 
     /// Undoes the unsent messages, which will be read again.
-    void go_back();
+    void rewind();
 
     void clear();
 
@@ -113,7 +113,7 @@ private:
     struct change {
         char type = 0;
         std::string name;
-        portal was;
+        portal previous;
         std::uint32_t number = 0;
     };
     void undo_last();

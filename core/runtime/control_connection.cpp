@@ -6,7 +6,7 @@
 
 namespace pgtorii::runtime {
 
-void control_connection::limit_to(clock::time_point deadline)
+void control_connection::set_deadline(clock::time_point deadline)
 {
     deadline_ = deadline;
     is_late_ = false;
@@ -24,7 +24,7 @@ void control_connection::limit_to(clock::time_point deadline)
     });
 }
 
-clock::time_point control_connection::suspend_limit()
+clock::time_point control_connection::suspend_deadline()
 {
     return std::exchange(deadline_, clock::time_point::max());
 }

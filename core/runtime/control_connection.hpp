@@ -42,9 +42,9 @@ public:
 
     /// Closes the stream at `deadline`, which replaces the previous one. time_point::max() means no
     /// deadline.
-    void limit_to(clock::time_point deadline);
-    /// Suspends the deadline until the next limit_to(), and returns it.
-    clock::time_point suspend_limit();
+    void set_deadline(clock::time_point deadline);
+    /// Suspends the deadline until the next set_deadline(), and returns it.
+    clock::time_point suspend_deadline();
     /// Returns true if the deadline has closed the stream.
     bool is_late() const { return is_late_; }
     /// Sends as much of `last_bytes` as the socket takes without waiting, ends TLS, and closes.

@@ -19,47 +19,48 @@ class frame_store {
 public:
     static void* take(std::size_t size)
     {
-        if (auto* const shelf = shelf_for(size); shelf && shelf->first) {
-            --shelf->count;
-            return std::exchange(shelf->first, shelf->first->next);
+        if (auto* const free_list = free_list_for(size); free_list && free_list->first) {
+            --free_list->count;
+            return std::exchange(free_list->first, free_list->first->next);
         }
         return ::operator new(rounded(size));
     }
     static void give(void* frame, std::size_t size) noexcept
     {
-        auto* const shelf = shelf_for(size);
-        if (!shelf || shelf->count == kept_count_max) return ::operator delete(frame);
-        shelf->first = ::new (frame) unused{shelf->first};
-        ++shelf->count;
+        auto* const free_list = free_list_for(size);
+        if (!free_list || free_list->count == kept_count_max) return ::operator delete(frame);
+        free_list->first = ::new (frame) free_frame{free_list->first};
+        ++free_list->count;
     }
 
 private:
-    struct unused {
-        unused* next;
+    struct free_frame {
+        free_frame* next;
     };
     /// The free frames of one size class.
-    struct shelf {
-        unused* first;
+    struct free_list {
+        free_frame* first;
         std::size_t count;
     };
     static constexpr std::size_t step = 16;
     static constexpr std::size_t kept_bytes_max = 1024;
     static constexpr std::size_t kept_count_max = 32;
 
-    static constexpr std::size_t number_of(std::size_t size)
+    static constexpr std::size_t size_class_of(std::size_t size)
     {
         return (size + step / 2 - 1) / step;
     }
     /// Rounds up only as far as malloc does anyway, since every idle client holds two frames.
     static constexpr std::size_t rounded(std::size_t size)
     {
-        return number_of(size) * step + step / 2;
+        return size_class_of(size) * step + step / 2;
     }
-    static shelf* shelf_for([[maybe_unused]] std::size_t size)
+    static free_list* free_list_for([[maybe_unused]] std::size_t size)
     {
 #ifndef PGTORII_KEEPS_NO_FRAMES
-        static thread_local constinit std::array<shelf, number_of(kept_bytes_max) + 1> shelves{};
-        if (size <= kept_bytes_max) return &shelves[number_of(size)];
+        static thread_local constinit std::array<free_list, size_class_of(kept_bytes_max) + 1>
+            free_lists{};
+        if (size <= kept_bytes_max) return &free_lists[size_class_of(size)];
 #endif
         return nullptr;
     }

@@ -53,7 +53,7 @@ public:
         if (may_be_held_back) {
             const auto now = clock::now();
             put_repeats(now);
-            if (!repeats_.lets_pass(level, what.message, from.remote_host, where, now)) return;
+            if (!repeats_.should_write(level, what.message, from.remote_host, where, now)) return;
         }
         put(level, from, what, verbosity.value_or(verbosity_), where);
     }

@@ -5,11 +5,12 @@
 
 namespace pgtorii::runtime::log {
 
-bool repeats::lets_pass(config::message_level level, std::string_view text, std::string_view host,
-                        const std::source_location& where, clock::time_point now)
+bool repeats::should_write(config::message_level level, std::string_view text,
+                           std::string_view host, const std::source_location& where,
+                           clock::time_point now)
 {
     const auto beginning = text.substr(0, text_bytes_max);
-    const auto found = std::ranges::find_if(texts_, [&](const followed& each) {
+    const auto found = std::ranges::find_if(texts_, [&](const tracked_message& each) {
         return each.what.where.line() == where.line() && each.text_bytes == text.size() &&
                each.what.level == level && each.what.text == beginning && each.what.host == host &&
                std::string_view{each.what.where.file_name()} == where.file_name();
@@ -20,7 +21,7 @@ bool repeats::lets_pass(config::message_level level, std::string_view text, std:
         return false;
     }
     if (texts_.size() == text_count_max) {
-        const auto rarest = std::ranges::min_element(texts_, {}, &followed::count);
+        const auto rarest = std::ranges::min_element(texts_, {}, &tracked_message::count);
         if (rarest->what.count > 0) return true;  // every tracked message is being suppressed
         texts_.erase(rarest);
     }
@@ -34,11 +35,11 @@ bool repeats::lets_pass(config::message_level level, std::string_view text, std:
     return true;
 }
 
-std::vector<repeats::held_back> repeats::take_ended(clock::time_point now)
+std::vector<repeats::suppressed> repeats::take_ended(clock::time_point now)
 {
-    const auto first_open =
-        std::ranges::find_if(texts_, [now](const followed& each) { return each.until > now; });
-    std::vector<held_back> ended;
+    const auto first_open = std::ranges::find_if(
+        texts_, [now](const tracked_message& each) { return each.until > now; });
+    std::vector<suppressed> ended;
     for (auto each = texts_.begin(); each != first_open; ++each) {
         if (each->what.count > 0) ended.push_back(std::move(each->what));
     }

@@ -25,7 +25,7 @@ public:
     static constexpr std::size_t text_bytes_max = 1000;
 
     /// The summary of a suppressed message.
-    struct held_back {
+    struct suppressed {
         config::message_level level{};
         std::source_location where;
         std::string text;  ///< Truncated to text_bytes_max.
@@ -34,21 +34,21 @@ public:
     };
 
     /// Returns true if this entry should be written. Call take_ended() first.
-    bool lets_pass(config::message_level level, std::string_view text, std::string_view host,
-                   const std::source_location& where, clock::time_point now);
+    bool should_write(config::message_level level, std::string_view text, std::string_view host,
+                      const std::source_location& where, clock::time_point now);
 
     /// Removes the intervals that have ended, and returns the messages suppressed in them.
-    std::vector<held_back> take_ended(clock::time_point now);
+    std::vector<suppressed> take_ended(clock::time_point now);
 
 private:
-    struct followed {
-        held_back what;
+    struct tracked_message {
+        suppressed what;
         std::size_t text_bytes = 0;
         std::uint64_t count = 0;
         clock::time_point until;
     };
 
-    std::vector<followed> texts_;  // sorted by `until`
+    std::vector<tracked_message> texts_;  // sorted by `until`
 };
 
 }  // namespace pgtorii::runtime::log

@@ -108,7 +108,7 @@ task<> client_session::leave()
         if (!session_.work)
             session_.work = session_.home().take_work();  // an exception took it away
         if (has_queued(*session_.work)) co_await abandon_pipeline(session_);
-        if (session_.client.pool) session_.lease.forget_numbers();
+        if (session_.client.pool) session_.lease.forget_sequence_values();
         if (!session_.client.is_ending && !has_queued(*session_.work)) release_links(session_);
         co_await reset_and_release_links(session_);
     } catch (const std::exception&) {
@@ -118,7 +118,7 @@ task<> client_session::leave()
         session_.lease.links.clear();
         session_.home().replies.clear();
     }
-    session_.lease.return_turn();
+    session_.lease.release_slots();
 }
 
 /// The client is served no more; what follows is for its links.
@@ -154,12 +154,12 @@ void client_session::evict_if_idle(int node, node_wait awaited)
 {
     const auto limit = session_.client.settings->client_idle_limit_in_recovery;
     const auto* const link = session_.lease.link_to(node);
-    if (limit.count() == 0 || !link || !session_.idle_time.is_now()) return;
+    if (limit.count() == 0 || !link || !session_.idle_time.is_counting()) return;
     if (session_.home().loop.now() - session_.idle_time.since() < limit) return;
     const auto* const listener = session_.lease.listener();
     if (listener && listener->is_pin_brief && !session_.transaction.is_open()) return;
     const bool holds_up = awaited == node_wait::connections ? !must_leave(session_, *link)
-                                                            : facts_now().bound_node == node;
+                                                            : describe().bound_node == node;
     if (holds_up) wake(event_evicted);
 }
 
@@ -186,7 +186,8 @@ std::optional<session_process> client_session::as_process() const
                             .id = client.pid,
                             .role = std::string{client.user()},
                             .backend_pids = {},
-                            .is_canceling = client.wants_cancel && !session_.idle_time.is_now()};
+                            .is_canceling =
+                                client.wants_cancel && !session_.idle_time.is_counting()};
     for (const auto& link : session_.lease.links) {
         process.backend_pids[link->node()] = link->backend_pid;
         if (!link->ledger.is_idle() && session_.work && link->node() == session_.work->now.node())
@@ -196,7 +197,7 @@ std::optional<session_process> client_session::as_process() const
     return process;
 }
 
-session_facts client_session::facts_now() const
+session_facts client_session::describe() const
 {
     return facts_of(session_);
 }
@@ -204,10 +205,10 @@ session_facts client_session::facts_now() const
 bool client_session::is_busy_since(clock::time_point then) const
 {
     const auto& client = session_.client;
-    if (session_.idle_time.is_now() && !session_.transaction.is_open()) return false;
+    if (session_.idle_time.is_counting() && !session_.transaction.is_open()) return false;
     if (!client.is_logged_in || !client.has_key || client.is_replication || client.wants_console())
         return false;
-    const auto facts = facts_now();
+    const auto facts = describe();
     return client.home.loop.now() - std::max(facts.transaction_time, facts.state_time) <= then;
 }
 
@@ -245,7 +246,7 @@ void client_session::log_end()
     const auto length =
         std::chrono::duration_cast<std::chrono::milliseconds>(clock::now() - client.began);
     const auto seconds = length.count() / 1000;
-    client.log_asked(fmt::format(
+    client.log_requested(fmt::format(
         "frontend disconnection: session time: {}:{:02}:{:02}.{:03} user={} "
         "database={} host={} port={}",
         seconds / 3600, seconds / 60 % 60, seconds % 60, length.count() % 1000, client.login_user(),

@@ -31,7 +31,7 @@ public:
     void evict_if_idle(int node, node_wait awaited) override;
     void signal(std::uint32_t pid, session_signal what) override;
     std::optional<session_process> as_process() const override;
-    session_facts facts_now() const override;
+    session_facts describe() const override;
     int socket() const override { return session_.client.socket.fd(); }
     bool is_busy_since(clock::time_point then) const override;
     bool is_in(const cluster_context& cluster) const override

@@ -31,7 +31,7 @@ task<> answer_console(client& client, std::string text)
         {.text = std::move(text),
          .user = std::string{client.user()},
          .client = fmt::format("host={} port={}", client.peer_name(), client.peer_port),
-         .may_act = client.settings->admin_users.contains(std::string{client.user()}),
+         .is_admin = client.settings->admin_users.contains(std::string{client.user()}),
          .is_wanted = answer.is_wanted()},
         answer.deliver());
     while (!answer.is_there() && !client.is_over() && !client.wants_cancel) {

@@ -12,7 +12,7 @@ namespace pgtorii::core {
 namespace {
 
 /// Forwards a server's asynchronous messages. Returns false if the connection is lost.
-bool listen(query_parts session, server_link& link)
+bool read_idle_connection(query_parts session, server_link& link)
 {
     auto& own = session.work().own;
     bool is_alive = !session.lease().is_dead(link) && link.flush();
@@ -44,13 +44,13 @@ bool lose_idle_link(connection_parts session, server_link& link)
     const bool has_transaction = session.transaction().status() != 'I';
     const bool has_specific_error =
         work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
-    if (is_main && has_transaction && !is_bound(session.lease(), session.pinning()) &&
+    if (is_main && has_transaction && !has_unmovable_state(session.lease(), session.pinning()) &&
         !has_specific_error) {
         session.cluster().report_trouble(node);
         lose_idle_transaction(session, link);
         return true;
     }
-    if (is_main && (has_transaction || is_bound(session.lease(), session.pinning()))) {
+    if (is_main && (has_transaction || has_unmovable_state(session.lease(), session.pinning()))) {
         if (!session.client().is_gone)
             session.client().send_fatal(
                 work.lost_error ? *work.lost_error
@@ -73,7 +73,7 @@ bool handle_idle_events(connection_parts session)
     session.client().wants_cancel = false;  // there is no statement to cancel
     for (std::size_t i = 0; i < links.size();) {
         auto& link = *links[i];
-        const bool is_alive = listen(session, link);
+        const bool is_alive = read_idle_connection(session, link);
         if (is_alive && !must_leave(session, link)) {
             ++i;
             continue;

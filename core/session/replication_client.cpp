@@ -18,7 +18,7 @@ namespace {
 /// catalog cache and the query cache.
 class command_watch {
 public:
-    explicit command_watch(const client& client) : who_(client)
+    explicit command_watch(const client& client) : client_(client)
     {
         for (const auto& [name, value] : protocol::startup_settings(client.pool->key))
             runs_sql_ |= name == "replication" && value == "database";
@@ -35,14 +35,14 @@ public:
             header_.clear();
             body_bytes_ = header->body_size();
             if (header->type != 'Z') continue;
-            who_.cluster().suspect_catalog(who_.catalog());
-            who_.cluster().invalidate_results(who_.database());
+            client_.cluster().suspect_catalog(client_.catalog());
+            client_.cluster().invalidate_results(client_.database());
         }
         body_bytes_ -= std::min(body_bytes_, bytes.size());
     }
 
 private:
-    const client& who_;
+    const client& client_;
     bool runs_sql_ = false;
     std::vector<std::byte> header_;
     std::size_t body_bytes_ = 0;  // the unread rest of the current message

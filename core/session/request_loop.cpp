@@ -137,7 +137,8 @@ task<bool> serve_request(session_state& session, unit request)
     }
 
     // Send and relay. `result.watch` counts the route, and measures the time on the server.
-    bool bypasses_primary = result.was_in_transaction || is_bound(session.lease, session.pinning);
+    bool bypasses_primary =
+        result.was_in_transaction || has_unmovable_state(session.lease, session.pinning);
     if (result.is_pending()) {
         bypasses_primary = bypasses_primary && link->node() != session.lease.main_node();
         work.way.reason = route.choice.reason;  // the checkout may have changed the route
@@ -159,7 +160,7 @@ task<bool> serve_request(session_state& session, unit request)
             result.take(close_request(session, state.link));
     }
 
-    if (session.lease.has_extra_turn()) [[unlikely]]
+    if (session.lease.has_extra_slot()) [[unlikely]]
         release_signal_slot(session);
     if ((bypasses_primary || work.is_timeout_suspended) && !has_queued(work))
         restart_idle_timeout(session);
@@ -211,7 +212,7 @@ task<bool> serve_pipeline(session_state& session)
     }
     work.pipeline.reset();
     if (is_on_standby &&
-        (session.transaction.is_open() || is_bound(session.lease, session.pinning)))
+        (session.transaction.is_open() || has_unmovable_state(session.lease, session.pinning)))
         restart_idle_timeout(session);
     if (!session.transaction.is_open()) work.deferral_limit.reset();
     co_return true;
@@ -222,7 +223,7 @@ task<bool> serve_pipeline(session_state& session)
 bool is_finished(inspect_parts session)
 {
     return session.client().is_finishing && !session.transaction().is_open() &&
-           session.client().output.is_empty() && !session.lease().is_message_under_way() &&
+           session.client().output.is_empty() && !session.lease().has_partial_reply() &&
            !session.stream().drops_until_sync();
 }
 
@@ -262,7 +263,7 @@ task<bool> go_idle(session_state& session, bool& is_over)
 {
     auto& client = session.client;
     is_over =
-        is_session_over(session) || session.idle_time.is_too_long(session.transaction.is_open());
+        is_session_over(session) || session.idle_time.has_expired(session.transaction.is_open());
     if (is_over) return {};
     const bool keeps_links = session.effects.ddl_series.is_under_way() &&
                              session.lease.shares_links() && !session.lease.links.empty() &&
@@ -282,7 +283,7 @@ task<bool> go_idle(session_state& session, bool& is_over)
     client.note_activity(session.transaction.status() == 'I'
                              ? session_activity::idle
                              : session_activity::idle_in_transaction);
-    if (session.stream.has_begun_unit(client.input.size())) return wait_for_message(session);
+    if (session.stream.has_partial_request(client.input.size())) return wait_for_message(session);
     if (session.transaction.status() == 'I' && !keeps_links && session.work->is_done())
         session.home().rest(session.work);
     return {};
@@ -295,7 +296,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
     auto& client = session.client;
     if (session.work->pipeline) [[unlikely]]
         return serve_pipeline(session);
-    is_over = session.lease.has_news() && !handle_idle_events(session);
+    is_over = session.lease.has_server_events() && !handle_idle_events(session);
     if (is_over) return {};
     if (session.effects.has_unconfirmed_names() && !session.transaction.is_open() &&
         !client.is_over()) [[unlikely]]
@@ -320,8 +321,8 @@ task<bool> begin_work(session_state& session, bool& is_over)
         return {};
     }
     // A client that never pauses must also release its connections if others wait.
-    if (session.lease.shares_links() && (session.lease.is_awaited() || session.cluster().paused) &&
-        !try_release(session))
+    if (session.lease.shares_links() &&
+        (session.lease.has_waiting_clients() || session.cluster().paused) && !try_release(session))
         return check_state(session);
     const auto what = read_request(session);
     switch (what.type) {

@@ -16,7 +16,7 @@ bool has_lasting_state(report_parts session, const session_facts& facts)
 {
     const auto& pins = session.pinning();
     const auto* const listener = session.lease().listener();
-    if (pins.words().empty() || (listener && listener->is_pin_brief)) return false;
+    if (pins.state_description().empty() || (listener && listener->is_pin_brief)) return false;
     if (facts.activity == session_activity::leaving) return false;
     return facts.activity == session_activity::idle || pins.is_lasting() ||
            !session.lease().shares_links();
@@ -30,11 +30,12 @@ void report_pinning(report_parts session, session_facts& facts)
     if (session.transaction().status() != 'I') {
         facts.bound_node = session.transaction().node();
         facts.bound_by = bound_by_transaction;
-    } else if (session.transaction().is_in_unit()) {
-        const bool may_use_primary = session.work().now.is_segmented() ||
-                                     session.work().now.node() == session.transaction().unit_node();
+    } else if (session.transaction().is_in_request()) {
+        const bool may_use_primary =
+            session.work().now.is_segmented() ||
+            session.work().now.node() == session.transaction().request_node();
         facts.bound_node =
-            may_use_primary ? session.transaction().unit_node() : session.work().now.node();
+            may_use_primary ? session.transaction().request_node() : session.work().now.node();
         // State stays on the primary while a standby serves a read.
         if (session.pinning().has_state()) facts.bound_node = session.pinning().state_node();
         facts.bound_by = bound_by_statement;
@@ -44,17 +45,17 @@ void report_pinning(report_parts session, session_facts& facts)
         facts.bound_by = bound_by_statement;
     }
     if (facts.bound_node >= 0 && has_lasting_state(session, facts))
-        facts.bound_by = session.pinning().words();
+        facts.bound_by = session.pinning().state_description();
 }
 
 session_wait wait_of(report_parts session, session_activity activity)
 {
     const auto& client = session.client();
     if (session.lease().waits_since()) return session_wait::pool;
-    if (session.lease().held_since() != clock::time_point{}) return session_wait::pause;
+    if (session.lease().paused_since() != clock::time_point{}) return session_wait::pause;
     const bool has_request = activity == session_activity::serving && !client.is_replication &&
                              client.output.is_empty() && !client.input.is_empty();
-    return has_request && !session.transaction().is_in_unit() && !client.wants_console()
+    return has_request && !session.transaction().is_in_request() && !client.wants_console()
                ? session_wait::server
                : session_wait::none;
 }
@@ -66,14 +67,14 @@ void report_pool_use(report_parts session, session_facts& facts)
     const auto now = session.home().loop.now();
     facts.wait = wait_of(session, facts.activity);
     if (facts.wait != session_wait::none && facts.activity == session_activity::serving &&
-        !session.transaction().is_in_unit())
+        !session.transaction().is_in_request())
         facts.statement = unsent_text(client, session.record()).substr(0, kept_statement_bytes);
     facts.has_pool_slot = session.lease().has_slot();
-    facts.has_only_standbys = !session.lease().has_turn();
+    facts.has_only_standbys = !session.lease().has_primary_slot();
     facts.pool_id = reinterpret_cast<std::uintptr_t>(client.pool.get());
-    if (const auto* const why = session.pinning().listed_for()) facts.pin_reason = why;
+    if (const auto* const why = session.pinning().listed_reason()) facts.pin_reason = why;
     const auto& idle = session.idle_time();
-    facts.state_time = now - (idle.is_now() ? idle.since() : client.state_since);
+    facts.state_time = now - (idle.is_counting() ? idle.since() : client.state_since);
     for (const auto& link : session.lease().links) {
         if (link->leased_at != clock::time_point{})
             facts.hold_time = std::max(facts.hold_time, now - link->leased_at);
@@ -115,23 +116,23 @@ session_facts facts_of(report_parts session)
         facts.activity = session_activity::logging_in;
     } else if (!session.client().has_key) {
         facts.activity = session_activity::leaving;
-    } else if (session.idle_time().is_now()) {
+    } else if (session.idle_time().is_counting()) {
         facts.activity = session.transaction().is_open() ? session_activity::idle_in_transaction
                                                          : session_activity::idle;
         facts.idle_duration = std::chrono::duration_cast<std::chrono::seconds>(
             session.home().loop.now() - session.idle_time().since());
     }
     for (const auto& link : session.lease().links) facts.links.push_back(link->facts());
-    if (session.lease().keeps_numbers())
+    if (session.lease().reserves_for_currval())
         session.cluster().idle.list_kept(*session.client().pool, session.client().identity(),
                                          facts.links);
-    const bool is_held = session.lease().held_since() != clock::time_point{};
+    const bool is_held = session.lease().paused_since() != clock::time_point{};
     if (const auto* const waits = session.lease().waits_since(); waits || is_held) {
-        const auto since = is_held ? session.lease().held_since() : *waits;
+        const auto since = is_held ? session.lease().paused_since() : *waits;
         facts.turn_wait = std::chrono::duration_cast<std::chrono::microseconds>(
             session.home().loop.now() - since);
     }
-    if (facts.activity == session_activity::serving && session.transaction().is_in_unit()) {
+    if (facts.activity == session_activity::serving && session.transaction().is_in_request()) {
         facts.statement = unanswered_text(session.work());
         facts.statement_node = session.work().now.node();
     }

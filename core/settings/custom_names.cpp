@@ -32,22 +32,22 @@ bool is_custom(std::string_view name)
 }
 
 /// System relations have no user-defined policies or views.
-bool is_of_system(std::string_view relation)
+bool is_system_relation(std::string_view relation)
 {
     return relation.starts_with("pg_catalog.") || relation.starts_with("information_schema.") ||
            (relation.starts_with("pg_") && !is_custom(relation));
 }
 
-bool reads_nothing_of_users(const routing::statement_facts& facts)
+bool reads_only_catalogs(const routing::statement_facts& facts)
 {
     return facts.is_read && !facts.calls_unknown_function && !facts.runs_texts &&
-           std::ranges::all_of(facts.relations, is_of_system) &&
+           std::ranges::all_of(facts.relations, is_system_relation) &&
            std::ranges::none_of(facts.functions, [](std::string_view name) {
                return name.ends_with("current_setting");
            });
 }
 
-bool is_blind(const routing::statement_facts& facts, bool has_begun)
+bool ignores_names(const routing::statement_facts& facts, bool has_begun)
 {
     switch (facts.kind) {
     case statement_kind::empty:
@@ -66,7 +66,7 @@ bool is_blind(const routing::statement_facts& facts, bool has_begun)
     case statement_kind::select:
         return facts.change != routing::setting_change::none ||
                (facts.only_defines_settings && !facts.keeps_custom_setting) ||
-               (!has_begun && reads_nothing_of_users(facts));
+               (!has_begun && reads_only_catalogs(facts));
     default: return false;
     }
 }
@@ -79,41 +79,42 @@ const custom_names::list& custom_names::names() const
     return names_ ? *names_ : none;
 }
 
-bool custom_names::add(const routing::statement_facts& told, session_key teller)
+bool custom_names::add(const routing::statement_facts& statement, session_key owner)
 {
-    bool tells_any = add(told.assignments, teller);
+    bool defines_any = add(statement.assignments, owner);
     const auto add_one = [&](std::string_view name) {
         if (!name.empty() && !is_custom(name)) return;
-        tells_any = true;
-        if (!name.empty() || told.keeps_custom_setting)
-            add(name, teller);
-        else if (!told.has_resolved_names)
+        defines_any = true;
+        if (!name.empty() || statement.keeps_custom_setting)
+            add(name, owner);
+        else if (!statement.has_resolved_names)
             add(computed_locally);
     };
-    if (told.change != routing::setting_change::none && is_custom(told.name)) add_one(told.name);
-    for (const auto& name : told.told_settings) add_one(name);
-    if (told.keeps_custom_setting && told.told_settings.empty()) add_one({});
-    return tells_any;
+    if (statement.change != routing::setting_change::none && is_custom(statement.name))
+        add_one(statement.name);
+    for (const auto& name : statement.told_settings) add_one(name);
+    if (statement.keeps_custom_setting && statement.told_settings.empty()) add_one({});
+    return defines_any;
 }
 
-bool custom_names::add(std::span<const routing::assignment> assignments, session_key teller)
+bool custom_names::add(std::span<const routing::assignment> assignments, session_key owner)
 {
-    bool tells_any = false;
+    bool defines_any = false;
     for (const auto& each : assignments) {
         if (!is_custom(each.name)) continue;
-        tells_any = true;
-        add(each.name, teller);
+        defines_any = true;
+        add(each.name, owner);
     }
-    return tells_any;
+    return defines_any;
 }
 
-void custom_names::add(std::string_view name, session_key teller)
+void custom_names::add(std::string_view name, session_key owner)
 {
     if (!name.starts_with('*') && std::ranges::binary_search(names(), name)) return;
     const bool is_known = !name.empty() && is_plain(name);
     if (is_known && names().size() < name_count_max) return add(name);
     if (is_known) names_ = nullptr;
-    add(fmt::format("*{}.{}", teller.worker, teller.session));
+    add(fmt::format("*{}.{}", owner.worker, owner.session));
 }
 
 void custom_names::add(std::string_view name)
@@ -158,7 +159,7 @@ void custom_names::add_unknown(const custom_names& others)
 
 void custom_names::doubt(const custom_names& before, const custom_names& confirmed)
 {
-    if (are_within(before) || are_within(confirmed)) return;
+    if (is_subset_of(before) || is_subset_of(confirmed)) return;
     list now;
     for (const auto& name : names()) {
         const bool is_sure = !is_plain(name) || std::ranges::binary_search(before.names(), name) ||
@@ -178,7 +179,7 @@ std::vector<std::string_view> custom_names::known() const
     return found;
 }
 
-bool custom_names::are_within(const custom_names& others) const
+bool custom_names::is_subset_of(const custom_names& others) const
 {
     return names_ == others.names_ || std::ranges::includes(others.names(), names());
 }
@@ -186,7 +187,7 @@ bool custom_names::are_within(const custom_names& others) const
 std::string custom_names::statement_for(const custom_names& wanted) const
 {
     std::string sql;
-    if (wanted.are_within(*this)) return sql;
+    if (wanted.is_subset_of(*this)) return sql;
     for (const auto& name : wanted.names()) {
         if (!is_plain(name) || std::ranges::binary_search(names(), name)) continue;
         sql += sql.empty() ? "SELECT " : ", ";
@@ -195,10 +196,10 @@ std::string custom_names::statement_for(const custom_names& wanted) const
     return sql;
 }
 
-bool is_blind_to_custom_names(const routing::query_facts& facts, bool has_begun)
+bool ignores_custom_names(const routing::query_facts& facts, bool has_begun)
 {
-    return std::ranges::all_of(facts.statements,
-                               [has_begun](const auto& each) { return is_blind(each, has_begun); });
+    return std::ranges::all_of(
+        facts.statements, [has_begun](const auto& each) { return ignores_names(each, has_begun); });
 }
 
 }  // namespace pgtorii::core

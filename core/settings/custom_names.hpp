@@ -20,10 +20,10 @@ public:
     /// Adds the names that a statement defines, even if it fails, and returns true if there are
     /// any. A name that the SQL text does not show becomes a marker that is unique to `owner`,
     /// unless the setting is local.
-    bool add(const routing::statement_facts& told, session_key teller);
-    bool add(std::span<const routing::assignment> assignments, session_key teller);
+    bool add(const routing::statement_facts& statement, session_key owner);
+    bool add(std::span<const routing::assignment> assignments, session_key owner);
     /// Adds a name that code run by `owner` has defined. An empty name stands for an unknown one.
-    void add(std::string_view name, session_key teller);
+    void add(std::string_view name, session_key owner);
     void add_all(const custom_names& others);
     /// Works like add_all(), but omits the markers for unknown names.
     void add_known(const custom_names& others);
@@ -35,7 +35,7 @@ public:
     /// matches no session's names.
     void doubt(const custom_names& before, const custom_names& confirmed);
     /// Returns true if this set is a subset of `others`.
-    bool are_within(const custom_names& others) const;
+    bool is_subset_of(const custom_names& others) const;
     /// Returns SQL that defines the names of `wanted` that this set lacks, or an empty string.
     std::string statement_for(const custom_names& wanted) const;
     /// Returns the real names, without the markers.
@@ -58,6 +58,6 @@ private:
 
 /// Returns true if a query cannot observe which custom settings are defined on its connection. With
 /// `has_begun`, the query must also leave nothing but settings in its transaction.
-bool is_blind_to_custom_names(const routing::query_facts& facts, bool has_begun);
+bool ignores_custom_names(const routing::query_facts& facts, bool has_begun);
 
 }  // namespace pgtorii::core

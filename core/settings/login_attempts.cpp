@@ -7,9 +7,9 @@
 
 namespace pgtorii::core {
 
-login_attempts::login_attempts(request asked, clock::time_point now)
-    : asked_(std::move(asked)),
-      known_(asked_.history.at(asked_.node)),
+login_attempts::login_attempts(request options, clock::time_point now)
+    : request_(std::move(options)),
+      known_(request_.history.at(request_.node)),
       must_list_(!known_.defaults)
 {
     if (known_.defaults) expected_version_ = known_.defaults->version;
@@ -23,15 +23,15 @@ login_attempts::login_attempts(request asked, clock::time_point now)
 
 const login_defaults_ptr& login_attempts::wanted() const
 {
-    if (asked_.wanted) return asked_.wanted;
-    return asked_.latest && found()->xmax <= asked_.latest->xmax ? asked_.latest : found();
+    if (request_.wanted) return request_.wanted;
+    return request_.latest && found()->xmax <= request_.latest->xmax ? request_.latest : found();
 }
 
 restoration login_attempts::needed() const
 {
     if (wanted() == found()) return {};
     if (!refusal_.empty()) return {{}, refusal_};
-    return restore_defaults(asked_.packet, *wanted(), *found(), asked_.allows_empty);
+    return restore_defaults(request_.packet, *wanted(), *found(), request_.allows_empty);
 }
 
 /// Startup options would hide configured values from the list. If the defaults could not be
@@ -54,18 +54,18 @@ login_attempts::verdict login_attempts::repeat(clock::time_point now)
 login_query& login_attempts::begin_query(bool is_last)
 {
     is_last_ = is_last;
-    query_ = {known_.way, must_list_ || is_last};
+    query_ = {known_.method, must_list_ || is_last};
     return query_;
 }
 
 login_attempts::verdict login_attempts::on_ready(clock::time_point now,
                                                  clock::time_point altered_at)
 {
-    auto& history = asked_.history;
+    auto& history = request_.history;
     if (!query_.is_answered()) {
         // Recovery may cancel any query.
         if (!query_.is_denied() && found() && !is_last_ && count_ < 3) return repeat(now);
-        if (query_.is_denied()) history.note_login(asked_.node, {}, query_.last_way(), began_);
+        if (query_.is_denied()) history.note_login(request_.node, {}, query_.last_method(), began_);
         known_.defaults.reset();
         return verdict::accepted;
     }
@@ -77,9 +77,9 @@ login_attempts::verdict login_attempts::on_ready(clock::time_point now,
                                 : answer.version == expected_version_;
     if (!is_certain) refusal_.clear();
     expected_version_ = answer.version;
-    known_.way = query_.last_way();
+    known_.method = query_.last_method();
     const bool has_reloaded = found() && answer.loaded_at != found()->loaded_at;
-    if (has_reloaded) history.note_reload(asked_.node, now);
+    if (has_reloaded) history.note_reload(request_.node, now);
     if (query_.lists_values() && (!found() || has_reloaded || answer.version != found()->version)) {
         auto listed = std::make_shared<login_defaults>(answer);
         if (known_.defaults) listed->inherit(*known_.defaults);
@@ -87,7 +87,7 @@ login_attempts::verdict login_attempts::on_ready(clock::time_point now,
     }
     must_list_ = answer.version != found()->version || answer.loaded_at != found()->loaded_at;
     if (must_list_ || (!is_certain && !is_last_)) return repeat(now);
-    history.note_login(asked_.node, found(), known_.way, began_);
+    history.note_login(request_.node, found(), known_.method, began_);
     if (is_restoring()) return verdict::accepted;
     plan_ = needed();
     if (!plan_.obstacle.empty()) return verdict::impossible;

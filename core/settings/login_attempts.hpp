@@ -28,10 +28,10 @@ public:
     };
     enum class verdict : std::uint8_t { accepted, again, impossible };
 
-    login_attempts(request asked, clock::time_point now);
+    login_attempts(request options, clock::time_point now);
 
     /// Returns the startup message of the current attempt.
-    const std::string& packet() const { return is_restoring() ? plan_.packet : asked_.packet; }
+    const std::string& packet() const { return is_restoring() ? plan_.packet : request_.packet; }
     bool is_restoring() const { return !plan_.packet.empty(); }
     /// Returns the query that follows the login. `is_last`: the login cannot be repeated, since the
     /// client has authenticated itself.
@@ -56,12 +56,12 @@ private:
     verdict repeat(clock::time_point now);
     restoration needed() const;
 
-    request asked_;
+    request request_;
     login_history::entry known_;
     std::string expected_version_;
     std::string refusal_;  // the error with which the server rejected the options for that version
     restoration plan_;
-    login_query query_{login_query::way::none, false};
+    login_query query_{login_query::method::none, false};
     clock::time_point began_;
     unsigned count_ = 0;
     bool must_list_;  // `known_` is missing or out of date

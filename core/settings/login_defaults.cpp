@@ -43,7 +43,8 @@ std::optional<std::string> value_without_default(const std::string& name,
 {
     if (name == "role") return "none";
     for (const auto* const source : {&found.configured, &wanted.configured, &found.built_in}) {
-        if (const auto there = source->find(name); there != source->end()) return there->second;
+        if (const auto existing = source->find(name); existing != source->end())
+            return existing->second;
     }
     return std::nullopt;
 }
@@ -83,8 +84,9 @@ std::uint64_t login_defaults::id() const
 void login_defaults::inherit(const login_defaults& earlier)
 {
     for (const auto& [name, value] : built_in) {
-        if (const auto there = earlier.configured.find(name); there != earlier.configured.end())
-            configured.insert(*there);
+        if (const auto existing = earlier.configured.find(name);
+            existing != earlier.configured.end())
+            configured.insert(*existing);
         else if (!earlier.values.contains(name))
             configured.emplace(name, value);
     }
@@ -98,11 +100,11 @@ restoration restore_defaults(std::string_view packet, const login_defaults& want
     if (wanted.role != found.role) return {{}, "The user name belongs to another role."};
     std::string options;
     for (const auto& [name, value] : wanted.values) {
-        const auto there = found.values.find(name);
-        if (name == "role" && there != found.values.end() && there->second == value &&
+        const auto existing = found.values.find(name);
+        if (name == "role" && existing != found.values.end() && existing->second == value &&
             wanted.default_role != found.default_role)
             return {{}, "The name of the default role belongs to another role."};
-        if ((there == found.values.end() || there->second != value) && !follows_server(name))
+        if ((existing == found.values.end() || existing->second != value) && !follows_server(name))
             append_startup_option(options, name, value);
     }
     for (const auto& [name, unused] : found.values) {

@@ -18,7 +18,7 @@ bool login_history::has_changed() const
     return has_changed_;
 }
 
-void login_history::note_login(int node, login_defaults_ptr found, login_query::way how,
+void login_history::note_login(int node, login_defaults_ptr found, login_query::method how,
                                clock::time_point began)
 {
     const std::lock_guard guard{mutex_};

@@ -13,7 +13,7 @@ class login_history {
 public:
     struct entry {
         login_defaults_ptr defaults;  ///< Null if they are unknown.
-        login_query::way way = login_query::way::by_database;
+        login_query::method method = login_query::method::by_database;
         clock::time_point seen_at = clock::time_point::min();  ///< When that login began.
         std::int64_t last_load = 0;  ///< The latest login_defaults::loaded_at of any connection.
         /// When a login last found another load time than was known.
@@ -24,7 +24,7 @@ public:
     /// Returns true if a server has ever had two versions of the defaults.
     bool has_changed() const;
     void note_reload(int node, clock::time_point now);
-    void note_login(int node, login_defaults_ptr found, login_query::way how,
+    void note_login(int node, login_defaults_ptr found, login_query::method how,
                     clock::time_point began);
 
     // A check asks a pooled connection whether a new one would get the same defaults.

@@ -42,9 +42,9 @@ constexpr std::string_view default_values_sql =
     "; SELECT 'system', system_identifier, '' FROM pg_control_system()";
 
 /// The row of the database also changes with its first login event trigger.
-std::string_view own_database_sql(login_query::way how)
+std::string_view own_database_sql(login_query::method how)
 {
-    return how == login_query::way::by_database
+    return how == login_query::method::by_database
                ? "(SELECT oid, xmin FROM pg_database WHERE datname = current_database()) AS d"
                : "(SELECT datid, 0 FROM pg_stat_get_activity(pg_backend_pid())) AS d(oid, xmin)";
 }
@@ -71,7 +71,7 @@ std::string login_query::version_sql(std::string_view user_expression) const
         " FROM pg_db_role_setting AS s WHERE setdatabase IN (0, d.oid)"
         " AND setrole IN (0, to_regrole(quote_ident({1}))::oid) ORDER BY setdatabase, setrole)),"
         " encode(timestamptz_send(pg_conf_load_time()), 'hex') FROM {2}",
-        login_query_start, user_expression, own_database_sql(way_),
+        login_query_start, user_expression, own_database_sql(method_),
         default_role_sql(user_expression));
 }
 
@@ -79,7 +79,7 @@ std::string login_query::sql() const
 {
     auto made = version_sql("session_user").append(result_settings_sql);
     if (!lists_values_) return made;
-    return made + fmt::format(default_values_sql, own_database_sql(way_),
+    return made + fmt::format(default_values_sql, own_database_sql(method_),
                               default_role_sql("session_user"));
 }
 
@@ -133,7 +133,8 @@ void login_query::take_error(std::string_view sqlstate)
 
 void login_query::finish()
 {
-    if (!is_answered_) way_ = way_ == way::by_database ? way::by_activity : way::none;
+    if (!is_answered_)
+        method_ = method_ == method::by_database ? method::by_activity : method::none;
 }
 
 }  // namespace pgtorii::core

@@ -15,12 +15,12 @@ class login_query {
 public:
     /// The source of the database's OID. An administrator may have revoked access to a catalog, so
     /// the next method is tried after an error.
-    enum class way : std::uint8_t { by_database, by_activity, none };
+    enum class method : std::uint8_t { by_database, by_activity, none };
 
     /// Without `lists_values`, the answer has only the version and the load time.
-    login_query(way first, bool lists_values) : way_(first), lists_values_(lists_values) {}
+    login_query(method first, bool lists_values) : method_(first), lists_values_(lists_values) {}
 
-    bool is_due() const { return !is_answered_ && way_ != way::none; }
+    bool is_due() const { return !is_answered_ && method_ != method::none; }
     /// Returns the query for a new connection.
     std::string sql() const;
     /// Returns the query for a connection of `user` in any state.
@@ -35,7 +35,7 @@ public:
     bool lists_values() const { return lists_values_; }
     /// Returns true if the last error was a lack of privileges.
     bool is_denied() const { return is_denied_; }
-    way last_way() const { return way_; }
+    method last_method() const { return method_; }
     const login_defaults& answer() const { return answer_; }
     /// Returns default_transaction_isolation.
     const std::string& isolation() const { return isolation_; }
@@ -45,7 +45,7 @@ public:
 private:
     std::string version_sql(std::string_view user_expression) const;
 
-    way way_;
+    method method_;
     bool lists_values_;
     bool is_answered_ = false;
     bool is_denied_ = false;

@@ -59,7 +59,7 @@ void session_settings::assigned(const routing::assignment& made)
     const auto count_before = change_count_;
     note_change(made.change, unaliased(made.name), made.sql, made.date_style, true);
     if (change_count_ != count_before)
-        record_->uncommitted.back().is_call = !is_of_texts(made.name);
+        record_->uncommitted.back().is_call = !affects_parsing(made.name);
 }
 
 /// `text` is nullopt if no statement can repeat the change.
@@ -86,7 +86,7 @@ void session_settings::note_change(setting_change kind, const std::string& name,
     if (name == "datestyle" && kind != setting_change::reset)
         made.sql = complete_date_style(style, statement_now(name), is_local);
     if (in_transaction && kind != setting_change::discard_all) {
-        if (kind == setting_change::reset_all || is_of_texts(name))
+        if (kind == setting_change::reset_all || affects_parsing(name))
             text_settings_are_known_ = false;
         note_uncommitted(std::move(made));
         return;
@@ -126,9 +126,10 @@ void session_settings::note_uncommitted(change&& made)
     forget_earlier(made);
     if (changes.size() >= entry_count_max) {
         is_overfull_ = true;
-        const bool is_over = made.kind == setting_change::none ||
-                             (made.kind == setting_change::set_local && !is_of_texts(made.name) &&
-                              !routing::is_namespace_setting(made.name));
+        const bool is_over =
+            made.kind == setting_change::none ||
+            (made.kind == setting_change::set_local && !affects_parsing(made.name) &&
+             !routing::is_namespace_setting(made.name));
         has_lost_any_ |= !is_over;
         return;
     }
@@ -141,14 +142,14 @@ void session_settings::note_uncommitted(change&& made)
 void session_settings::forget_earlier(const change& made)
 {
     if (made.kind == setting_change::none || made.kind == setting_change::reset_all ||
-        is_of_identity(made.name) || made.name == characteristics) {
+        is_identity_setting(made.name) || made.name == characteristics) {
         return;
     }
     auto& changes = record_->uncommitted;
     for (auto at = changes.size(); at > 0; --at) {
         const auto& each = changes[at - 1];
         if (each.kind == setting_change::none || each.kind == setting_change::reset_all) return;
-        if (made.name == "search_path" && each.name == named_object) return;
+        if (made.name == "search_path" && each.name == text_search_setting) return;
         if (made.name == "client_encoding" && !is_ascii_sql(each.sql)) return;
         if (each.name != made.name) continue;
         const bool is_local = each.kind == setting_change::set_local;
@@ -184,7 +185,7 @@ std::vector<std::string> session_settings::transaction_statements(std::size_t fr
 bool session_settings::transaction_changes_parsing() const
 {
     return std::ranges::any_of(kept().uncommitted, [](const change& each) {
-        return each.kind == setting_change::reset_all || is_of_texts(each.name);
+        return each.kind == setting_change::reset_all || affects_parsing(each.name);
     });
 }
 
@@ -254,7 +255,7 @@ void session_settings::apply(const change& what)
     ++version_;
     const bool names_one = what.kind == setting_change::set || what.kind == setting_change::reset;
     if (!names_one || routing::is_namespace_setting(what.name)) namespace_.reset();
-    if (!names_one || is_of_texts(what.name)) text_settings_are_known_ = false;
+    if (!names_one || affects_parsing(what.name)) text_settings_are_known_ = false;
     auto& entries = changeable().entries;
     if (!record_->observed.empty() && moves_names(what)) follow_observed(what);
     switch (what.kind) {
@@ -268,7 +269,7 @@ void session_settings::apply(const change& what)
         return;
     case setting_change::reset_all: {
         // RESET ALL leaves the role and the session user alone.
-        std::erase_if(entries, [](const auto& each) { return !is_of_identity(each.first); });
+        std::erase_if(entries, [](const auto& each) { return !is_identity_setting(each.first); });
         entries["reset all"] = {version_, what.sql, true, {}};
         return;
     }
@@ -293,7 +294,7 @@ std::vector<std::string> session_settings::give_up(std::string_view sql)
 {
     std::vector<std::string> lost;
     for (const auto& [name, each] : kept().entries) {
-        if (each.sql == sql && is_of_identity(name)) return {};
+        if (each.sql == sql && is_identity_setting(name)) return {};
         const bool is_made_there =
             each.from && (each.from->session_user == sql || each.from->role == sql);
         if (each.sql == sql || is_made_there) lost.push_back(name);
@@ -314,7 +315,7 @@ std::string session_settings::statement_now(const std::string& name) const
     const auto found = kept().entries.find(name);
     if (found != kept().entries.end() && !found->second.is_reset) sql = found->second.sql;
     for (const auto& each : kept().uncommitted) {
-        if (each.kind == setting_change::reset_all && !is_of_identity(name)) sql.clear();
+        if (each.kind == setting_change::reset_all && !is_identity_setting(name)) sql.clear();
         if (name == "role" && each.name == "session_authorization") sql.clear();
         if (each.name == name) sql = each.kind == setting_change::reset ? "" : each.sql;
     }

@@ -9,7 +9,7 @@ namespace pgtorii::core {
 
 /// Returns true for settings that affect how SQL text is parsed. Literals are converted at that
 /// time, and keep their values in a prepared statement.
-inline bool is_of_texts(std::string_view name)
+inline bool affects_parsing(std::string_view name)
 {
     constexpr std::array<std::string_view, 11> names{
         "datestyle",       "intervalstyle", "timezone",
@@ -20,7 +20,7 @@ inline bool is_of_texts(std::string_view name)
 }
 
 /// Returns true for settings that change the current user, and so the right to change others.
-inline bool is_of_identity(std::string_view name)
+inline bool is_identity_setting(std::string_view name)
 {
     return name == "role" || name == "session_authorization";
 }
@@ -29,11 +29,11 @@ inline bool is_of_identity(std::string_view name)
 inline constexpr std::string_view characteristics = "session characteristics";
 
 /// The value of this setting is resolved with the search_path at the time of the SET.
-inline constexpr std::string_view named_object = "default_text_search_config";
+inline constexpr std::string_view text_search_setting = "default_text_search_config";
 
 /// Common settings that any role may set, regardless of search_path. Any other setting may need a
 /// privilege (PGC_SUSET, or a setting of an extension).
-inline constexpr auto everybodys =
+inline constexpr auto unprivileged_settings =
     std::to_array<std::string_view>({"bytea_output",
                                      "check_function_bodies",
                                      "client_encoding",
@@ -61,7 +61,7 @@ inline constexpr auto everybodys =
                                      "timezone",
                                      "transaction_timeout",
                                      "work_mem"});
-static_assert(std::ranges::is_sorted(everybodys));
+static_assert(std::ranges::is_sorted(unprivileged_settings));
 
 /// Returns true if the statement reads the same in every client encoding.
 inline bool is_ascii_sql(std::string_view text)

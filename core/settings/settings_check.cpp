@@ -17,12 +17,12 @@ std::string_view take_part(std::string_view& rest)
     return part;
 }
 
-struct look {
+struct settings_snapshot {
     std::string_view session_user;
     std::string_view current_user;
     std::map<std::string, std::string_view> values;
 
-    explicit look(std::string_view text)
+    explicit settings_snapshot(std::string_view text)
         : session_user(take_part(text)),
           current_user(take_part(text))
     {
@@ -70,16 +70,16 @@ std::string statement_to_set(std::string_view name, std::string_view value)
 
 std::vector<found_setting> settings_between(std::string_view expected, std::string_view found)
 {
-    const look before{expected};
-    const look after{found};
+    const settings_snapshot before{expected};
+    const settings_snapshot after{found};
     std::vector<found_setting> changes;
     for (const auto& [name, value] : before.values) {
         if (!after.values.contains(name)) changes.push_back({name, {}});
     }
     // Set the values before changing the user, because the new user may have fewer privileges.
     for (const auto& [name, value] : after.values) {
-        const auto there = before.values.find(name);
-        if (there == before.values.end() || there->second != value)
+        const auto existing = before.values.find(name);
+        if (existing == before.values.end() || existing->second != value)
             changes.push_back({name, statement_to_set(name, value)});
     }
     const bool is_other_user = after.session_user != before.session_user;

@@ -65,7 +65,7 @@ bool are_values_evident(setting_list settings)
 /// Returns true if the setting can be set and reset regardless of all others but the role.
 bool is_independent(const recorded_setting& each)
 {
-    return each.name != "session_authorization" && each.name != named_object &&
+    return each.name != "session_authorization" && each.name != text_search_setting &&
            is_ascii_sql(each.name) && each.name.find('"') == std::string::npos;
 }
 
@@ -84,7 +84,8 @@ struct settings_by_role {
         for (const auto& each : settings) {
             if (each.name == "role")
                 last_role = each.sql;
-            else if (std::ranges::binary_search(everybodys, each.name) || is_characteristic(each))
+            else if (std::ranges::binary_search(unprivileged_settings, each.name) ||
+                     is_characteristic(each))
                 values[each.name] = {each.sql, {}};
             else
                 values[each.name] = {each.sql, last_role};
@@ -93,11 +94,12 @@ struct settings_by_role {
 };
 
 /// Changes only the settings that differ. Returns nullopt if RESET ALL is needed, or loses nothing.
-std::optional<std::vector<std::string>> change_differing(setting_list there, setting_list wanted)
+std::optional<std::vector<std::string>> change_differing(setting_list existing, setting_list wanted)
 {
-    if (!std::ranges::all_of(there, is_independent) || !std::ranges::all_of(wanted, is_independent))
+    if (!std::ranges::all_of(existing, is_independent) ||
+        !std::ranges::all_of(wanted, is_independent))
         return std::nullopt;
-    const settings_by_role before{there};
+    const settings_by_role before{existing};
     const settings_by_role after{wanted};
     std::vector<std::string> statements;
     auto role = before.last_role;
@@ -128,17 +130,17 @@ std::optional<std::vector<std::string>> change_differing(setting_list there, set
 }
 
 /// Adds to the settings of the connection if `wanted` begins with them, and otherwise resets them.
-std::vector<std::string> replay_in_order(setting_list there, setting_list wanted, bool is_prefix)
+std::vector<std::string> replay_in_order(setting_list existing, setting_list wanted, bool is_prefix)
 {
     std::vector<std::string> statements;
     if (!is_prefix) {
         // RESET ALL leaves the role and the session user alone.
-        if (has_setting(there, "*") ||
-            std::ranges::any_of(there, is_of_identity, &recorded_setting::name))
+        if (has_setting(existing, "*") ||
+            std::ranges::any_of(existing, is_identity_setting, &recorded_setting::name))
             statements = {"RESET SESSION AUTHORIZATION", std::string{reset_role}};
         statements.emplace_back("RESET ALL");
     }
-    for (const auto& each : wanted.subspan(is_prefix ? there.size() : 0))
+    for (const auto& each : wanted.subspan(is_prefix ? existing.size() : 0))
         statements.push_back(each.sql);
     return statements;
 }
@@ -157,17 +159,17 @@ std::vector<std::string> session_settings::statements_between(const link_setting
                                                               const link_settings_ptr& to)
 {
     if (are_equal(from, to)) return {};
-    const auto there = list_of(from);
+    const auto existing = list_of(from);
     const auto wanted = list_of(to);
-    const bool is_prefix = std::ranges::mismatch(there, wanted).in1 == there.end();
+    const bool is_prefix = std::ranges::mismatch(existing, wanted).in1 == existing.end();
     const bool are_comparable =
-        is_prefix || (are_values_evident(there) && are_values_evident(wanted));
+        is_prefix || (are_values_evident(existing) && are_values_evident(wanted));
     std::optional<std::vector<std::string>> statements;
     if (!is_prefix && are_comparable && have_same_characteristics(from, to))
-        statements = change_differing(there, wanted);
-    if (!statements) statements = replay_in_order(there, wanted, is_prefix);
+        statements = change_differing(existing, wanted);
+    if (!statements) statements = replay_in_order(existing, wanted, is_prefix);
 
-    const auto planned = statements_where(there, may_be_in_plans);
+    const auto planned = statements_where(existing, may_be_in_plans);
     if (!std::ranges::is_permutation(planned, statements_where(wanted, may_be_in_plans)) ||
         (!are_comparable && !planned.empty()))
         statements->emplace_back("DISCARD PLANS");

@@ -14,7 +14,7 @@
 
 namespace pgtorii::core {
 
-using routing::as_lasting;
+using routing::as_session_level;
 using routing::setting_change;
 
 namespace {
@@ -71,7 +71,7 @@ std::vector<std::string> session_settings::namespace_statements() const
     if (kept().observed.empty()) statements = recorded_namespace();
     for (const auto& each : kept().observed) statements.push_back(each.sql);
     for (const auto& each : kept().uncommitted) {
-        if (moves_names(each)) statements.push_back(as_lasting(each.sql));
+        if (moves_names(each)) statements.push_back(as_session_level(each.sql));
     }
     return statements;
 }
@@ -80,32 +80,32 @@ std::vector<std::string> session_settings::namespace_statements() const
 /// setting does not depend on them.
 session_settings::origin_ptr session_settings::origin_of(std::string_view name) const
 {
-    if (std::ranges::binary_search(everybodys, name)) return nullptr;
-    const auto path = name == named_object ? statement_now("search_path") : std::string{};
-    origin here{.session_user = as_lasting(statement_now("session_authorization")),
-                .role = as_lasting(statement_now("role")),
-                .search_path = as_lasting(path)};
+    if (std::ranges::binary_search(unprivileged_settings, name)) return nullptr;
+    const auto path = name == text_search_setting ? statement_now("search_path") : std::string{};
+    origin here{.session_user = as_session_level(statement_now("session_authorization")),
+                .role = as_session_level(statement_now("role")),
+                .search_path = as_session_level(path)};
     static const auto start = std::make_shared<const origin>();
     return here == *start ? start : std::make_shared<const origin>(std::move(here));
 }
 
 /// Appends the statements that change the user, role and search_path from `at` to `to`.
-void session_settings::go(std::vector<setting>& way, origin& at, const origin& to)
+void session_settings::go(std::vector<setting>& steps, origin& at, const origin& to)
 {
-    const auto lead = [&way](std::string name, std::string& there, const std::string& wanted,
-                             std::string_view reset) {
-        if (there == wanted) return false;
-        there = wanted;
-        way.push_back({std::move(name), wanted.empty() ? std::string{reset} : wanted});
+    const auto switch_to = [&steps](std::string name, std::string& existing,
+                                    const std::string& wanted, std::string_view reset) {
+        if (existing == wanted) return false;
+        existing = wanted;
+        steps.push_back({std::move(name), wanted.empty() ? std::string{reset} : wanted});
         return true;
     };
     // SET SESSION AUTHORIZATION also resets the role.
-    if (lead("session_authorization", at.session_user, to.session_user,
-             "RESET SESSION AUTHORIZATION")) {
+    if (switch_to("session_authorization", at.session_user, to.session_user,
+                  "RESET SESSION AUTHORIZATION")) {
         at.role.clear();
     }
-    lead("role", at.role, to.role, "RESET ROLE");
-    lead("search_path", at.search_path, to.search_path, "RESET search_path");
+    switch_to("role", at.role, to.role, "RESET ROLE");
+    switch_to("search_path", at.search_path, to.search_path, "RESET search_path");
 }
 
 const session_settings::link_settings_ptr& session_settings::link_settings()
@@ -141,7 +141,7 @@ const session_settings::link_settings_ptr& session_settings::link_settings()
             if (ends_characteristics) made->push_back({*name, each->sql});
             if (each->from) {
                 auto wanted = *each->from;
-                if (*name != named_object) wanted.search_path = at.search_path;
+                if (*name != text_search_setting) wanted.search_path = at.search_path;
                 is_in_order_ = is_in_order_ && wanted == last;
                 if (!each->is_reset) go(*made, at, wanted);
             }
@@ -172,11 +172,11 @@ const session_settings::text_settings_ptr& session_settings::text_settings_now()
     if (std::exchange(text_settings_are_known_, true)) return text_settings_;
     text_settings found;
     for (const auto& [name, each] : kept().entries) {
-        if (is_of_texts(name) && !each.is_reset) found.emplace(name, each.sql);
+        if (affects_parsing(name) && !each.is_reset) found.emplace(name, each.sql);
     }
     for (const auto& each : kept().uncommitted) {
         if (each.kind == setting_change::reset_all) found.clear();
-        if (!is_of_texts(each.name)) continue;
+        if (!affects_parsing(each.name)) continue;
         if (each.kind == setting_change::reset)
             found.erase(each.name);
         else

@@ -25,8 +25,8 @@ query_report sum_reports(std::span<const query_report> parts,
         sum.bytes_max += part.bytes_max;
         sum.since = std::max(sum.since, part.since);
         for (const auto& row : part.rows) {
-            const auto& whose = *row.identity;
-            if (!viewer || (whose.login_user == viewer->first && whose.user == viewer->second))
+            const auto& id = *row.identity;
+            if (!viewer || (id.login_user == viewer->first && id.user == viewer->second))
                 visible.push_back(&row);
         }
     }

@@ -74,8 +74,8 @@ void query_table::age(clock::time_point now)
     const auto halvings = std::min((now - std::exchange(aged_at_, now)) / cost_half_life, 1.0);
     const auto lost_share = 1 - std::exp2(-halvings);
     for (auto& [id, each] : entries_) {
-        const auto cost = cost_of(each.row.counts) - each.forgotten_cost;
-        each.forgotten_cost += std::chrono::duration_cast<clock::duration>(cost * lost_share);
+        const auto cost = cost_of(each.row.counts) - each.decayed_cost;
+        each.decayed_cost += std::chrono::duration_cast<clock::duration>(cost * lost_share);
     }
 }
 
@@ -88,7 +88,7 @@ void query_table::evict_down_to(std::size_t bytes)
     for (auto at = entries_.begin(); at != entries_.end(); ++at) {
         const auto& each = at->second;
         if (each.use_count == 0)
-            candidates.emplace_back(cost_of(each.row.counts) - each.forgotten_cost, at);
+            candidates.emplace_back(cost_of(each.row.counts) - each.decayed_cost, at);
     }
     std::ranges::sort(candidates, {}, &candidate::first);
     for (const auto& [cost, at] : candidates) {
@@ -111,7 +111,7 @@ void query_table::reset()
     evict_down_to(0);
     for (auto& [id, running] : entries_) {
         running.row.counts = {};
-        running.forgotten_cost = {};
+        running.decayed_cost = {};
     }
     evictions_ = 0;
     since_ = std::chrono::system_clock::now();

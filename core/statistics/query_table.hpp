@@ -30,7 +30,7 @@ public:
         std::uint32_t use_count = 0;
         query_row row;
         // The part of the cost that has decayed, and no longer protects the entry from eviction.
-        clock::duration forgotten_cost{};
+        clock::duration decayed_cost{};
     };
     struct release {
         void operator()(entry* used) const { --used->use_count; }

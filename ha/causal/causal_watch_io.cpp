@@ -290,12 +290,12 @@ runtime::awaitable<result<wal_position>> causal_watch::ask(server_ptr at, bool o
     }
     if (!failure) {
         used->talk.ask(of_primary, mode_ == config::causality::cluster);
-        connection.limit_to(clock::now() + answer_limit);
+        connection.set_deadline(clock::now() + answer_limit);
         failure = co_await converse(connection, used->talk);
         if (!failure) failure = used->talk.failure();
     }
     if (connection.is_late()) failure = errc::check_late;
-    connection.limit_to(clock::time_point::max());
+    connection.set_deadline(clock::time_point::max());
     if (!failure && at->channel != used) failure = errc::connection_lost;
     if (failure) co_return failure;
     used->answered = clock::now();

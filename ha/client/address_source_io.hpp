@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/result.hpp"
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "core/runtime/executor.hpp"
 #include "ha/view/cluster_view.hpp"
 
@@ -45,7 +45,7 @@ public:
     runtime::awaitable<result<std::vector<socket_address>>> resolve(clock::time_point deadline);
 
 private:
-    using lookup = runtime::errand<result<std::vector<socket_address>>>;
+    using lookup = runtime::background_job<result<std::vector<socket_address>>>;
 
     void learn(lookup& from);
 

@@ -28,7 +28,7 @@ std::string_view take_setting(std::string_view& rest)
     return begin.substr(0, at);
 }
 
-bool leads_somewhere(std::string_view setting)
+bool is_address_option(std::string_view setting)
 {
     const auto name = setting.substr(0, setting.find_first_of(" \t\r\n\f\v="));
     return name == "host" || name == "hostaddr" || name == "port";
@@ -61,7 +61,7 @@ std::string uri_to(std::string_view uri, std::string_view host, int port)
     while (!rest.empty()) {
         const auto setting = rest.substr(0, rest.find('&'));
         rest.remove_prefix(std::min(setting.size() + 1, rest.size()));
-        if (!leads_somewhere(setting)) text.append("&").append(setting);
+        if (!is_address_option(setting)) text.append("&").append(setting);
     }
     return text;
 }
@@ -79,9 +79,9 @@ std::string_view take_until(std::string_view& rest, std::string_view stops)
     return taken;
 }
 
-bool take_sign(std::string_view& rest, char sign)
+bool take_char(std::string_view& rest, char expected)
 {
-    if (!rest.starts_with(sign)) return false;
+    if (!rest.starts_with(expected)) return false;
     rest.remove_prefix(1);
     return true;
 }
@@ -106,49 +106,49 @@ std::optional<std::string> percent_decoded(std::string_view text)
 std::optional<conninfo_options> read_uri(std::string_view rest)
 {
     conninfo_options options;
-    bool is_sound = true;
+    bool is_valid = true;
     const auto set = [&](std::string_view name, std::string_view encoded) {
         const auto value = percent_decoded(encoded);
-        is_sound = is_sound && value;
+        is_valid = is_valid && value;
         if (value && !value->empty()) options[std::string{name}] = *value;
     };
     rest.remove_prefix(rest.find("://") + 3);
     if (rest.substr(0, rest.find('/')).find('@') != std::string_view::npos) {
         set("user", take_until(rest, ":@"));
-        if (take_sign(rest, ':')) set("password", take_until(rest, "@"));
-        take_sign(rest, '@');
+        if (take_char(rest, ':')) set("password", take_until(rest, "@"));
+        take_char(rest, '@');
     }
     std::string hosts;
     std::string ports;
     for (;;) {
-        const bool is_bracketed = take_sign(rest, '[');
+        const bool is_bracketed = take_char(rest, '[');
         hosts += take_until(rest, is_bracketed ? "]" : ":,/?");
-        if (is_bracketed && !take_sign(rest, ']')) return std::nullopt;
-        if (take_sign(rest, ':')) ports += take_until(rest, ",/?");
-        if (!take_sign(rest, ',')) break;
+        if (is_bracketed && !take_char(rest, ']')) return std::nullopt;
+        if (take_char(rest, ':')) ports += take_until(rest, ",/?");
+        if (!take_char(rest, ',')) break;
         hosts += ',';
         ports += ',';
     }
     set("host", hosts);
     set("port", ports);
-    if (take_sign(rest, '/')) set("dbname", take_until(rest, "?"));
-    while (take_sign(rest, '?') || take_sign(rest, '&')) {
+    if (take_char(rest, '/')) set("dbname", take_until(rest, "?"));
+    while (take_char(rest, '?') || take_char(rest, '&')) {
         if (rest.empty()) break;
         const auto name = take_until(rest, "=&");
-        if (!take_sign(rest, '=')) return std::nullopt;
+        if (!take_char(rest, '=')) return std::nullopt;
         set(name, take_until(rest, "&"));
     }
-    return is_sound && rest.empty() ? std::optional{options} : std::nullopt;
+    return is_valid && rest.empty() ? std::optional{options} : std::nullopt;
 }
 
 /// Removes the quotes and backslashes from a value that take_setting() has returned.
 std::optional<std::string> unquoted_value(std::string_view text)
 {
-    const bool is_quoted = take_sign(text, '\'');
+    const bool is_quoted = take_char(text, '\'');
     std::string value;
     for (; !text.empty(); text.remove_prefix(1)) {
         if (is_quoted && text.front() == '\'') return value;
-        if (take_sign(text, '\\') && text.empty()) break;
+        if (take_char(text, '\\') && text.empty()) break;
         value += text.front();
     }
     return is_quoted ? std::nullopt : std::optional{value};
@@ -167,7 +167,7 @@ std::optional<conninfo_options> read_conninfo(std::string_view conninfo)
         auto setting = take_setting(conninfo);
         const auto name = config::trimmed(take_until(setting, "="));
         if (name.empty() || name.find_first_of(conninfo_blanks) != std::string_view::npos ||
-            !take_sign(setting, '='))
+            !take_char(setting, '='))
             return std::nullopt;
         setting.remove_prefix(std::min(setting.find_first_not_of(conninfo_blanks), setting.size()));
         auto value = unquoted_value(setting);
@@ -190,7 +190,7 @@ std::string conninfo_to(std::string_view conninfo, std::string_view host, int po
             std::min(conninfo.find_first_not_of(conninfo_blanks), conninfo.size()));
         if (conninfo.empty()) return text;
         const auto setting = take_setting(conninfo);
-        if (!leads_somewhere(setting)) text.append(" ").append(setting);
+        if (!is_address_option(setting)) text.append(" ").append(setting);
     }
 }
 

@@ -25,44 +25,44 @@ runtime::awaitable<password_answer> next_password(runtime::executor home,
 
 }  // namespace
 
-runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& with,
-                                                  server_talk& talk, const login_target& target,
+runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& connection,
+                                                  server_talk& exchange, const login_target& target,
                                                   clock::time_point deadline)
 {
     const auto failure =
-        co_await connect(with, target.addresses, target.certificate_name(), target.tls,
+        co_await connect(connection, target.addresses, target.certificate_name(), target.tls,
                          target.connect_timeout, deadline, target.preamble);
     if (failure) co_return failure;
-    co_return co_await complete_login(with, talk, target, deadline);
+    co_return co_await complete_login(connection, exchange, target, deadline);
 }
 
-runtime::awaitable<error_code> complete_login(runtime::control_connection& with, server_talk& talk,
-                                              const login_target& target,
+runtime::awaitable<error_code> complete_login(runtime::control_connection& connection,
+                                              server_talk& exchange, const login_target& target,
                                               clock::time_point deadline)
 {
-    const auto home = with.stream.get_executor();
+    const auto home = connection.stream.get_executor();
     auto* const source = password_source::of(home);
-    const auto& as = talk.login().as();
+    const auto& as = exchange.login().as();
     if (!source || !as.allows_password_command || !source->covers(as.user))
-        co_return co_await converse(with, talk);
+        co_return co_await converse(connection, exchange);
     const auto limit = deadline - clock::now();
     password_attempts attempts{*source, {as.user, target.host, target.port}, deadline};
     for (;;) {
-        talk.restart_login(attempts.current() ? attempts.current()->view() : std::string_view{},
-                           with.is_private());
-        auto failure = co_await converse(with, talk);
-        if (talk.login().is_password_accepted()) attempts.on_accepted();
-        if (failure || !talk.login().needs_other_password()) co_return failure;
-        with.limit_to(clock::time_point::max());
-        with.drop();
+        exchange.restart_login(attempts.current() ? attempts.current()->view() : std::string_view{},
+                               connection.is_private());
+        auto failure = co_await converse(connection, exchange);
+        if (exchange.login().is_password_accepted()) attempts.on_accepted();
+        if (failure || !exchange.login().needs_other_password()) co_return failure;
+        connection.set_deadline(clock::time_point::max());
+        connection.drop();
         const auto answer = co_await next_password(home, attempts);
         if (!attempts.take(answer)) {
-            talk.give_up_login(answer.failure);
+            exchange.give_up_login(answer.failure);
             co_return error_code{};
         }
         const auto until = deadline == clock::time_point::max() ? deadline : clock::now() + limit;
-        failure = co_await connect(with, target.addresses, target.certificate_name(), target.tls,
-                                   target.connect_timeout, until);
+        failure = co_await connect(connection, target.addresses, target.certificate_name(),
+                                   target.tls, target.connect_timeout, until);
         if (failure) co_return failure;
     }
 }

@@ -23,19 +23,19 @@ struct login_target {
     const std::string& certificate_name() const { return ssl_name.empty() ? host : ssl_name; }
 };
 
-/// Connects, and runs `talk` until it is done. Every internal connection to a server begins here,
-/// so that server_password_command applies. The error is that of the connection; a failure of the
-/// command counts as a rejected login, which `talk` reports.
+/// Connects, and runs `exchange` until it is done. Every internal connection to a server begins
+/// here, so that server_password_command applies. The error is that of the connection; a failure of
+/// the command counts as a rejected login, which `exchange` reports.
 ///
 /// Waits for passwords until `deadline`. Each attempt gets the whole time again, because the delay
 /// is not the server's fault.
-runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& with,
-                                                  server_talk& talk, const login_target& target,
+runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& connection,
+                                                  server_talk& exchange, const login_target& target,
                                                   clock::time_point deadline);
 
 /// Like connect_and_log_in(), for a connection that is already open.
-runtime::awaitable<error_code> complete_login(runtime::control_connection& with, server_talk& talk,
-                                              const login_target& target,
+runtime::awaitable<error_code> complete_login(runtime::control_connection& connection,
+                                              server_talk& exchange, const login_target& target,
                                               clock::time_point deadline);
 
 }  // namespace pgtorii::ha

@@ -67,10 +67,10 @@ password_ptr password_cache::first(const password_key& key, clock::time_point no
 {
     const auto found = entries_.find(key);
     if (found == entries_.end()) return nullptr;
-    auto& of = found->second;
-    of.used_at = now;
-    due_at_ = std::min(due_at_, of.next_run_at(now));
-    return of.best(now);
+    auto& cached = found->second;
+    cached.used_at = now;
+    due_at_ = std::min(due_at_, cached.next_run_at(now));
+    return cached.best(now);
 }
 
 /// Returns null if the cache is full and every entry is in use.
@@ -85,84 +85,87 @@ password_cache::entry* password_cache::find_or_add(const password_key& key)
     return &entries_[key];
 }
 
-void password_cache::request(const password_key& key, password_request asked, clock::time_point now)
+void password_cache::request(const password_key& key, password_request pending,
+                             clock::time_point now)
 {
     due_at_ = {};
     auto* const found = find_or_add(key);
-    if (!found) return answer(asked, {.failure = "too many runs are pending"});
-    auto& of = *found;
-    of.used_at = now;
-    if (asked.rejected && asked.rejected == of.latest) of.is_latest_rejected = true;
-    if (asked.rejected == of.accepted) of.accepted.reset();
-    if (const auto other = of.best(now); other && other != asked.rejected && now < asked.deadline)
-        return answer(asked, {.password = other});
-    if (!of.retry) of.retry = retry_period{.end = now + retry_window};
-    if (asked.rejected) {
-        of.retry->has_rejection = true;
-        of.retry->has_late_rejection = now + password_retry_pause_max >= of.retry->end;
+    if (!found) return answer(pending, {.failure = "too many runs are pending"});
+    auto& cached = *found;
+    cached.used_at = now;
+    if (pending.rejected && pending.rejected == cached.latest) cached.is_latest_rejected = true;
+    if (pending.rejected == cached.accepted) cached.accepted.reset();
+    if (const auto other = cached.best(now);
+        other && other != pending.rejected && now < pending.deadline)
+        return answer(pending, {.password = other});
+    if (!cached.retry) cached.retry = retry_period{.end = now + retry_window};
+    if (pending.rejected) {
+        cached.retry->has_rejection = true;
+        cached.retry->has_late_rejection = now + password_retry_pause_max >= cached.retry->end;
     }
-    if (of.is_running && of.failure_count > 0 && now >= of.retry->end)
-        asked.deadline = std::min(asked.deadline, of.run_began_at + password_fault_wait);
-    if (of.pause_end <= std::max(now, of.retry->end)) return of.waiting.push_back(std::move(asked));
+    if (cached.is_running && cached.failure_count > 0 && now >= cached.retry->end)
+        pending.deadline = std::min(pending.deadline, cached.run_began_at + password_fault_wait);
+    if (cached.pause_end <= std::max(now, cached.retry->end))
+        return cached.waiting.push_back(std::move(pending));
     // The command will not run soon, and an expired password is better than none.
-    answer(asked, {asked.rejected ? nullptr : of.latest, of.failure});
+    answer(pending, {pending.rejected ? nullptr : cached.latest, cached.failure});
 }
 
 void password_cache::on_accepted(const password_key& key, const password_ptr& password)
 {
     const auto found = entries_.find(key);
     if (found == entries_.end()) return;
-    auto& of = found->second;
-    of.accepted = password;
-    if (password == of.latest) of.is_latest_rejected = false;
-    if (!std::exchange(of.retry, std::nullopt)) return;
-    if (of.failure.empty()) of.pause_end = of.run_began_at + password_pause_min;
+    auto& cached = found->second;
+    cached.accepted = password;
+    if (password == cached.latest) cached.is_latest_rejected = false;
+    if (!std::exchange(cached.retry, std::nullopt)) return;
+    if (cached.failure.empty()) cached.pause_end = cached.run_began_at + password_pause_min;
     due_at_ = {};
-    answer_all(of, {.password = password});
+    answer_all(cached, {.password = password});
 }
 
 void password_cache::on_run_end(const password_key& key, password_output output,
                                 clock::time_point now)
 {
-    auto& of = entries_.at(key);
-    of.is_running = false;
+    auto& cached = entries_.at(key);
+    cached.is_running = false;
     --run_count_;
     due_at_ = {};
-    if (std::exchange(of.is_run_outdated, false)) return;
-    of.store(std::move(output), now);
-    auto pause = password_pause(of.failure_count, password_fault_pause_max);
-    if (of.retry) {
-        const auto next = password_pause(++of.retry->run_count, password_retry_pause_max);
-        const bool is_over = now + next > of.retry->end && of.retry->has_rejection;
+    if (std::exchange(cached.is_run_outdated, false)) return;
+    cached.store(std::move(output), now);
+    auto pause = password_pause(cached.failure_count, password_fault_pause_max);
+    if (cached.retry) {
+        const auto next = password_pause(++cached.retry->run_count, password_retry_pause_max);
+        const bool is_over = now + next > cached.retry->end && cached.retry->has_rejection;
         pause = is_over ? password_fault_pause_max : std::max(pause, next);
     }
-    of.pause_end = now + pause;
-    if (of.retry) answer_after_run(of, now);
+    cached.pause_end = now + pause;
+    if (cached.retry) answer_after_run(cached, now);
 }
 
-void password_cache::answer_after_run(entry& of, clock::time_point now)
+void password_cache::answer_after_run(entry& cached, clock::time_point now)
 {
-    const password_answer result{of.best(now), of.failure};
-    if (result.password && !of.retry->has_rejection) of.retry.reset();
-    if (!of.retry || of.pause_end > of.retry->end) return answer_all(of, result);
-    if (!result.password || of.waiting.empty()) return;
-    answer(of.waiting.front(), result);
-    of.waiting.pop_front();
+    const password_answer result{cached.best(now), cached.failure};
+    if (result.password && !cached.retry->has_rejection) cached.retry.reset();
+    if (!cached.retry || cached.pause_end > cached.retry->end) return answer_all(cached, result);
+    if (!result.password || cached.waiting.empty()) return;
+    answer(cached.waiting.front(), result);
+    cached.waiting.pop_front();
 }
 
 void password_cache::on_reload(const std::function<bool(const std::string& user)>& is_kept)
 {
     due_at_ = {};
-    for (auto& [key, of] : entries_) {
+    for (auto& [key, cached] : entries_) {
         if (!is_kept(key.user)) {
-            answer_all(of, {.failure = "it is no longer set for this user"});
-            const bool is_running = of.is_running;
-            of = {};
-            of.is_running = is_running;
+            answer_all(cached, {.failure = "it is no longer set for this user"});
+            const bool is_running = cached.is_running;
+            cached = {};
+            cached.is_running = is_running;
         }
-        of.is_run_outdated = of.is_running;
-        of.refresh_at = of.pause_end = {};
-        of.failure_count = 0;
+        cached.is_run_outdated = cached.is_running;
+        cached.refresh_at = cached.pause_end = {};
+        cached.failure_count = 0;
     }
 }
 
@@ -171,29 +174,29 @@ password_cache::actions password_cache::advance(clock::time_point now)
     std::erase_if(entries_, [now](const auto& each) { return each.second.forget_at() <= now; });
     due_at_ = clock::time_point::max();
     std::multimap<clock::time_point, const password_key*> due;  // the longest overdue first
-    for (auto& [key, of] : entries_) {
-        const bool is_slow = of.failure.empty() && (of.is_running || !of.latest);
-        for (auto each = of.waiting.begin(); each != of.waiting.end();) {
+    for (auto& [key, cached] : entries_) {
+        const bool is_slow = cached.failure.empty() && (cached.is_running || !cached.latest);
+        for (auto each = cached.waiting.begin(); each != cached.waiting.end();) {
             if (now < each->deadline) {
                 due_at_ = std::min(due_at_, each->deadline);
                 ++each;
                 continue;
             }
-            answer(*each, {.failure = is_slow ? "it has not finished in time" : of.failure});
-            each = of.waiting.erase(each);
+            answer(*each, {.failure = is_slow ? "it has not finished in time" : cached.failure});
+            each = cached.waiting.erase(each);
         }
-        if (const auto run_at = of.next_run_at(now); run_at <= now)
+        if (const auto run_at = cached.next_run_at(now); run_at <= now)
             due.emplace(run_at, &key);
         else
-            due_at_ = std::min({due_at_, run_at, of.forget_at()});
+            due_at_ = std::min({due_at_, run_at, cached.forget_at()});
     }
     actions next{.runs = {}, .deliveries = std::exchange(deliveries_, {})};
     for (const auto& [since, key] : due) {
         if (run_count_ == run_count_max) break;
         ++run_count_;
-        auto& of = entries_.at(*key);
-        of.is_running = true;
-        of.run_began_at = now;
+        auto& cached = entries_.at(*key);
+        cached.is_running = true;
+        cached.run_began_at = now;
         next.runs.push_back(*key);
     }
     return next;
@@ -202,26 +205,27 @@ password_cache::actions password_cache::advance(clock::time_point now)
 std::vector<password_fault> password_cache::faults(clock::time_point now) const
 {
     std::vector<password_fault> found;
-    for (const auto& [key, of] : entries_) {
-        const bool is_rejected = of.retry && of.retry->has_rejection;
+    for (const auto& [key, cached] : entries_) {
+        const bool is_rejected = cached.retry && cached.retry->has_rejection;
         // The retries may have ended for another reason, such as a crash of the server.
         const bool stays_rejected =
-            is_rejected && of.retry->has_late_rejection && now >= of.retry->end;
-        if (now < of.used_at + password_fault_life && (!of.failure.empty() || stays_rejected))
-            found.push_back({key, of.failure, of.latest && !is_rejected});
+            is_rejected && cached.retry->has_late_rejection && now >= cached.retry->end;
+        if (now < cached.used_at + password_fault_life &&
+            (!cached.failure.empty() || stays_rejected))
+            found.push_back({key, cached.failure, cached.latest && !is_rejected});
     }
     return found;
 }
 
-void password_cache::answer(password_request& asked, password_answer with)
+void password_cache::answer(password_request& pending, password_answer reply)
 {
     due_at_ = {};
-    deliveries_.emplace_back(std::bind_front(std::move(asked.deliver), std::move(with)));
+    deliveries_.emplace_back(std::bind_front(std::move(pending.deliver), std::move(reply)));
 }
 
-void password_cache::answer_all(entry& of, const password_answer& with)
+void password_cache::answer_all(entry& cached, const password_answer& reply)
 {
-    for (auto& each : std::exchange(of.waiting, {})) answer(each, with);
+    for (auto& each : std::exchange(cached.waiting, {})) answer(each, reply);
 }
 
 }  // namespace pgtorii::ha

@@ -54,7 +54,7 @@ public:
     /// Returns the password for a login's first attempt, or null.
     password_ptr first(const password_key& key, clock::time_point now);
     /// A later advance() answers the request, by its deadline.
-    void request(const password_key& key, password_request asked, clock::time_point now);
+    void request(const password_key& key, password_request pending, clock::time_point now);
     void on_accepted(const password_key& key, const password_ptr& password);
     void on_run_end(const password_key& key, password_output output, clock::time_point now);
     /// Forgets the users that `is_kept` rejects, and makes a run due for the others.
@@ -101,9 +101,9 @@ private:
     };
 
     entry* find_or_add(const password_key& key);
-    void answer(password_request& asked, password_answer with);
-    void answer_all(entry& of, const password_answer& with);
-    void answer_after_run(entry& of, clock::time_point now);
+    void answer(password_request& pending, password_answer reply);
+    void answer_all(entry& cached, const password_answer& reply);
+    void answer_after_run(entry& cached, clock::time_point now);
 
     std::map<password_key, entry> entries_;
     std::vector<std::function<void()>> deliveries_;

@@ -1,6 +1,6 @@
 #include "ha/client/probe_io.hpp"
 
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "ha/client/login_io.hpp"
 #include "ha/view/error.hpp"
 #include "protocol/writer.hpp"
@@ -66,7 +66,7 @@ runtime::awaitable<probe_outcome> probe_addresses(runtime::executor home, const 
     if (connection->is_late()) failure = errc::check_late;
     outcome.seen.has_write_failed = connection->is_late() && talk.is_writing();
     if (!failure) outcome.seen = talk.take_result();
-    connection->limit_to(clock::time_point::max());
+    connection->set_deadline(clock::time_point::max());
     if (failure)
         outcome.seen.failure = failure;
     else if (outcome.seen.verdict == verdict::answered)
@@ -86,7 +86,7 @@ runtime::awaitable<error_code> connect(runtime::control_connection& to,
     error_code failure = errc::name_unresolved;
     for (const auto& address : addresses) {
         const auto until = std::min(after(clock::now(), limit), deadline);
-        to.limit_to(until);
+        to.set_deadline(until);
         const auto outcome =
             co_await to.stream.async_connect(endpoint_of(address), runtime::tuple_token);
         failure = std::get<0>(outcome);
@@ -100,7 +100,7 @@ runtime::awaitable<error_code> connect(runtime::control_connection& to,
         if (clock::now() >= deadline) break;
         to.drop();
     }
-    to.limit_to(deadline);
+    to.set_deadline(deadline);
     co_return failure;
 }
 
@@ -115,12 +115,12 @@ runtime::awaitable<result<protocol::scram_client_keys>> make_keys(runtime::contr
                                                                   key_maker make)
 {
     const auto begun = clock::now();
-    const auto limit = with.suspend_limit();
-    runtime::errand<result<protocol::scram_client_keys>> made{with.stream.get_executor(),
-                                                              std::move(make)};
+    const auto limit = with.suspend_deadline();
+    runtime::background_job<result<protocol::scram_client_keys>> made{with.stream.get_executor(),
+                                                                      std::move(make)};
     while (!made.is_over()) co_await made.wait(clock::time_point::max());
     const bool is_limited = limit != clock::time_point::max();
-    with.limit_to(is_limited ? limit + (clock::now() - begun) : limit);
+    with.set_deadline(is_limited ? limit + (clock::now() - begun) : limit);
     auto keys = made.take();
     if (!keys) co_return error_code{boost::asio::error::no_memory};
     co_return std::move(*keys);
@@ -161,11 +161,11 @@ runtime::awaitable<probe_outcome> probe_again(probe_outcome last, clock::time_po
     auto& connection = *last.connection;
     error_code failure;
     connection.stream.cancel(failure);  // the wait for its end
-    connection.limit_to(deadline);
+    connection.set_deadline(deadline);
     last.talk->ask_again();
     if (!failure) failure = co_await converse(connection, *last.talk);
     const bool has_result = !failure && !connection.is_late();
-    connection.limit_to(clock::time_point::max());
+    connection.set_deadline(clock::time_point::max());
     if (has_result) last.seen = last.talk->take_result();
     if (has_result && last.seen.verdict == verdict::answered) co_return last;
     disconnect(connection);

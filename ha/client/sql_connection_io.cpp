@@ -7,7 +7,7 @@
 
 namespace pgtorii::ha {
 
-error_code question_talk::on_row(std::span<const std::byte> body)
+error_code single_row_query::on_row(std::span<const std::byte> body)
 {
     std::array<reply_column, 4> columns;
     if (const auto failure = read_columns(body, columns)) return failure;
@@ -23,7 +23,7 @@ sql_connection::sql_connection(runtime::executor home, node_config node,
       tls_(std::move(tls)),
       deadline_(clock::now() + limit),
       connection_(std::make_shared<runtime::control_connection>(home)),
-      talk_(node_.login)
+      query_(node_.login)
 {
 }
 
@@ -32,7 +32,7 @@ sql_connection::~sql_connection()
     disconnect(*connection_);
 }
 
-runtime::awaitable<error_code> sql_connection::arrive()
+runtime::awaitable<error_code> sql_connection::log_in()
 {
     address_source names(home_, node_.hostname, node_.port);
     const auto addresses = co_await names.resolve(deadline_);
@@ -40,22 +40,22 @@ runtime::awaitable<error_code> sql_connection::arrive()
     const login_target target{*addresses, node_.hostname,        node_.port,
                               tls_,       node_.connect_timeout, node_.ssl_name,
                               preamble_};
-    co_return co_await connect_and_log_in(*connection_, talk_, target, deadline_);
+    co_return co_await connect_and_log_in(*connection_, query_, target, deadline_);
 }
 
 runtime::awaitable<std::string> sql_connection::ask(std::string sql)
 {
-    if (!std::exchange(has_arrived_, true)) failure_ = co_await arrive();
-    if (!failure_) failure_ = talk_.failure();
+    if (!std::exchange(has_tried_login_, true)) failure_ = co_await log_in();
+    if (!failure_) failure_ = query_.failure();
     if (!failure_) {
-        talk_.ask(sql);
-        failure_ = co_await converse(*connection_, talk_);
-        if (!failure_) failure_ = talk_.failure();
+        query_.ask(sql);
+        failure_ = co_await converse(*connection_, query_);
+        if (!failure_) failure_ = query_.failure();
     }
     if (connection_->is_late()) failure_ = errc::check_late;
-    cause_ = !talk_.refusal().empty() ? talk_.refusal() : failure_ ? failure_.message() : "";
-    const bool has_answer = cause_.empty() && !talk_.row().empty();
-    co_return has_answer ? talk_.row().front() : std::string{};
+    cause_ = !query_.refusal().empty() ? query_.refusal() : failure_ ? failure_.message() : "";
+    const bool has_answer = cause_.empty() && !query_.row().empty();
+    co_return has_answer ? query_.row().front() : std::string{};
 }
 
 }  // namespace pgtorii::ha

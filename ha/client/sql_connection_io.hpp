@@ -16,9 +16,9 @@
 namespace pgtorii::ha {
 
 /// The protocol state machine for internal queries that return at most one row of text.
-class question_talk final : public server_talk {
+class single_row_query final : public server_talk {
 public:
-    explicit question_talk(check_login login) : server_talk(std::move(login)) {}
+    explicit single_row_query(check_login login) : server_talk(std::move(login)) {}
 
     void ask(std::string_view sql)
     {
@@ -51,24 +51,24 @@ public:
     /// Runs a query and returns its first column; empty if there is no row or on an error: see
     /// cause().
     runtime::awaitable<std::string> ask(std::string sql);
-    const std::vector<std::string>& row() const { return talk_.row(); }
+    const std::vector<std::string>& row() const { return query_.row(); }
     /// Returns the error of the last query, or an empty string.
     const std::string& cause() const { return cause_; }
     /// The connection has failed: every further query fails in the same way.
     bool is_broken() const { return failure_.failed(); }
     /// Gives an idle connection a new time limit.
-    void renew(std::chrono::milliseconds limit) { connection_->limit_to(clock::now() + limit); }
+    void renew(std::chrono::milliseconds limit) { connection_->set_deadline(clock::now() + limit); }
 
 private:
-    runtime::awaitable<error_code> arrive();
+    runtime::awaitable<error_code> log_in();
 
     runtime::executor home_;
     node_config node_;
     runtime::tls_context_ptr tls_;
     clock::time_point deadline_;
     std::shared_ptr<runtime::control_connection> connection_;
-    question_talk talk_;
-    bool has_arrived_ = false;
+    single_row_query query_;
+    bool has_tried_login_ = false;
     error_code failure_;
     std::string cause_;
     std::string preamble_;

@@ -51,7 +51,7 @@ agreed_state with_record(agreed_state state, const cluster_record& record)
     state.servers.clear();
     for (const auto& node : record.nodes) {
         if (node.state == node_state::detached)
-            state.servers.push_back({.is = agreed_server::standing::detached,
+            state.servers.push_back({.is = agreed_server::attachment::detached,
                                      .why = agreed_server::reason::administrator});
         else
             state.servers.emplace_back();
@@ -69,7 +69,7 @@ void take_detached(cluster_record& record, const agreed_state& state)
 {
     for (int id = 0; id < std::ssize(state.servers); ++id) {
         auto& node = record.edit(id);
-        if (state.servers[static_cast<std::size_t>(id)].is == agreed_server::standing::detached)
+        if (state.servers[static_cast<std::size_t>(id)].is == agreed_server::attachment::detached)
             node.state = node_state::detached;
         else if (node.state == node_state::detached)
             node.state = id == record.primary ? node_state::serving : node_state::rejoining;

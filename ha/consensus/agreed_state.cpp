@@ -71,10 +71,10 @@ bool take_servers(std::string_view& rest, std::vector<agreed_server>& servers)
 {
     while (auto line = take_text_line(rest, "server")) {
         agreed_server one;
-        const bool is_whole = take(*line, one.is, agreed_server::standing::disallowed) &&
-                              take(*line, one.why, agreed_server::reason::follow) &&
-                              take(*line, one.said_by) && line->empty();
-        if (!is_whole || servers.size() == agreed_state::server_count_max) return false;
+        const bool is_valid = take(*line, one.is, agreed_server::attachment::disallowed) &&
+                              take(*line, one.why, agreed_server::reason::become_follower) &&
+                              take(*line, one.requested_by) && line->empty();
+        if (!is_valid || servers.size() == agreed_state::server_count_max) return false;
         servers.push_back(one);
     }
     return true;
@@ -117,7 +117,7 @@ std::string text_of(const agreed_state& state)
                    state.timeline, state.switch_lsn, state.is_closed ? 1 : 0);
     for (const auto& server : state.servers) {
         fmt::format_to(out, "server {} {} {}\n", number_of(server.is), number_of(server.why),
-                       server.said_by);
+                       server.requested_by);
     }
     fmt::format_to(out, "plan {} {} {}\n", number_of(state.plan.what), state.plan.target,
                    one_line(state.plan.evidence));
@@ -133,7 +133,7 @@ std::optional<agreed_state> take_agreed_state(std::string_view& rest)
 {
     agreed_state state;
     int is_closed = 0;
-    const bool is_whole = take_id(rest, state.id) && take_value(rest, "cluster", state.cluster) &&
+    const bool is_valid = take_id(rest, state.id) && take_value(rest, "cluster", state.cluster) &&
                           take_value(rest, "epoch", state.memory.epoch) &&
                           take_value(rest, "primary", state.memory.primary) &&
                           take_value(rest, "candidate", state.memory.candidate) &&
@@ -142,7 +142,7 @@ std::optional<agreed_state> take_agreed_state(std::string_view& rest)
                           take_value(rest, "switched", state.switch_lsn) &&
                           take_value(rest, "closed", is_closed) &&
                           take_servers(rest, state.servers) && take_plan(rest, state.plan);
-    if (!is_whole) return std::nullopt;
+    if (!is_valid) return std::nullopt;
     state.is_closed = is_closed != 0;
     return state;
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "ha/view/failover_memory.hpp"
+#include "ha/view/basic_record.hpp"
 
 #include <bitset>
 #include <compare>
@@ -25,12 +25,18 @@ inline constexpr std::uint64_t term_max = std::uint64_t{1} << 62;
 
 /// The replicated status of one backend server.
 struct agreed_server {
-    enum class standing : std::uint8_t { attached, detached, disallowed };
-    enum class reason : std::uint8_t { none, administrator, failure, stale_timeline, follow };
+    enum class attachment : std::uint8_t { attached, detached, disallowed };
+    enum class reason : std::uint8_t {
+        none,
+        administrator,
+        failure,
+        stale_timeline,
+        become_follower
+    };
 
-    standing is = standing::attached;
+    attachment is = attachment::attached;
     reason why = reason::none;
-    int said_by = -1;  ///< The watchdog node that requested this status.
+    int requested_by = -1;  ///< The watchdog node that requested this status.
     friend bool operator==(const agreed_server&, const agreed_server&) = default;
 };
 
@@ -65,7 +71,7 @@ struct agreed_state {
 
     state_id id;
     std::uint64_t cluster = 0;  ///< fingerprint_of() the nodes that founded the cluster.
-    failover_memory memory;     ///< Epoch, primary and candidate, as stored without a watchdog.
+    basic_record memory;        ///< Epoch, primary and candidate, as stored without a watchdog.
     std::uint64_t system_identifier = 0;
     std::uint32_t timeline = 0;
     std::uint64_t switch_lsn = 0;  ///< Where the primary's timeline began.

@@ -10,39 +10,40 @@ namespace {
 
 using namespace std::chrono_literals;
 
-constexpr clock::duration write_pause = 3s;  ///< The delay before a failed write is retried.
+constexpr clock::duration write_retry_delay = 3s;  ///< The delay before a failed write is retried.
 
 }  // namespace
 
-consensus::consensus(consensus_config config, consensus_memory remembered, clock::time_point now,
+consensus::consensus(consensus_config config, persistent_state stored, clock::time_point now,
                      consensus_rules rules)
     : config_(std::move(config)),
       rules_(rules),
-      list_(fingerprint_of(config_.members)),
-      chance_(config_.seed),
+      members_fingerprint_(fingerprint_of(config_.members)),
+      random_(config_.seed),
       now_(now),
       started_(now),
-      memory_(std::move(remembered))
+      persistent_(std::move(stored))
 {
     for (const auto& each : config_.members) {
         if (each.id == config_.self) continue;
-        peers_.emplace_back().sight.id = each.id;
+        peers_.emplace_back().info.id = each.id;
     }
     always_assert(peers_.size() + 1 == config_.members.size());  // this node is listed once
     always_assert(config_.members.size() <= member_count_max);
-    on_disk_ = {memory_.term, memory_.vote, memory_.state.id};
-    if (memory_.self >= 0 && memory_.self != config_.self) memory_ = {.memory = recall::lost};
-    if (memory_.memory == recall::lost) on_disk_ = {};
-    memory_.self = config_.self;
-    last_request_ = chance_();  // avoids reusing numbers after a restart
+    on_disk_ = {persistent_.term, persistent_.vote, persistent_.state.id};
+    if (persistent_.self >= 0 && persistent_.self != config_.self)
+        persistent_ = {.memory = file_condition::lost};
+    if (persistent_.memory == file_condition::lost) on_disk_ = {};
+    persistent_.self = config_.self;
+    last_request_ = random_();  // avoids reusing numbers after a restart
     compare_lists();
-    looks_since_ = look_at_ = now;
+    queries_since_ = next_query_at_ = now;
     if (is_alone()) {
-        settle();
-        stand_at_ = now;
+        try_resume_voting();
+        election_at_ = now;
     } else {
         if (rules_.waits_after_start) votes_from_ = now + config_.times.election;
-        stand_later();
+        reset_election_timer();
     }
     finish();
 }
@@ -56,37 +57,39 @@ void consensus::begin(clock::time_point now)
 /// Runs after each event, and does the work that the event may have made possible.
 void consensus::finish()
 {
-    pay_debts();
+    send_deferred_votes();
     send_status();
     if (role_ == role::leader) {
         extend_lease();
         const auto before = agreed_.id;
         agree_if_written();
         // A new agreement has just sent grants: the handover continues with their answers.
-        if (leaves() && agreed_.id == before) hand_over();
+        if (is_handing_over() && agreed_.id == before) hand_over();
     }
-    const bool is_mute = !is_certain() || !has_disk_;
-    if (is_mute != std::exchange(was_mute_, is_mute)) {
-        tell(is_mute ? consensus_event::kind::muted : consensus_event::kind::speaks, config_.self,
-             mute_reason(now_));
+    const bool is_suspended = !is_state_trusted() || !is_disk_writable_;
+    if (is_suspended != std::exchange(was_voting_suspended_, is_suspended)) {
+        emit(is_suspended ? consensus_event::kind::voting_suspended
+                          : consensus_event::kind::voting_resumed,
+             config_.self, no_vote_reason(now_));
     }
 }
 
 void consensus::tick(clock::time_point now)
 {
     begin(now);
-    if (leader_ >= 0 && role_ != role::leader && now_ >= heard_at_ + config_.times.election)
+    if (leader_ >= 0 && role_ != role::leader &&
+        now_ >= leader_contact_at_ + config_.times.election)
         lose_leader();
-    if (now_ >= look_at_) look_around();
-    if (role_ == role::leader && now_ >= beat_at_) send_heartbeats();
-    if (role_ == role::candidate && now_ >= beat_at_) ask_for_votes();
-    if (role_ != role::leader && now_ >= stand_at_ && !gives_way()) {
-        if (!may_stand())
-            stand_later();
-        else if (rules_.asks_before_standing)
-            ask_whether();
+    if (now_ >= next_query_at_) query_peers();
+    if (role_ == role::leader && now_ >= next_heartbeat_at_) send_heartbeats();
+    if (role_ == role::candidate && now_ >= next_heartbeat_at_) request_votes();
+    if (role_ != role::leader && now_ >= election_at_ && !defer_to_preferred_peer()) {
+        if (!may_campaign())
+            reset_election_timer();
+        else if (rules_.uses_pre_vote)
+            start_pre_vote();
         else
-            stand(0);
+            start_election(0);
     }
     while (!requests_.empty() && requests_.front().until <= now_) {
         end_request(requests_.front().number,
@@ -100,28 +103,28 @@ void consensus::on_message(const member_message& message, clock::time_point now)
     begin(now);
     auto* const from = find(message.from);
     if (!from || message.to != config_.self) return;
-    auto& sight = from->sight;
-    sight.heard_at = now_;
+    auto& info = from->info;
+    info.last_contact = now_;
     from->is_lost = false;
-    sight.priority = message.priority;
-    sight.is_witness = message.is_witness;
-    sight.memory = message.memory;
-    sight.has_left = false;
-    const bool has_same_list = message.members == list_;
-    if (std::exchange(sight.has_same_list, has_same_list) && !has_same_list)
-        tell(consensus_event::kind::list_differs, message.from);
-    const auto* const query = std::get_if<question>(&message.content);
-    const bool is_look = query && query->what == question::kind::look;
-    if (!has_same_list && !is_look) return;
+    info.priority = message.priority;
+    info.is_witness = message.is_witness;
+    info.memory = message.memory;
+    info.has_left = false;
+    const bool has_same_list = message.members == members_fingerprint_;
+    if (std::exchange(info.has_same_list, has_same_list) && !has_same_list)
+        emit(consensus_event::kind::list_differs, message.from);
+    const auto* const query = std::get_if<election_request>(&message.content);
+    const bool is_state_query = query && query->what == election_request::kind::state_query;
+    if (!has_same_list && !is_state_query) return;
     std::visit([&](const auto& body) { on(message, body); }, message.content);
     finish();
 }
 
-void consensus::on_flaw(std::string flaw, clock::time_point now)
+void consensus::set_ineligible(std::string ineligible_reason, clock::time_point now)
 {
     begin(now);
-    flaw_ = std::move(flaw);
-    if (role_ == role::leader && !flaw_.empty()) step_down(flaw_);
+    ineligible_reason_ = std::move(ineligible_reason);
+    if (role_ == role::leader && !ineligible_reason_.empty()) step_down(ineligible_reason_);
     finish();
 }
 
@@ -135,7 +138,7 @@ void consensus::on_reports(std::vector<server_report> reports, clock::time_point
 consensus::peer* consensus::find(int id)
 {
     for (auto& each : peers_) {
-        if (each.sight.id == id) return &each;
+        if (each.info.id == id) return &each;
     }
     return nullptr;
 }
@@ -144,11 +147,11 @@ member_message consensus::message_to(int to, member_message::body content) const
 {
     return {.from = config_.self,
             .to = to,
-            .cluster = memory_.state.cluster,
-            .members = list_,
-            .term = memory_.term,
+            .cluster = persistent_.state.cluster,
+            .members = members_fingerprint_,
+            .term = persistent_.term,
             .priority = config_.priority,
-            .memory = memory_.memory,
+            .memory = persistent_.memory,
             .is_witness = config_.is_witness,
             .content = std::move(content)};
 }
@@ -158,46 +161,46 @@ void consensus::send(int to, member_message::body content)
     if (!has_left_) messages_.push_back(message_to(to, std::move(content)));
 }
 
-void consensus::tell(consensus_event::kind what, int member, std::string text)
+void consensus::emit(consensus_event::kind what, int member, std::string text)
 {
     events_.push_back({.what = what, .member = member, .text = std::move(text)});
 }
 
-std::vector<peer_sight> consensus::peers() const
+std::vector<peer_status> consensus::peers() const
 {
-    std::vector<peer_sight> sights;
-    for (const auto& each : peers_) sights.push_back(each.sight);
-    return sights;
+    std::vector<peer_status> statuses;
+    for (const auto& each : peers_) statuses.push_back(each.info);
+    return statuses;
 }
 
-bool consensus::is_there(const peer_sight& peer, clock::time_point now) const
+bool consensus::is_alive(const peer_status& peer, clock::time_point now) const
 {
-    const bool was_heard = peer.heard_at != clock::time_point{};
-    return was_heard && !peer.has_left && now < peer.heard_at + 2 * config_.times.election;
+    const bool had_contact = peer.last_contact != clock::time_point{};
+    return had_contact && !peer.has_left && now < peer.last_contact + 2 * config_.times.election;
 }
 
-bool consensus::is_at_rest(const peer_sight& peer, clock::time_point now) const
+bool consensus::is_drained(const peer_status& peer, clock::time_point now) const
 {
-    const bool has_rested = peer.rested_at != clock::time_point{};
-    return !is_there(peer, now) ||
-           (has_rested && now < peer.rested_at + 2 * config_.times.election);
+    const bool has_drained = peer.drained_at != clock::time_point{};
+    return !is_alive(peer, now) ||
+           (has_drained && now < peer.drained_at + 2 * config_.times.election);
 }
 
 /// Counts the peers that have shut down or timed out. No peer times out just after startup.
-std::size_t consensus::silent_count() const
+std::size_t consensus::absent_peer_count() const
 {
     const bool has_just_started = now_ < started_ + 2 * config_.times.election;
-    const auto is_silent = [&](const peer& each) {
-        return each.sight.has_left || (!has_just_started && !is_there(each.sight, now_));
+    const auto is_absent = [&](const peer& each) {
+        return each.info.has_left || (!has_just_started && !is_alive(each.info, now_));
     };
-    return static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), is_silent));
+    return static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), is_absent));
 }
 
 std::size_t consensus::votes_needed() const
 {
     const auto count = config_.members.size();
-    const bool is_half_enough = config_.takes_half_votes && trusted_answer_ && count % 2 == 0 &&
-                                silent_count() >= count / 2;
+    const bool is_half_enough = config_.allows_half_votes && trusted_servers_respond_ &&
+                                count % 2 == 0 && absent_peer_count() >= count / 2;
     return is_half_enough ? count / 2 : count / 2 + 1;
 }
 
@@ -206,8 +209,8 @@ std::optional<std::string> consensus::take_write()
     if (!is_changed_ || is_writing_ || now_ < write_at_) return std::nullopt;
     is_changed_ = false;
     is_writing_ = true;
-    written_ = {memory_.term, memory_.vote, memory_.state.id};
-    return text_of(memory_);
+    written_ = {persistent_.term, persistent_.vote, persistent_.state.id};
+    return text_of(persistent_);
 }
 
 void consensus::on_written(bool is_done, clock::time_point now)
@@ -217,70 +220,71 @@ void consensus::on_written(bool is_done, clock::time_point now)
     is_writing_ = false;
     if (is_done) {
         on_disk_ = written_;
-        if (!std::exchange(has_disk_, true)) votes_from_ = now_ + config_.times.election;
+        if (!std::exchange(is_disk_writable_, true)) votes_from_ = now_ + config_.times.election;
         // The leader waits for the confirmation of this write.
         if (leader_ >= 0 && role_ != role::leader) answer_heartbeat();
     } else {
-        has_disk_ = false;
+        is_disk_writable_ = false;
         is_changed_ = true;
-        write_at_ = now_ + write_pause;
+        write_at_ = now_ + write_retry_delay;
         if (role_ == role::leader) step_down("it could not write its state file");
         role_ = role::follower;
-        vote_owed_ = -1;
+        pending_vote_for_ = -1;
     }
     finish();
 }
 
 /// Sends the vote, or the requests for votes, that had to wait until the vote was on disk.
-void consensus::pay_debts()
+void consensus::send_deferred_votes()
 {
-    if (vote_owed_ >= 0 && is_on_disk(memory_.term, vote_owed_)) {
-        send(vote_owed_, member_message::answer{.to = question::kind::vote,
-                                                .asked_at = vote_asked_at_,
-                                                .is_granted = true});
-        vote_owed_ = -1;
+    if (pending_vote_for_ >= 0 && is_on_disk(persistent_.term, pending_vote_for_)) {
+        send(pending_vote_for_, member_message::answer{.to = election_request::kind::vote,
+                                                       .asked_at = vote_asked_at_,
+                                                       .is_granted = true});
+        pending_vote_for_ = -1;
     }
-    if (role_ == role::candidate && beat_at_ == clock::time_point::max() &&
-        is_on_disk(memory_.term, config_.self))
-        ask_for_votes();
+    if (role_ == role::candidate && next_heartbeat_at_ == clock::time_point::max() &&
+        is_on_disk(persistent_.term, config_.self))
+        request_votes();
 }
 
 bool consensus::is_on_disk(std::uint64_t term, int vote) const
 {
-    if (!rules_.writes_before_vote) return memory_.term == term && memory_.vote == vote;
+    if (!rules_.writes_before_vote) return persistent_.term == term && persistent_.vote == vote;
     return on_disk_.term == term && on_disk_.vote == vote;
 }
 
 void consensus::raise_term(std::uint64_t term)
 {
-    always_assert(term > memory_.term);
+    always_assert(term > persistent_.term);
     if (role_ == role::leader) step_down("another watchdog node has started a new election term");
-    memory_.term = term;
-    memory_.vote = -1;
+    persistent_.term = term;
+    persistent_.vote = -1;
     note_change();
     role_ = role::follower;
     leader_ = -1;
-    vote_owed_ = -1;
+    pending_vote_for_ = -1;
     // A grant stays valid: the next leader is elected after its end, or inherits it.
     grant_until_ = std::min(grant_until_, grant_until());
 }
 
 void consensus::adopt(const agreed_state& state)
 {
-    if (state.id <= memory_.state.id) return;
-    memory_.state = state;
+    if (state.id <= persistent_.state.id) return;
+    persistent_.state = state;
     note_change();
 }
 
 clock::time_point consensus::wake_at() const
 {
-    auto next = look_at_;
-    if (role_ == role::leader || role_ == role::candidate) next = std::min(next, beat_at_);
-    if (role_ != role::leader) next = std::min(next, stand_at_);
+    auto next = next_query_at_;
+    if (role_ == role::leader || role_ == role::candidate)
+        next = std::min(next, next_heartbeat_at_);
+    if (role_ != role::leader) next = std::min(next, election_at_);
     if (leader_ >= 0 && role_ != role::leader)
-        next = std::min(next, heard_at_ + config_.times.election);
+        next = std::min(next, leader_contact_at_ + config_.times.election);
     if (is_changed_ && !is_writing_) next = std::min(next, write_at_);
-    if (leaves() && grants_end() > now_) next = std::min(next, grants_end());
+    if (is_handing_over() && grants_end() > now_) next = std::min(next, grants_end());
     for (const auto& each : requests_) next = std::min(next, each.until);
     return next;
 }

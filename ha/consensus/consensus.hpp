@@ -20,17 +20,17 @@ namespace pgtorii::ha {
 /// An event that the consensus reports to its driver, to be acted on or logged.
 struct consensus_event {
     enum class kind : std::uint8_t {
-        leads,         ///< This node was elected. It may decide once it has a lease.
-        stepped_down,  ///< This node is no longer the leader; `text` is the reason.
-        follows,       ///< `member` is the new leader.
-        leader_lost,   ///< The heartbeats of the leader `member` have timed out.
-        left,          ///< `member` is shutting down.
-        agreed,        ///< agreed() has changed: a majority has it on disk.
-        muted,         ///< This node cannot vote; `text` is the reason.
-        speaks,        ///< This node can vote again.
-        list_differs,  ///< `member` has a different list of watchdog nodes.
-        asked,         ///< The leader should decide on `wanted`, and call answer().
-        answered,      ///< A proposal of this node has ended; `text` is its error, if any.
+        leads,              ///< This node was elected. It may decide once it has a lease.
+        stepped_down,       ///< This node is no longer the leader; `text` is the reason.
+        follows,            ///< `member` is the new leader.
+        leader_lost,        ///< The heartbeats of the leader `member` have timed out.
+        left,               ///< `member` is shutting down.
+        agreed,             ///< agreed() has changed: a majority has it on disk.
+        voting_suspended,   ///< This node cannot vote; `text` is the reason.
+        voting_resumed,     ///< This node can vote again.
+        list_differs,       ///< `member` has a different list of watchdog nodes.
+        proposal_received,  ///< The leader should decide on `wanted`, and call answer().
+        proposal_ended,     ///< A proposal of this node has ended; `text` is its error, if any.
     };
     kind what;
     int member = -1;
@@ -40,15 +40,15 @@ struct consensus_event {
 };
 
 /// This node's knowledge of another watchdog node.
-struct peer_sight {
+struct peer_status {
     int id = 0;
-    clock::time_point heard_at{};  ///< When its last message arrived; zero if none has.
+    clock::time_point last_contact{};  ///< When its last message arrived; zero if none has.
     int priority = 1;
     bool is_witness = false;
-    recall memory = recall::whole;  ///< The condition of its state file.
+    file_condition memory = file_condition::intact;  ///< The condition of its state file.
     bool has_same_list = true;
-    bool has_left = false;          ///< It has announced its shutdown.
-    clock::time_point rested_at{};  ///< When it last announced that it has no clients left.
+    bool has_left = false;           ///< It has announced its shutdown.
+    clock::time_point drained_at{};  ///< When it last announced that it has no clients left.
     std::vector<server_report> reports{};
     clock::time_point reported_at{};  ///< The reports were sent no earlier than this.
     /// Nullopt until the node has sent one; a node of the first release never does.
@@ -82,7 +82,7 @@ struct peer_sight {
 /// All times come from a monotonic clock that keeps running while the machine is suspended.
 class consensus {
 public:
-    consensus(consensus_config config, consensus_memory remembered, clock::time_point now,
+    consensus(consensus_config config, persistent_state stored, clock::time_point now,
               consensus_rules rules = {});
 
     /// Runs the timers. Call it at wake_at().
@@ -93,7 +93,7 @@ public:
     void on_written(bool is_done, clock::time_point now);
     /// Sets the reason why this node must not lead, such as a network failure. An empty reason
     /// makes the node eligible again.
-    void on_flaw(std::string flaw, clock::time_point now);
+    void set_ineligible(std::string ineligible_reason, clock::time_point now);
     /// A node that is less available than another is not the first choice as leader. It stays
     /// eligible, because no node can write without a leader.
     void on_availability(availability state, clock::time_point now);
@@ -101,14 +101,17 @@ public:
     /// Whether this leader can hand over to a node that accepts clients, and that is not draining
     /// unless this node accepts none.
     bool has_successor(clock::time_point now) const;
-    /// Reports whether all trusted_servers respond, which takes_half_votes requires.
-    void on_trusted(bool do_answer) { trusted_answer_ = do_answer; }
+    /// Reports whether all trusted_servers respond, which allows_half_votes requires.
+    void on_trusted(bool all_respond) { trusted_servers_respond_ = all_respond; }
     /// Sets this node's health check results, which are sent to the leader.
     void on_reports(std::vector<server_report> reports, clock::time_point now);
     /// Sets the servers that most nodes cannot reach. The leader sends them with its heartbeats.
-    void on_missed(server_set which) { missed_ = which; }
+    void set_unreachable(server_set which) { unreachable_servers_ = which; }
     /// Returns the servers that the leader last declared unreachable; none if there is no leader.
-    server_set missed() const { return leader_ < 0 ? server_set{} : missed_; }
+    server_set unreachable_servers() const
+    {
+        return leader_ < 0 ? server_set{} : unreachable_servers_;
+    }
 
     /// Replaces newest() with `next`, after setting its id and cluster. The event `agreed` or
     /// `stepped_down` follows. Returns false if this node is not a leader that can decide now. The
@@ -120,23 +123,23 @@ public:
     /// Answers the event `proposal_received` on the leader. An empty `refusal` means success.
     void answer(int member, std::uint64_t number, const std::string& refusal,
                 clock::time_point now);
-    /// Begins to hand the leadership to another node; leaves() is true until that is over. The
-    /// lease can end at any moment from now on, so the virtual IP must have been released. The
+    /// Begins to hand the leadership to another node; is_handing_over() is true until that is over.
+    /// The lease can end at any moment from now on, so the virtual IP must have been released. The
     /// other nodes keep their grants, and so does this one if `keeps_serving`. Does nothing in a
     /// follower.
     void leave(clock::time_point now, std::string why = "it is shutting down",
                bool keeps_serving = false);
-    bool leaves() const { return departure_.has_value(); }
+    bool is_handing_over() const { return handover_.has_value(); }
     /// Reports whether this node, as the leader, fails to set the virtual IP at present.
     void on_vip(bool has_failed, clock::time_point now);
     /// Whether this leader can't set the virtual IP, and another node should try. A node that has
     /// failed in the same series doesn't count, so the last one to try remains the leader.
     bool should_leave_for_vip(clock::time_point now) const;
     /// Announces that this process is exiting, so that the peers need not wait for a timeout.
-    void say_goodbye(clock::time_point now);
+    void announce_shutdown(clock::time_point now);
     /// Announces during a cluster-wide shutdown that this node has no clients left. Call it
     /// repeatedly until the peers have none either.
-    void say_rest(clock::time_point now);
+    void announce_drained(clock::time_point now);
     /// Adds this node's header to `content`, for messages that are sent outside the consensus.
     member_message message_to(int to, member_message::body content) const;
 
@@ -148,10 +151,10 @@ public:
     std::vector<consensus_event> take_events() { return std::exchange(events_, {}); }
     clock::time_point wake_at() const;
 
-    enum class role : std::uint8_t { follower, asking, candidate, leader };
-    role present_role() const { return role_; }
+    enum class role : std::uint8_t { follower, pre_candidate, candidate, leader };
+    role current_role() const { return role_; }
     int leader() const { return leader_; }  ///< Returns -1 if no leader is known.
-    std::uint64_t term() const { return memory_.term; }
+    std::uint64_t term() const { return persistent_.term; }
     /// Returns the end of this node's leader lease, on its own clock; a past time if it has none.
     clock::time_point lease_until() const;
     bool can_decide(clock::time_point now) const { return now < lease_until(); }
@@ -165,34 +168,37 @@ public:
     /// been none since this process started.
     const agreed_state& agreed() const { return agreed_; }
     /// Returns this node's newest state, which a majority may not have stored yet.
-    const agreed_state& newest() const { return memory_.state; }
-    const consensus_memory& memory() const { return memory_; }
+    const agreed_state& newest() const { return persistent_.state; }
+    const persistent_state& memory() const { return persistent_; }
     /// Returns why this node cannot vote, or an empty string if it can.
-    std::string mute_reason(clock::time_point now) const;
+    std::string no_vote_reason(clock::time_point now) const;
     /// Returns the current size of a quorum.
     std::size_t votes_needed() const;
     /// Returns the status of all other nodes.
-    std::vector<peer_sight> peers() const;
+    std::vector<peer_status> peers() const;
     /// Returns true if the peer has sent a message within two election timeouts, and has not
     /// announced its shutdown.
-    bool is_there(const peer_sight& peer, clock::time_point now) const;
+    bool is_alive(const peer_status& peer, clock::time_point now) const;
     /// Returns true if the peer is gone, or has no clients left in a cluster-wide shutdown.
-    bool is_at_rest(const peer_sight& peer, clock::time_point now) const;
+    bool is_drained(const peer_status& peer, clock::time_point now) const;
     /// These return the arguments of the last on_reports().
     const std::vector<server_report>& reports() const { return reports_; }
     clock::time_point reported_at() const { return reported_at_; }
     int self() const { return config_.self; }
-    const std::string& flaw() const { return flaw_; }
+    const std::string& ineligible_reason() const { return ineligible_reason_; }
     /// Returns true if this node can rely on its stored term and vote, and on its list of nodes.
-    bool is_certain() const { return memory_.memory == recall::whole && memory_.is_settled; }
+    bool is_state_trusted() const
+    {
+        return persistent_.memory == file_condition::intact && persistent_.is_settled;
+    }
 
 private:
     struct peer {
-        peer_sight sight;
-        bool has_told = false;     // it has answered a state query since this node began asking
-        bool is_founder = false;   // its term was still 0 in that answer
-        bool has_granted = false;  // it has voted for this node in this round
-        bool is_lost = false;      // it timed out as the leader, and has sent nothing since
+        peer_status info;
+        bool has_sent_state = false;  // it has answered a state query since this node began asking
+        bool is_founder = false;      // its term was still 0 in that answer
+        bool has_granted = false;     // it has voted for this node in this round
+        bool is_lost = false;         // it timed out as the leader, and has sent nothing since
         clock::time_point
             acknowledged_at{};  // send time of the last heartbeat it acknowledged as a voter
         clock::time_point replied_at{};  // send time of the last heartbeat it answered at all
@@ -209,14 +215,14 @@ private:
         clock::time_point until;
     };
     /// A proposal that this node has received as the leader.
-    struct ticket {
+    struct received_proposal {
         int member;
         std::uint64_t number;
         bool is_answered = false;
         std::string refusal{};
     };
     /// A handover that is under way.
-    struct departure {
+    struct handover_progress {
         enum class step : std::uint8_t {
             polling,   // a heartbeat finds out which nodes are running
             renewing,  // a second one gives them grants of full length
@@ -228,60 +234,60 @@ private:
         clock::time_point polled_at{};  // when the heartbeat of this step was sent
         step at = step::polling;
     };
-    using question = member_message::question;
+    using election_request = member_message::election_request;
 
     void begin(clock::time_point now);
     void finish();
     peer* find(int id);
     bool is_alone() const { return config_.members.size() == 1; }
-    std::size_t silent_count() const;
+    std::size_t absent_peer_count() const;
     void send(int to, member_message::body content);
-    void tell(consensus_event::kind what, int member = -1, std::string text = {});
+    void emit(consensus_event::kind what, int member = -1, std::string text = {});
 
     // Persistent state.
     void note_change() { is_changed_ = true; }
     bool is_on_disk(std::uint64_t term, int vote) const;
     void raise_term(std::uint64_t term);
     void adopt(const agreed_state& state);
-    void pay_debts();
+    void send_deferred_votes();
 
-    // The right to vote: consensus_memory.cpp.
+    // The right to vote: consensus_voting_right.cpp.
     void compare_lists();
-    void look_around();
-    void settle();
-    std::string doubt() const;
-    void forget();
-    bool votes(std::uint64_t released = 0) const;
+    void query_peers();
+    void try_resume_voting();
+    std::string missing_knowledge() const;
+    void discard_state();
+    bool may_vote(std::uint64_t released_term = 0) const;
     bool is_foreign(const member_message& message) const;
 
     // Elections: consensus_election.cpp.
-    void on(const member_message& message, const question& body);
+    void on(const member_message& message, const election_request& body);
     void on(const member_message& message, const member_message::answer& body);
-    bool would_vote(const member_message& message, const question& body) const;
-    bool is_promised(std::uint64_t released) const;
-    bool may_stand(std::uint64_t released = 0) const;
+    bool would_vote(const member_message& message, const election_request& body) const;
+    bool is_promised(std::uint64_t released_term) const;
+    bool may_campaign(std::uint64_t released_term = 0) const;
     bool is_first_choice() const;
-    clock::duration some(clock::duration most);
-    void stand_later();
-    bool gives_way();
-    void ask_whether();
-    void stand(std::uint64_t released);
-    void ask_for_votes();
+    clock::duration random_delay(clock::duration maximum);
+    void reset_election_timer();
+    bool defer_to_preferred_peer();
+    void start_pre_vote();
+    void start_election(std::uint64_t released_term);
+    void request_votes();
     void count_votes();
 
     // Leading and following: consensus_leading.cpp.
     void on(const member_message& message, const member_message::heartbeat& body);
     void on(const member_message& message, const member_message::heartbeat_answer& body);
-    void lead();
+    void become_leader();
     void step_down(const std::string& why);
-    void follow(int leader);
+    void become_follower(int leader);
     void lose_leader();
     void send_heartbeats();
     void send_heartbeat(peer& to);
     void check_leadership();
     void answer_heartbeat();
     void take_grant(const member_message::heartbeat& beat);
-    bool uses_grants() const { return config_.members.size() > 2 && !config_.takes_half_votes; }
+    bool uses_grants() const { return config_.members.size() > 2 && !config_.allows_half_votes; }
     bool gives_grants() const;
     clock::time_point answered_by_majority() const;
     void extend_lease();
@@ -293,90 +299,93 @@ private:
     void on(const member_message& message, const member_message::succession& body);
     void on(const member_message& message, const member_message::status& body);
     void send_status();
-    bool is_revoking() const { return departure_ && departure_->at == departure::step::revoking; }
+    bool is_revoking() const
+    {
+        return handover_ && handover_->at == handover_progress::step::revoking;
+    }
     bool can_succeed(const peer& other) const;
     const peer* best_successor() const;
-    void enter(departure::step next);
+    void enter(handover_progress::step next);
     void hand_over();
     void send_succession(int to);
 
     // Proposals: consensus_proposals.cpp.
     void on(const member_message& message, const member_message::proposal_request& body);
     void on(const member_message& message, const member_message::proposal_answer& body);
-    void on(const member_message& message, const member_message::farewell& body);
-    void on(const member_message& message, const member_message::rest& body);
-    /// member_orders handles these messages.
+    void on(const member_message& message, const member_message::shutdown_notice& body);
+    void on(const member_message& message, const member_message::drained_notice& body);
+    /// command_tracker handles these messages.
     void on(const member_message&, const member_message::order&) {}
     void on(const member_message&, const member_message::order_answer&) {}
-    void pass_on_requests();
+    void forward_proposals();
     void take_proposal(int member, const member_message::proposal_request& body);
-    void send_answer(const ticket& about);
+    void send_answer(const received_proposal& received);
     void end_request(std::uint64_t number, const std::string& refusal);
 
     consensus_config config_;
     consensus_rules rules_;
-    std::uint64_t list_;  // fingerprint_of() the configured nodes
+    std::uint64_t members_fingerprint_;  // fingerprint_of() the configured nodes
     std::vector<peer> peers_;
-    std::mt19937_64 chance_;
+    std::mt19937_64 random_;
     clock::time_point now_;
     clock::time_point started_;
 
-    consensus_memory memory_;  // the state file may lag behind this
-    bool is_changed_ = false;  // memory_ has changed since the last take_write()
+    persistent_state persistent_;  // the state file may lag behind this
+    bool is_changed_ = false;      // persistent_ has changed since the last take_write()
     bool is_writing_ = false;
     struct {
         std::uint64_t term = 0;
         int vote = -1;
         state_id state{};
     } written_, on_disk_;  // the write in progress, and the last completed one
-    bool has_disk_ = true;
+    bool is_disk_writable_ = true;
     clock::time_point write_at_{};  // when a failed write may be retried
 
     role role_ = role::follower;
     int leader_ = -1;
-    clock::time_point heard_at_{};        // when the last heartbeat arrived
-    clock::time_point promised_until_{};  // no vote before that ...
-    std::uint64_t promised_term_ = 0;     // ... unless the leader of this term has released it
+    clock::time_point leader_contact_at_{};  // when the last heartbeat arrived
+    clock::time_point promised_until_{};     // no vote before that ...
+    std::uint64_t promised_term_ = 0;        // ... unless the leader of this term has released it
     clock::time_point votes_from_{};
-    clock::time_point stand_at_{};
-    bool stands_first_ = false;
-    clock::time_point asked_at_{};  // start of the current round of pre-votes or votes
-    clock::time_point look_at_{};
-    clock::time_point looks_since_{};  // answers to earlier state queries are ignored
-    std::uint64_t released_ = 0;
-    int vote_owed_ = -1;  // the candidate that gets our vote once it is on disk
+    clock::time_point election_at_{};
+    bool was_first_choice_ = false;
+    clock::time_point round_started_at_{};  // start of the current round of pre-votes or votes
+    clock::time_point next_query_at_{};
+    clock::time_point queries_since_{};  // answers to earlier state queries are ignored
+    std::uint64_t released_term_ = 0;
+    int pending_vote_for_ = -1;  // the candidate that gets our vote once it is on disk
     clock::time_point vote_asked_at_{};
-    std::string flaw_;
+    std::string ineligible_reason_;
     availability availability_ = availability::serving;
-    bool trusted_answer_ = true;
-    bool was_mute_ = false;
+    bool trusted_servers_respond_ = true;
+    bool was_voting_suspended_ = false;
 
     agreed_state agreed_;
     bool is_ready_ = false;  // a majority has the leader's state
     clock::time_point led_since_{};
-    clock::time_point beat_at_{};
+    clock::time_point next_heartbeat_at_{};
     clock::time_point sent_at_{};  // when the last heartbeat was sent
     // Send time of the last heartbeat that a majority acknowledged.
     clock::time_point confirmed_at_{};
     clock::time_point lease_until_ = clock::time_point::min();
-    std::optional<departure> departure_;
+    std::optional<handover_progress> handover_;
     member_set inherited_holders_;         // these nodes may have a grant of the predecessor ...
     clock::time_point inherited_until_{};  // ... until then
     std::optional<member_message::status> sent_status_;  // nullopt if it must be sent again
     std::optional<clock::time_point> vip_failed_at_;  // the last failure, unless a success followed
     std::optional<clock::time_point> vip_failing_since_;  // as the leader of this term
 
-    clock::time_point beat_heard_{};  // send time of the last heartbeat, on the leader's clock
+    clock::time_point leader_sent_at_{};  // send time of the last heartbeat, on the leader's clock
     clock::time_point grant_until_ = clock::time_point::min();
     std::uint64_t grant_epoch_ = 0;
     std::vector<server_report> reports_;
-    server_set missed_{};
+    server_set unreachable_servers_{};
     bool has_left_ = false;  // shutdown was announced; any further message would revoke that
     clock::time_point reported_at_{};
 
     std::uint64_t last_request_ = 0;
     std::vector<request> requests_;
-    std::vector<ticket> tickets_;
+    std::vector<received_proposal> received_proposals_;
 
     std::vector<member_message> messages_;
     std::vector<consensus_event> events_;

@@ -43,20 +43,20 @@ struct consensus_config {
     bool is_witness = false;
     /// enable_consensus_with_half_votes: exactly half of the nodes are a quorum while the others
     /// are unreachable. This permits a split brain.
-    bool takes_half_votes = false;
+    bool allows_half_votes = false;
     consensus_times times{};
     std::uint64_t seed = 0;  ///< Randomizes election timeouts; it must differ between nodes.
 };
 
 /// The safety rules of the consensus. Tests disable each in turn, and must detect a violation.
 struct consensus_rules {
-    bool writes_before_vote = true;    ///< A vote is on disk before it is sent.
-    bool waits_after_start = true;     ///< No vote while a promise from before a restart may hold.
-    bool leases_from_sending = true;   ///< A lease starts when a heartbeat is sent, not answered.
-    bool asks_before_standing = true;  ///< Pre-vote.
-    bool renews_state_first = true;    ///< A leader writes the newest state again in its term.
-    bool grants_inside_lease = true;   ///< A write grant expires before the leader's lease.
-    bool inherits_grants = true;       ///< A successor counts the grants of its predecessor.
+    bool writes_before_vote = true;   ///< A vote is on disk before it is sent.
+    bool waits_after_start = true;    ///< No vote while a promise from before a restart may hold.
+    bool leases_from_sending = true;  ///< A lease starts when a heartbeat is sent, not answered.
+    bool uses_pre_vote = true;        ///< Pre-vote.
+    bool renews_state_first = true;   ///< A leader writes the newest state again in its term.
+    bool grants_inside_lease = true;  ///< A write grant expires before the leader's lease.
+    bool inherits_grants = true;      ///< A successor counts the grants of its predecessor.
 };
 
 }  // namespace pgtorii::ha

@@ -22,18 +22,18 @@ bool take_members(std::string_view& rest, std::string_view name, member_list& me
 {
     while (auto line = take_text_line(rest, name)) {
         const auto id = number_from<int>(take_word(*line), 10);
-        const bool is_whole = id && *id >= 0 && *id < static_cast<int>(member_count_max) &&
+        const bool is_valid = id && *id >= 0 && *id < static_cast<int>(member_count_max) &&
                               (members.empty() || members.back().id < *id);
-        if (!is_whole) return false;
+        if (!is_valid) return false;
         members.push_back({.id = *id, .place = std::string{*line}});
     }
     return true;
 }
 
 /// Parses the lines between the version and the checksum.
-std::optional<consensus_memory> take_memory(std::string_view& rest)
+std::optional<persistent_state> take_persistent_state(std::string_view& rest)
 {
-    consensus_memory found;
+    persistent_state found;
     const auto memory = take_line<int>(rest, "memory");
     const auto self = take_line<int>(rest, "self");
     if (!take_members(rest, "member", found.members)) return std::nullopt;
@@ -43,11 +43,11 @@ std::optional<consensus_memory> take_memory(std::string_view& rest)
     const auto term = take_line<std::uint64_t>(rest, "term");
     const auto vote = take_line<int>(rest, "vote");
     auto state = take_agreed_state(rest);
-    const bool is_whole = memory && *memory >= 0 && *memory <= static_cast<int>(recall::lost) &&
-                          self && former_majority && settled && term && *term <= term_max && vote &&
-                          state;
-    if (!is_whole) return std::nullopt;
-    found.memory = static_cast<recall>(*memory);
+    const bool is_valid = memory && *memory >= 0 &&
+                          *memory <= static_cast<int>(file_condition::lost) && self &&
+                          former_majority && settled && term && *term <= term_max && vote && state;
+    if (!is_valid) return std::nullopt;
+    found.memory = static_cast<file_condition>(*memory);
     found.self = *self;
     found.former_majority = *former_majority;
     found.is_settled = *settled != 0;
@@ -62,17 +62,17 @@ std::optional<consensus_memory> take_memory(std::string_view& rest)
 }
 
 /// Converts version 1. It has no terms, so the epoch determines which of two states is newer.
-consensus_memory memory_from(const failover_memory& alone)
+persistent_state from_version_1(const basic_record& basic)
 {
-    consensus_memory found;
-    found.state.id.number = alone.epoch;
-    found.state.memory = alone;
+    persistent_state found;
+    found.state.id.number = basic.epoch;
+    found.state.memory = basic;
     return found;
 }
 
 }  // namespace
 
-std::string text_of(const consensus_memory& memory)
+std::string text_of(const persistent_state& memory)
 {
     auto text = fmt::format("version {}\nmemory {}\nself {}\n", version,
                             static_cast<int>(memory.memory), memory.self);
@@ -88,18 +88,18 @@ std::string text_of(const consensus_memory& memory)
     return text;
 }
 
-consensus_memory read_consensus_memory(std::string_view text)
+persistent_state read_persistent_state(std::string_view text)
 {
     if (text.empty()) return {};
-    if (const auto alone = read_failover_memory(text)) return memory_from(*alone);
+    if (const auto basic = read_basic_record(text)) return from_version_1(*basic);
     auto rest = text;
     const auto found_version = take_line<int>(rest, "version");
-    auto found = take_memory(rest);
+    auto found = take_persistent_state(rest);
     const auto content = text.substr(0, text.size() - rest.size());
     const auto checksum = take_line<std::uint32_t>(rest, "checksum", 16);
-    const bool is_whole = (found_version == 2 || found_version == version) && found &&
+    const bool is_valid = (found_version == 2 || found_version == version) && found &&
                           checksum == checksum_of(content) && rest.empty();
-    if (!is_whole) return {.memory = recall::lost};
+    if (!is_valid) return {.memory = file_condition::lost};
     return std::move(*found);
 }
 

@@ -9,23 +9,23 @@ namespace pgtorii::ha {
 namespace {
 
 /// A leader tries to set the virtual IP for this long before it lets another node try.
-constexpr clock::duration vip_patience = std::chrono::seconds{3};
+constexpr clock::duration vip_retry_timeout = std::chrono::seconds{3};
 /// Failures of different nodes within this interval belong to one series.
 constexpr clock::duration vip_series_length = std::chrono::minutes{10};
 
 /// When the node last failed to set the virtual IP, on this node's clock.
-clock::time_point vip_failure_of(const peer_sight& peer)
+clock::time_point vip_failure_of(const peer_status& peer)
 {
     if (!peer.status || !peer.status->vip_failure_age) return clock::time_point::min();
     return peer.status_at - *peer.status->vip_failure_age;
 }
 
-bool is_eligible_leader(const peer_sight& peer)
+bool is_eligible_leader(const peer_status& peer)
 {
     return !peer.is_witness && !peer.has_left && (!peer.status || peer.status->can_lead);
 }
 
-bool has_recent_vip_failure(const peer_sight& peer, clock::time_point now)
+bool has_recent_vip_failure(const peer_status& peer, clock::time_point now)
 {
     return vip_failure_of(peer) >= now - vip_series_length;
 }
@@ -45,30 +45,31 @@ bool consensus::has_successor(clock::time_point now) const
         accepts_clients(availability_) ? availability::serving : availability::draining;
     return std::ranges::any_of(peers_, [&](const peer& each) {
         return now < each.acknowledged_at + 2 * config_.times.heartbeat &&
-               is_eligible_leader(each.sight) && each.sight.state() <= worst &&
-               !has_recent_vip_failure(each.sight, now);
+               is_eligible_leader(each.info) && each.info.state() <= worst &&
+               !has_recent_vip_failure(each.info, now);
     });
 }
 
 void consensus::send_status()
 {
-    member_message::status own{.can_vote = is_certain() && has_disk_, .state = availability_};
-    own.can_lead = own.can_vote && !config_.is_witness && flaw_.empty();
+    member_message::status own{.can_vote = is_state_trusted() && is_disk_writable_,
+                               .state = availability_};
+    own.can_lead = own.can_vote && !config_.is_witness && ineligible_reason_.empty();
     for (const auto& each : reports_) {
-        if (each.found == server_report::finding::unreachable)
+        if (each.found == server_report::reachability::unreachable)
             own.unreachable.set(static_cast<std::size_t>(each.node));
     }
     if (std::exchange(sent_status_, own) == own) return;
     if (vip_failed_at_) own.vip_failure_age = std::max(now_ - *vip_failed_at_, clock::duration{});
-    for (const auto& each : peers_) send(each.sight.id, own);
+    for (const auto& each : peers_) send(each.info.id, own);
 }
 
 void consensus::on(const member_message& message, const member_message::status& body)
 {
-    auto& sight = find(message.from)->sight;
-    if (!sight.status) sent_status_.reset();  // a node that has just started lacks ours
-    sight.status = body;
-    sight.status_at = now_;
+    auto& info = find(message.from)->info;
+    if (!info.status) sent_status_.reset();  // a node that has just started lacks ours
+    info.status = body;
+    info.status_at = now_;
 }
 
 void consensus::on_vip(bool has_failed, clock::time_point now)
@@ -79,40 +80,40 @@ void consensus::on_vip(bool has_failed, clock::time_point now)
 
 bool consensus::should_leave_for_vip(clock::time_point now) const
 {
-    if (!can_decide(now) || !vip_failing_since_ || now < *vip_failing_since_ + vip_patience)
+    if (!can_decide(now) || !vip_failing_since_ || now < *vip_failing_since_ + vip_retry_timeout)
         return false;
     return std::ranges::any_of(peers_, [&](const peer& each) {
         const bool answers = now < each.acknowledged_at + 2 * config_.times.heartbeat;
-        return answers && each.sight.status && can_succeed(each) &&
-               accepts_clients(each.sight.state()) &&
-               !has_recent_vip_failure(each.sight, *vip_failing_since_);
+        return answers && each.info.status && can_succeed(each) &&
+               accepts_clients(each.info.state()) &&
+               !has_recent_vip_failure(each.info, *vip_failing_since_);
     });
 }
 
 void consensus::leave(clock::time_point now, std::string why, bool keeps_serving)
 {
     begin(now);
-    if (role_ != role::leader || leaves()) return;
-    departure_ = {.reason = std::move(why), .keeps_serving = keeps_serving, .begun = now_};
-    enter(departure::step::polling);
+    if (role_ != role::leader || is_handing_over()) return;
+    handover_ = {.reason = std::move(why), .keeps_serving = keeps_serving, .begun = now_};
+    enter(handover_progress::step::polling);
     finish();
 }
 
-void consensus::enter(departure::step next)
+void consensus::enter(handover_progress::step next)
 {
-    departure_->at = next;
+    handover_->at = next;
     if (is_revoking()) grant_until_ = clock::time_point::min();
-    if (next == departure::step::renewing && departure_->keeps_serving) {
+    if (next == handover_progress::step::renewing && handover_->keeps_serving) {
         grant_until_ = lease_until_;
         grant_epoch_ = agreed_.memory.epoch;
     }
     send_heartbeats();
-    departure_->polled_at = sent_at_;
+    handover_->polled_at = sent_at_;
 }
 
 bool consensus::can_succeed(const peer& other) const
 {
-    return is_eligible_leader(other.sight) && other.confirmed == memory_.state.id;
+    return is_eligible_leader(other.info) && other.confirmed == persistent_.state.id;
 }
 
 /// Prefers a node that will serve at the virtual IP, then one that is not draining, then one that
@@ -120,49 +121,49 @@ bool consensus::can_succeed(const peer& other) const
 /// Returns null if no suitable node has answered in this step.
 const consensus::peer* consensus::best_successor() const
 {
-    const auto rank = [this](const peer_sight& sight) {
-        return std::tuple{!accepts_clients(sight.state()),
-                          has_recent_vip_failure(sight, now_),
-                          sight.state(),
-                          !sight.status,
-                          vip_failure_of(sight),
-                          -std::int64_t{sight.priority}};
+    const auto rank = [this](const peer_status& info) {
+        return std::tuple{!accepts_clients(info.state()),
+                          has_recent_vip_failure(info, now_),
+                          info.state(),
+                          !info.status,
+                          vip_failure_of(info),
+                          -std::int64_t{info.priority}};
     };
     const peer* best = nullptr;
     for (const auto& each : peers_) {
-        if (!can_succeed(each) || each.acknowledged_at < departure_->polled_at) continue;
-        if (!best || rank(each.sight) < rank(best->sight)) best = &each;
+        if (!can_succeed(each) || each.acknowledged_at < handover_->polled_at) continue;
+        if (!best || rank(each.info) < rank(best->info)) best = &each;
     }
     return best;
 }
 
 void consensus::hand_over()
 {
-    using step = departure::step;
-    const auto plan = *departure_;
+    using step = handover_progress::step;
+    const auto plan = *handover_;
     const auto is_awaited = [&](const peer& each) {
         const bool runs = plan.at == step::polling || each.replied_at >= plan.begun;
-        return runs && is_there(each.sight, now_) && each.replied_at < plan.polled_at;
+        return runs && is_alive(each.info, now_) && each.replied_at < plan.polled_at;
     };
     if (now_ < plan.polled_at + config_.times.heartbeat && std::ranges::any_of(peers_, is_awaited))
         return;
     const auto* const best = best_successor();
     if (!best) {
-        const bool may_come = std::ranges::any_of(peers_, [this](const peer& each) {
-            return !each.sight.is_witness && is_there(each.sight, now_);
+        const bool has_live_peer = std::ranges::any_of(peers_, [this](const peer& each) {
+            return !each.info.is_witness && is_alive(each.info, now_);
         });
-        if (may_come && now_ < plan.begun + config_.times.election) return;
+        if (has_live_peer && now_ < plan.begun + config_.times.election) return;
     } else if (plan.at == step::revoking) {
         if (grants_end() > now_) return;
-        send(best->sight.id, member_message::handover{});
+        send(best->info.id, member_message::handover{});
         lease_until_ = clock::time_point::min();
-    } else if (!best->sight.status || !gives_grants()) {
+    } else if (!best->info.status || !gives_grants()) {
         // A successor that finds writes forbidden assumes that no grant is outstanding.
         return enter(step::revoking);
     } else if (plan.at == step::polling) {
         return enter(step::renewing);
     } else {
-        send_succession(best->sight.id);
+        send_succession(best->info.id);
     }
     step_down(plan.reason);
 }
@@ -175,7 +176,7 @@ void consensus::send_succession(int to)
         body.holders.set(static_cast<std::size_t>(holder));
         body.grant_length = std::max(body.grant_length, until - now_);
     };
-    for (const auto& each : peers_) add(each.sight.id, each.grant_until);
+    for (const auto& each : peers_) add(each.info.id, each.grant_until);
     add(config_.self, grant_until_);
     send(to, body);
 }
@@ -187,11 +188,12 @@ void consensus::on(const member_message& message, const member_message::handover
 
 void consensus::on(const member_message& message, const member_message::succession& body)
 {
-    if (message.term != memory_.term || message.from != leader_ || !may_stand(message.term)) return;
+    if (message.term != persistent_.term || message.from != leader_ || !may_campaign(message.term))
+        return;
     const auto& times = config_.times;
     inherited_holders_ = body.holders;
     inherited_until_ = now_ + times.outlasting(std::min(body.grant_length, times.election));
-    stand(message.term);
+    start_election(message.term);
 }
 
 }  // namespace pgtorii::ha

@@ -13,7 +13,7 @@ constexpr auto never = clock::time_point::min();
 
 }  // namespace
 
-void consensus::lead()
+void consensus::become_leader()
 {
     role_ = role::leader;
     leader_ = config_.self;
@@ -24,14 +24,14 @@ void consensus::lead()
         each.acknowledged_at = each.replied_at = each.grant_asked_at = each.grant_sent_at = {};
         each.on_disk = each.confirmed = {};
         const bool inherits =
-            rules_.inherits_grants && inherited_holders_[static_cast<std::size_t>(each.sight.id)];
+            rules_.inherits_grants && inherited_holders_[static_cast<std::size_t>(each.info.id)];
         each.grant_until = inherits ? inherited_until_ : never;
     }
-    auto& state = memory_.state;
-    if (state.cluster == 0) state.cluster = list_;
-    if (rules_.renews_state_first) state.id = {memory_.term, state.id.number + 1};
+    auto& state = persistent_.state;
+    if (state.cluster == 0) state.cluster = members_fingerprint_;
+    if (rules_.renews_state_first) state.id = {persistent_.term, state.id.number + 1};
     note_change();
-    tell(consensus_event::kind::leads, config_.self);
+    emit(consensus_event::kind::leads, config_.self);
     send_heartbeats();
 }
 
@@ -43,14 +43,14 @@ void consensus::step_down(const std::string& why)
     // Peers may hold write grants until the lease ends, so do not vote before then.
     if (!is_alone() && lease_until_ > promised_until_) {
         promised_until_ = lease_until_;
-        promised_term_ = memory_.term;
+        promised_term_ = persistent_.term;
     }
     lease_until_ = never;
-    departure_.reset();
+    handover_.reset();
     vip_failing_since_.reset();
-    tickets_.clear();
-    tell(consensus_event::kind::stepped_down, config_.self, why);
-    stand_later();
+    received_proposals_.clear();
+    emit(consensus_event::kind::stepped_down, config_.self, why);
+    reset_election_timer();
 }
 
 /// Raft's check-quorum: the leader steps down if a majority stops acknowledging its heartbeats.
@@ -89,11 +89,11 @@ bool consensus::decide(agreed_state next, clock::time_point now)
 {
     begin(now);
     if (role_ != role::leader || !is_ready_ || is_revoking()) return false;
-    const auto& state = memory_.state;
+    const auto& state = persistent_.state;
     always_assert(next.memory.epoch == state.memory.epoch || grants_end() <= now_);
-    next.id = {memory_.term, state.id.number + 1};
+    next.id = {persistent_.term, state.id.number + 1};
     next.cluster = state.cluster;
-    memory_.state = std::move(next);
+    persistent_.state = std::move(next);
     note_change();
     send_heartbeats();
     finish();
@@ -102,10 +102,10 @@ bool consensus::decide(agreed_state next, clock::time_point now)
 
 void consensus::agree_if_written()
 {
-    const auto& newest = memory_.state.id;
+    const auto& newest = persistent_.state.id;
     if (is_ready_ && agreed_.id == newest) return;
-    const auto has_it = [&newest](const peer& each) { return each.confirmed == newest; };
-    auto count = static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), has_it));
+    const auto has_stored = [&newest](const peer& each) { return each.confirmed == newest; };
+    auto count = static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), has_stored));
     if (on_disk_.state == newest) ++count;
     if (count < votes_needed()) return;
     is_ready_ = true;
@@ -116,21 +116,21 @@ void consensus::agree_if_written()
 
 void consensus::agree()
 {
-    agreed_ = memory_.state;
-    tell(consensus_event::kind::agreed, leader_);
+    agreed_ = persistent_.state;
+    emit(consensus_event::kind::agreed, leader_);
 }
 
 void consensus::send_heartbeats()
 {
-    beat_at_ = now_ + config_.times.heartbeat;
+    next_heartbeat_at_ = now_ + config_.times.heartbeat;
     sent_at_ = std::max(now_, sent_at_ + clock::duration{1});
     for (auto& each : peers_) send_heartbeat(each);
-    pass_on_requests();
+    forward_proposals();
 }
 
 bool consensus::gives_grants() const
 {
-    const auto& state = memory_.state;
+    const auto& state = persistent_.state;
     return is_ready_ && !is_revoking() && !state.is_closed &&
            state.memory.epoch == agreed_.memory.epoch;
 }
@@ -140,13 +140,13 @@ void consensus::send_heartbeat(peer& to)
     member_message::heartbeat beat{.sent_at = sent_at_,
                                    .agreed = is_ready_ ? agreed_.id : state_id{}};
     beat.is_closed = is_revoking() || (is_ready_ && !gives_grants());
-    beat.missed = missed_;
-    if (to.on_disk != memory_.state.id) beat.state = memory_.state;
+    beat.unreachable_servers = unreachable_servers_;
+    if (to.on_disk != persistent_.state.id) beat.state = persistent_.state;
     const auto left = lease_until_ == never ? clock::duration{} : lease_until_ - now_;
     // A grant counts from the peer's request, so repeating it for a silent peer would only make a
     // failover wait longer for its end.
     const bool has_asked = to.grant_asked_at != clock::time_point{} &&
-                           now_ < to.sight.heard_at + 2 * config_.times.heartbeat;
+                           now_ < to.info.last_contact + 2 * config_.times.heartbeat;
     if (gives_grants() && has_asked && left > clock::duration{}) {
         beat.grant_length =
             rules_.grants_inside_lease ? config_.times.on_other_clock(left) : config_.times.lease();
@@ -155,19 +155,19 @@ void consensus::send_heartbeat(peer& to)
         to.grant_sent_at = sent_at_;
         to.grant_until = std::max(to.grant_until, lease_until_);
     }
-    send(to.sight.id, std::move(beat));
+    send(to.info.id, std::move(beat));
 }
 
 void consensus::on(const member_message& message, const member_message::heartbeat_answer& body)
 {
-    if (message.term > memory_.term) return raise_term(message.term);
-    const bool is_mine = role_ == role::leader && message.term == memory_.term &&
+    if (message.term > persistent_.term) return raise_term(message.term);
+    const bool is_mine = role_ == role::leader && message.term == persistent_.term &&
                          body.sent_at >= led_since_ && body.sent_at <= sent_at_;
     if (!is_mine) return;
     auto& peer = *find(message.from);
     peer.on_disk = std::max(peer.on_disk, body.on_disk);
     peer.replied_at = std::max(peer.replied_at, body.sent_at);
-    if (body.counts) {
+    if (body.is_voter) {
         peer.acknowledged_at =
             std::max(peer.acknowledged_at, rules_.leases_from_sending ? body.sent_at : now_);
         peer.confirmed = std::max(peer.confirmed, body.on_disk);
@@ -176,9 +176,9 @@ void consensus::on(const member_message& message, const member_message::heartbea
     if (!body.has_grant && body.sent_at >= peer.grant_sent_at) peer.grant_until = never;
     // The latest answer counts, not the latest time: the peer's clock restarts with its host.
     if (body.sent_at == peer.replied_at) peer.grant_asked_at = body.grant_asked_at;
-    if (body.sent_at >= peer.sight.reported_at) {
-        peer.sight.reports = body.reports;
-        peer.sight.reported_at = body.sent_at;
+    if (body.sent_at >= peer.info.reported_at) {
+        peer.info.reports = body.reports;
+        peer.info.reported_at = body.sent_at;
     }
 }
 
@@ -189,57 +189,58 @@ clock::time_point consensus::grants_end() const
     return last;
 }
 
-void consensus::say_goodbye(clock::time_point now)
+void consensus::announce_shutdown(clock::time_point now)
 {
     begin(now);
-    for (const auto& each : peers_) send(each.sight.id, member_message::farewell{});
+    for (const auto& each : peers_) send(each.info.id, member_message::shutdown_notice{});
     has_left_ = true;
 }
 
-void consensus::say_rest(clock::time_point now)
+void consensus::announce_drained(clock::time_point now)
 {
     begin(now);
-    for (const auto& each : peers_) send(each.sight.id, member_message::rest{});
+    for (const auto& each : peers_) send(each.info.id, member_message::drained_notice{});
 }
 
 void consensus::on(const member_message& message, const member_message::heartbeat& body)
 {
-    if (is_foreign(message)) forget();
-    if (message.term < memory_.term) {
+    if (is_foreign(message)) discard_state();
+    if (message.term < persistent_.term) {
         // The reply carries the current term, which makes the stale leader step down.
         return send(message.from, member_message::heartbeat_answer{.sent_at = body.sent_at});
     }
-    if (message.term > memory_.term) raise_term(message.term);
-    if (role_ == role::leader) return raise_term(memory_.term + 1);  // split brain by half votes
+    if (message.term > persistent_.term) raise_term(message.term);
+    if (role_ == role::leader)
+        return raise_term(persistent_.term + 1);  // split brain by half votes
     if (leader_ != message.from)
-        follow(message.from);
-    else if (body.sent_at <= beat_heard_)
+        become_follower(message.from);
+    else if (body.sent_at <= leader_sent_at_)
         return;
-    beat_heard_ = body.sent_at;
-    heard_at_ = now_;
+    leader_sent_at_ = body.sent_at;
+    leader_contact_at_ = now_;
     promised_until_ = std::max(promised_until_, now_ + config_.times.election);
-    promised_term_ = memory_.term;
-    stand_later();
+    promised_term_ = persistent_.term;
+    reset_election_timer();
     if (body.state) adopt(*body.state);
-    if (body.agreed == memory_.state.id && body.agreed != agreed_.id) agree();
-    missed_ = body.missed;
+    if (body.agreed == persistent_.state.id && body.agreed != agreed_.id) agree();
+    unreachable_servers_ = body.unreachable_servers;
     take_grant(body);
     send_status();  // the answer can make the leader choose its successor
     answer_heartbeat();
 }
 
-void consensus::follow(int leader)
+void consensus::become_follower(int leader)
 {
     role_ = role::follower;
     leader_ = leader;
     sent_status_.reset();
-    tell(consensus_event::kind::follows, leader);
+    emit(consensus_event::kind::follows, leader);
 }
 
 void consensus::lose_leader()
 {
     if (auto* const lost = find(leader_)) lost->is_lost = true;
-    tell(consensus_event::kind::leader_lost, std::exchange(leader_, -1));
+    emit(consensus_event::kind::leader_lost, std::exchange(leader_, -1));
 }
 
 void consensus::take_grant(const member_message::heartbeat& beat)
@@ -260,20 +261,21 @@ void consensus::answer_heartbeat()
     auto reports = reports_;
     const auto since = std::chrono::ceil<std::chrono::milliseconds>(now_ - reported_at_);
     for (auto& each : reports) each.age += since;
-    const bool counts = is_certain() && has_disk_ && on_disk_.term == memory_.term;
-    send(leader_, member_message::heartbeat_answer{.sent_at = beat_heard_,
+    const bool is_voter =
+        is_state_trusted() && is_disk_writable_ && on_disk_.term == persistent_.term;
+    send(leader_, member_message::heartbeat_answer{.sent_at = leader_sent_at_,
                                                    .on_disk = on_disk_.state,
-                                                   .counts = counts,
+                                                   .is_voter = is_voter,
                                                    .has_grant = now_ < grant_until_,
                                                    .grant_asked_at =
                                                        wants_grant ? now_ : clock::time_point{},
                                                    .reports = std::move(reports)});
-    pass_on_requests();
+    forward_proposals();
 }
 
 clock::time_point consensus::grant_until() const
 {
-    const auto& newest = memory_.state;
+    const auto& newest = persistent_.state;
     if (!uses_grants()) return newest.is_closed ? never : clock::time_point::max();
     if (newest.is_closed || newest.memory.epoch != agreed_.memory.epoch) return never;
     if (role_ == role::leader && is_ready_) return gives_grants() ? lease_until() : never;

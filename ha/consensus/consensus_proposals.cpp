@@ -9,7 +9,7 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::size_t request_count_max = 64;
-constexpr std::size_t ticket_count_max = 256;
+constexpr std::size_t received_count_max = 256;
 
 }  // namespace
 
@@ -22,23 +22,23 @@ std::uint64_t consensus::propose(proposal wanted, clock::time_point until, clock
     requests_.insert(place, {.number = number, .wanted = wanted, .until = until});
     if (requests_.size() > request_count_max)
         end_request(number, "too many requests are waiting for the watchdog leader");
-    pass_on_requests();
+    forward_proposals();
     finish();
     return number;
 }
 
 void consensus::end_request(std::uint64_t number, const std::string& refusal)
 {
-    const auto is_it = [number](const request& each) { return each.number == number; };
-    if (std::erase_if(requests_, is_it) == 0) return;
-    events_.push_back({.what = consensus_event::kind::answered,
+    const auto matches = [number](const request& each) { return each.number == number; };
+    if (std::erase_if(requests_, matches) == 0) return;
+    events_.push_back({.what = consensus_event::kind::proposal_ended,
                        .member = leader_,
                        .text = refusal,
                        .number = number});
 }
 
 /// Sends all pending proposals to the leader, which ignores duplicates.
-void consensus::pass_on_requests()
+void consensus::forward_proposals()
 {
     if (leader_ < 0) return;
     const auto requests = requests_;
@@ -54,23 +54,25 @@ void consensus::pass_on_requests()
 
 void consensus::take_proposal(int member, const member_message::proposal_request& body)
 {
-    const auto is_it = [&](const ticket& each) {
+    const auto matches = [&](const received_proposal& each) {
         return each.member == member && each.number == body.number;
     };
-    const auto known = std::find_if(tickets_.begin(), tickets_.end(), is_it);
-    if (known != tickets_.end()) {
+    const auto known =
+        std::find_if(received_proposals_.begin(), received_proposals_.end(), matches);
+    if (known != received_proposals_.end()) {
         if (known->is_answered) send_answer(*known);
         return;
     }
     if (!is_ready_) return;  // the sender will retry
-    if (tickets_.size() == ticket_count_max) {
-        const auto oldest = std::find_if(tickets_.begin(), tickets_.end(),
-                                         [](const ticket& each) { return each.is_answered; });
-        if (oldest == tickets_.end()) return;
-        tickets_.erase(oldest);
+    if (received_proposals_.size() == received_count_max) {
+        const auto oldest =
+            std::find_if(received_proposals_.begin(), received_proposals_.end(),
+                         [](const received_proposal& each) { return each.is_answered; });
+        if (oldest == received_proposals_.end()) return;
+        received_proposals_.erase(oldest);
     }
-    tickets_.push_back({.member = member, .number = body.number});
-    events_.push_back({.what = consensus_event::kind::asked,
+    received_proposals_.push_back({.member = member, .number = body.number});
+    events_.push_back({.what = consensus_event::kind::proposal_received,
                        .member = member,
                        .number = body.number,
                        .wanted = body.wanted});
@@ -80,7 +82,7 @@ void consensus::answer(int member, std::uint64_t number, const std::string& refu
                        clock::time_point now)
 {
     begin(now);
-    for (auto& each : tickets_) {
+    for (auto& each : received_proposals_) {
         if (each.member != member || each.number != number || each.is_answered) continue;
         each.is_answered = true;
         each.refusal = refusal;
@@ -90,16 +92,17 @@ void consensus::answer(int member, std::uint64_t number, const std::string& refu
     finish();
 }
 
-void consensus::send_answer(const ticket& about)
+void consensus::send_answer(const received_proposal& received)
 {
-    if (about.member == config_.self) return end_request(about.number, about.refusal);
-    send(about.member,
-         member_message::proposal_answer{.number = about.number, .refusal = about.refusal});
+    if (received.member == config_.self) return end_request(received.number, received.refusal);
+    send(received.member,
+         member_message::proposal_answer{.number = received.number, .refusal = received.refusal});
 }
 
 void consensus::on(const member_message& message, const member_message::proposal_request& body)
 {
-    if (role_ == role::leader && message.term <= memory_.term) take_proposal(message.from, body);
+    if (role_ == role::leader && message.term <= persistent_.term)
+        take_proposal(message.from, body);
 }
 
 void consensus::on(const member_message& message, const member_message::proposal_answer& body)
@@ -107,16 +110,16 @@ void consensus::on(const member_message& message, const member_message::proposal
     if (message.from == leader_) end_request(body.number, body.refusal);
 }
 
-void consensus::on(const member_message& message, const member_message::farewell&)
+void consensus::on(const member_message& message, const member_message::shutdown_notice&)
 {
-    find(message.from)->sight.status.reset();
-    if (!std::exchange(find(message.from)->sight.has_left, true))
-        tell(consensus_event::kind::left, message.from);
+    find(message.from)->info.status.reset();
+    if (!std::exchange(find(message.from)->info.has_left, true))
+        emit(consensus_event::kind::left, message.from);
 }
 
-void consensus::on(const member_message& message, const member_message::rest&)
+void consensus::on(const member_message& message, const member_message::drained_notice&)
 {
-    find(message.from)->sight.rested_at = now_;
+    find(message.from)->info.drained_at = now_;
 }
 
 }  // namespace pgtorii::ha

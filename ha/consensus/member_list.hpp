@@ -18,7 +18,7 @@ struct member {
 using member_list = std::vector<member>;
 
 inline constexpr std::size_t member_count_max = 128;
-inline constexpr std::size_t place_bytes_max = 300;
+inline constexpr std::size_t endpoint_bytes_max = 300;
 
 /// Returns a hash of the list that is never zero, and is the same on every machine.
 inline std::uint64_t fingerprint_of(const member_list& members)

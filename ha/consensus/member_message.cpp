@@ -92,17 +92,17 @@ public:
         return value == 1;
     }
     template <class Enum>
-    Enum choice(std::string_view name, Enum last)
+    Enum enumerator(std::string_view name, Enum last)
     {
         const auto value = number<std::underlying_type_t<Enum>>(name);
         if (value > static_cast<std::underlying_type_t<Enum>>(last)) fail(name);
         return cause_.empty() ? static_cast<Enum>(value) : Enum{};
     }
-    int small(std::string_view name, int least, int most)
+    int bounded_int(std::string_view name, int minimum, int maximum)
     {
         const auto value = number<std::int32_t>(name);
-        if (value < least || value > most) fail(name);
-        return cause_.empty() ? value : least;
+        if (value < minimum || value > maximum) fail(name);
+        return cause_.empty() ? value : minimum;
     }
     clock::time_point time(std::string_view name) { return clock::time_point{length(name)}; }
     clock::duration length(std::string_view name)
@@ -116,10 +116,10 @@ public:
         const auto term = number<std::uint64_t>(name);
         return {term, number<std::uint64_t>(name)};
     }
-    std::string_view text(std::string_view name, std::size_t most)
+    std::string_view text(std::string_view name, std::size_t maximum)
     {
         const auto size = number<std::uint32_t>(name);
-        if (size > std::min(most, rest_.size())) fail(name);
+        if (size > std::min(maximum, rest_.size())) fail(name);
         if (!cause_.empty()) return {};
         const std::string_view found{reinterpret_cast<const char*>(rest_.data()), size};
         rest_ = rest_.subspan(size);
@@ -163,19 +163,19 @@ server_set take_set(reader& in, std::string_view name)
 
 // Each message type has a put() and a take(), which must handle the same fields in the same order.
 
-void put(writer& out, const message::question& body)
+void put(writer& out, const message::election_request& body)
 {
     out.put(body.what);
     out.put(body.asked_at);
     out.put(body.newest);
-    out.put(body.released);
+    out.put(body.released_term);
 }
-void take(reader& in, message::question& body)
+void take(reader& in, message::election_request& body)
 {
-    body.what = in.choice(bad_question, message::question::kind::vote);
+    body.what = in.enumerator(bad_question, message::election_request::kind::vote);
     body.asked_at = in.time(bad_question);
     body.newest = in.id(bad_question);
-    body.released = in.number<std::uint64_t>(bad_question);
+    body.released_term = in.number<std::uint64_t>(bad_question);
 }
 
 void put(writer& out, const message::answer& body)
@@ -187,7 +187,7 @@ void put(writer& out, const message::answer& body)
 }
 void take(reader& in, message::answer& body)
 {
-    body.to = in.choice(bad_answer, message::question::kind::vote);
+    body.to = in.enumerator(bad_answer, message::election_request::kind::vote);
     body.asked_at = in.time(bad_answer);
     body.is_granted = in.flag(bad_answer);
     body.state = in.state();
@@ -201,7 +201,7 @@ void put(writer& out, const message::heartbeat& body)
     out.put(body.grant_asked_at);
     out.put(body.grant_epoch);
     out.put(body.is_closed);
-    put_set(out, body.missed);
+    put_set(out, body.unreachable_servers);
     out.put(body.state);
 }
 void take(reader& in, message::heartbeat& body)
@@ -212,7 +212,7 @@ void take(reader& in, message::heartbeat& body)
     body.grant_asked_at = in.time(bad_heartbeat);
     body.grant_epoch = in.number<std::uint64_t>(bad_heartbeat);
     body.is_closed = in.flag(bad_heartbeat);
-    body.missed = take_set(in, bad_heartbeat);
+    body.unreachable_servers = take_set(in, bad_heartbeat);
     body.state = in.state();
 }
 
@@ -220,7 +220,7 @@ void put(writer& out, const message::heartbeat_answer& body)
 {
     out.put(body.sent_at);
     out.put(body.on_disk);
-    out.put(body.counts);
+    out.put(body.is_voter);
     out.put(body.has_grant);
     out.put(body.grant_asked_at);
     always_assert(body.reports.size() <= report_count_max);
@@ -236,15 +236,15 @@ void take(reader& in, message::heartbeat_answer& body)
 {
     body.sent_at = in.time(bad_answer);
     body.on_disk = in.id(bad_answer);
-    body.counts = in.flag(bad_answer);
+    body.is_voter = in.flag(bad_answer);
     body.has_grant = in.flag(bad_answer);
     body.grant_asked_at = in.time(bad_answer);
     const auto count = in.number<std::uint32_t>(bad_report);
     if (count > report_count_max) return in.fail(bad_report);
     for (std::uint32_t i = 0; i < count && in.cause().empty(); ++i) {
         server_report each;
-        each.node = in.small(bad_report, 0, report_count_max - 1);
-        each.found = in.choice(bad_report, server_report::finding::unreachable);
+        each.node = in.bounded_int(bad_report, 0, report_count_max - 1);
+        each.found = in.enumerator(bad_report, server_report::reachability::unreachable);
         each.failure_count = in.number<std::uint32_t>(bad_report);
         each.age = std::chrono::duration_cast<std::chrono::milliseconds>(in.length(bad_report));
         body.reports.push_back(each);
@@ -264,8 +264,8 @@ void put(writer& out, const message::proposal_request& body)
 void take(reader& in, message::proposal_request& body)
 {
     body.number = in.number<std::uint64_t>(bad_proposal);
-    body.wanted.what = in.choice(bad_proposal, proposal::kind::adopt_slot);
-    body.wanted.node = in.small(bad_proposal, -1, report_count_max - 1);
+    body.wanted.what = in.enumerator(bad_proposal, proposal::kind::adopt_slot);
+    body.wanted.node = in.bounded_int(bad_proposal, -1, report_count_max - 1);
     body.wanted.is_forced = in.flag(bad_proposal);
 }
 
@@ -280,8 +280,8 @@ void take(reader& in, message::proposal_answer& body)
     body.refusal = in.text(bad_proposal, message::refusal_bytes_max);
 }
 
-void put(writer&, const message::farewell&) {}
-void take(reader&, message::farewell&) {}
+void put(writer&, const message::shutdown_notice&) {}
+void take(reader&, message::shutdown_notice&) {}
 
 void put(writer& out, const message::order& body)
 {
@@ -291,7 +291,7 @@ void put(writer& out, const message::order& body)
 void take(reader& in, message::order& body)
 {
     body.number = in.number<std::uint64_t>(bad_order);
-    body.what = in.choice(bad_order, member_order::stop_immediate);
+    body.what = in.enumerator(bad_order, cluster_command::stop_immediate);
 }
 
 void put(writer& out, const message::order_answer& body)
@@ -305,8 +305,8 @@ void take(reader& in, message::order_answer& body)
     body.refusal = in.text(bad_order, message::refusal_bytes_max);
 }
 
-void put(writer&, const message::rest&) {}
-void take(reader&, message::rest&) {}
+void put(writer&, const message::drained_notice&) {}
+void take(reader&, message::drained_notice&) {}
 
 void put(writer& out, const message::status& body)
 {
@@ -324,7 +324,7 @@ void take(reader& in, message::status& body)
     body.unreachable = take_set(in, bad_status);
     if (in.flag(bad_status)) body.vip_failure_age = in.length(bad_status);
     if (in.left() == 0) return;
-    body.state = in.choice(bad_status, availability::stopping);
+    body.state = in.enumerator(bad_status, availability::stopping);
     if (body.state == availability::serving) in.fail("unexpected data after end of message");
 }
 
@@ -389,14 +389,14 @@ decode_member_message(std::span<const std::byte> input)
     if (in.number<std::uint32_t>("message is truncated") != magic)
         in.fail("unrecognized message format or version");
     member_message found;
-    found.from = in.small(bad_head, 0, id_max);
-    found.to = in.small(bad_head, 0, id_max);
+    found.from = in.bounded_int(bad_head, 0, id_max);
+    found.to = in.bounded_int(bad_head, 0, id_max);
     found.cluster = in.number<std::uint64_t>(bad_head);
     found.members = in.number<std::uint64_t>(bad_head);
     found.term = in.number<std::uint64_t>(bad_head);
     if (found.term > term_max) in.fail(bad_head);
     found.priority = in.number<std::int32_t>(bad_head);
-    found.memory = in.choice(bad_head, recall::lost);
+    found.memory = in.enumerator(bad_head, file_condition::lost);
     found.is_witness = in.flag(bad_head);
     const auto index = in.number<std::uint8_t>(bad_head);
     constexpr auto all = std::make_index_sequence<std::variant_size_v<member_message::body>>{};

@@ -24,10 +24,10 @@ namespace pgtorii::ha {
 using member_set = std::bitset<member_count_max>;
 
 /// The condition of a node's state file, which holds its term and vote.
-enum class recall : std::uint8_t {
-    whole,  ///< The file was read, or has been rebuilt from the peers.
-    fresh,  ///< There is no file: this is the first start, or it was deleted.
-    lost,   ///< The file was corrupt, or belonged to another node.
+enum class file_condition : std::uint8_t {
+    intact,  ///< The file was read, or has been rebuilt from the peers.
+    fresh,   ///< There is no file: this is the first start, or it was deleted.
+    lost,    ///< The file was corrupt, or belonged to another node.
 };
 
 /// Whether a node takes clients. The leader should be a node with the lowest value.
@@ -41,10 +41,10 @@ inline bool accepts_clients(availability state)
 
 /// One watchdog node's latest health check result for one server.
 struct server_report {
-    enum class finding : std::uint8_t { answers, refuses, unreachable };
+    enum class reachability : std::uint8_t { answers, refuses, unreachable };
 
     int node = 0;
-    finding found = finding::answers;
+    reachability found = reachability::answers;
     std::uint32_t failure_count = 0;  ///< Consecutive health checks that got no response.
     std::chrono::milliseconds age{};  ///< The time since the last probe.
     friend bool operator==(const server_report&, const server_report&) = default;
@@ -69,38 +69,38 @@ struct proposal {
 };
 
 /// An administrator's cluster-wide command, which each node executes locally.
-enum class member_order : std::uint8_t {
+enum class cluster_command : std::uint8_t {
     reload,
     rotate_log,
     stop_smart,
     stop_fast,
     stop_immediate,
 };
-inline bool is_stop(member_order what)
+inline bool is_stop(cluster_command what)
 {
-    return what >= member_order::stop_smart;
+    return what >= cluster_command::stop_smart;
 }
 
 /// The bodies of messages between watchdog nodes. A timestamp is echoed in the reply, and is
 /// meaningful only to the node that created it.
-namespace member_talk {
+namespace member_protocol {
 
 /// Requests a vote, a pre-vote, or only the receiver's term and state.
-struct question {
+struct election_request {
     enum class kind : std::uint8_t {
-        look,      ///< Requests the receiver's term and state.
-        pre_vote,  ///< Asks whether the receiver would vote for the sender in the next term.
-        vote,      ///< Requests a vote in this term.
+        state_query,  ///< Requests the receiver's term and state.
+        pre_vote,     ///< Asks whether the receiver would vote for the sender in the next term.
+        vote,         ///< Requests a vote in this term.
     };
-    kind what = kind::look;
+    kind what = kind::state_query;
     clock::time_point asked_at{};
-    state_id newest{};           ///< The version of the sender's state.
-    std::uint64_t released = 0;  ///< The term whose leader has given up its lease, or 0.
-    friend bool operator==(const question&, const question&) = default;
+    state_id newest{};                ///< The version of the sender's state.
+    std::uint64_t released_term = 0;  ///< The term whose leader has given up its lease, or 0.
+    friend bool operator==(const election_request&, const election_request&) = default;
 };
 
 struct answer {
-    question::kind to = question::kind::look;
+    election_request::kind to = election_request::kind::state_query;
     clock::time_point asked_at{};
     bool is_granted = false;
     std::optional<agreed_state> state{};  ///< Set if it is newer than the requester's state.
@@ -116,7 +116,8 @@ struct heartbeat {
     clock::time_point grant_asked_at{};
     std::uint64_t grant_epoch = 0;
     bool is_closed = false;  ///< Forbids writes, and revokes any earlier grant.
-    server_set missed{};     ///< Most nodes cannot reach these servers, so no node uses them.
+    server_set
+        unreachable_servers{};  ///< Most nodes cannot reach these servers, so no node uses them.
     std::optional<agreed_state> state{};  ///< Set if the receiver has not stored it yet.
     friend bool operator==(const heartbeat&, const heartbeat&) = default;
 };
@@ -124,7 +125,7 @@ struct heartbeat {
 struct heartbeat_answer {
     clock::time_point sent_at{};  ///< Echoes heartbeat::sent_at.
     state_id on_disk{};
-    bool counts = false;  ///< The sender can vote, so its answer counts toward the quorum.
+    bool is_voter = false;  ///< The sender can vote, so its answer counts toward the quorum.
     bool has_grant = false;
     clock::time_point grant_asked_at{};  ///< Zero if the sender wants no write grant.
     std::vector<server_report> reports{};
@@ -148,14 +149,14 @@ struct proposal_answer {
     friend bool operator==(const proposal_answer&, const proposal_answer&) = default;
 };
 
-struct farewell {
-    friend bool operator==(const farewell&, const farewell&) = default;
+struct shutdown_notice {
+    friend bool operator==(const shutdown_notice&, const shutdown_notice&) = default;
 };
 
 /// A cluster-wide command. The node that received it from the administrator sends it to all peers.
 struct order {
     std::uint64_t number = 0;  ///< Unique for the sender.
-    member_order what = member_order::reload;
+    cluster_command what = cluster_command::reload;
     friend bool operator==(const order&, const order&) = default;
 };
 
@@ -167,8 +168,8 @@ struct order_answer {
 
 /// The sender has no clients left in a cluster-wide shutdown. It keeps voting until its peers have
 /// none either.
-struct rest {
-    friend bool operator==(const rest&, const rest&) = default;
+struct drained_notice {
+    friend bool operator==(const drained_notice&, const drained_notice&) = default;
 };
 
 /// The sender's current capabilities. They are sent to all nodes when they change, and with each
@@ -190,29 +191,29 @@ struct succession {
     friend bool operator==(const succession&, const succession&) = default;
 };
 
-}  // namespace member_talk
+}  // namespace member_protocol
 
 /// A message between two watchdog nodes.
 struct member_message {
     static constexpr std::size_t bytes_max = 64 * 1024;
     static constexpr std::size_t refusal_bytes_max = 1000;
 
-    using question = member_talk::question;
-    using answer = member_talk::answer;
-    using heartbeat = member_talk::heartbeat;
-    using heartbeat_answer = member_talk::heartbeat_answer;
-    using handover = member_talk::handover;
-    using proposal_request = member_talk::proposal_request;
-    using proposal_answer = member_talk::proposal_answer;
-    using farewell = member_talk::farewell;
-    using order = member_talk::order;
-    using order_answer = member_talk::order_answer;
-    using rest = member_talk::rest;
-    using status = member_talk::status;
-    using succession = member_talk::succession;
-    using body =
-        std::variant<question, answer, heartbeat, heartbeat_answer, handover, proposal_request,
-                     proposal_answer, farewell, order, order_answer, rest, status, succession>;
+    using election_request = member_protocol::election_request;
+    using answer = member_protocol::answer;
+    using heartbeat = member_protocol::heartbeat;
+    using heartbeat_answer = member_protocol::heartbeat_answer;
+    using handover = member_protocol::handover;
+    using proposal_request = member_protocol::proposal_request;
+    using proposal_answer = member_protocol::proposal_answer;
+    using shutdown_notice = member_protocol::shutdown_notice;
+    using order = member_protocol::order;
+    using order_answer = member_protocol::order_answer;
+    using drained_notice = member_protocol::drained_notice;
+    using status = member_protocol::status;
+    using succession = member_protocol::succession;
+    using body = std::variant<election_request, answer, heartbeat, heartbeat_answer, handover,
+                              proposal_request, proposal_answer, shutdown_notice, order,
+                              order_answer, drained_notice, status, succession>;
 
     int from = 0;
     int to = 0;
@@ -220,7 +221,7 @@ struct member_message {
     std::uint64_t members = 0;  ///< fingerprint_of() the sender's configured nodes.
     std::uint64_t term = 0;
     int priority = 1;
-    recall memory = recall::whole;  ///< The condition of the sender's state file.
+    file_condition memory = file_condition::intact;  ///< The condition of the sender's state file.
     bool is_witness = false;
     body content{};
     friend bool operator==(const member_message&, const member_message&) = default;

@@ -73,22 +73,22 @@ void discovery::on_members(const patroni_answer& answer)
 runtime::awaitable<void> discovery::poll()
 {
     for (;;) {
-        const auto asked = settings_;
+        const auto polled_settings = settings_;
         std::optional<discovery_answer> answer;
-        if (asked->backend_discovery == config::discovery_source::dns)
-            answer =
-                co_await dns_.ask(asked->backend_discovery_hostname, asked->backend_discovery_port);
-        else if (asked->backend_discovery == config::discovery_source::query)
+        if (polled_settings->backend_discovery == config::discovery_source::dns)
+            answer = co_await dns_.ask(polled_settings->backend_discovery_hostname,
+                                       polled_settings->backend_discovery_port);
+        else if (polled_settings->backend_discovery == config::discovery_source::query)
             answer = co_await run_query();
         if (tasks_.is_stopped()) co_return;
         // After a reload, the answer may be that of another source.
-        if (asked == settings_) {
+        if (polled_settings == settings_) {
             if (answer) take(*answer);
-            wake_.expires_at(answer ? clock::now() + asked->backend_discovery_period
+            wake_.expires_at(answer ? clock::now() + polled_settings->backend_discovery_period
                                     : clock::time_point::max());
             static_cast<void>(co_await wake_.async_wait(runtime::tuple_token));
         }
-        if (asked != settings_) query_.close();
+        if (polled_settings != settings_) query_.close();
     }
 }
 

@@ -12,7 +12,7 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr std::chrono::seconds source_limit{5};
+constexpr std::chrono::seconds source_timeout{5};
 
 }  // namespace
 
@@ -24,7 +24,7 @@ runtime::awaitable<discovery_answer> dns_source::ask(std::string hostname, int p
     };
     if (std::exchange(hostname_, hostname) != hostname || !lookup_)
         lookup_.emplace(home_, [hostname, port] { return ask_resolver(hostname, port); });
-    co_await lookup_->wait(clock::now() + source_limit);
+    co_await lookup_->wait(clock::now() + source_timeout);
     if (!lookup_->is_over()) co_return fail("timeout");
     const auto found = lookup_->take();
     lookup_.reset();
@@ -42,20 +42,20 @@ runtime::awaitable<discovery_answer> dns_source::ask(std::string hostname, int p
 runtime::awaitable<error_code> query_source::open(const node_config& server,
                                                   runtime::tls_context_ptr tls)
 {
-    const auto deadline = clock::now() + source_limit;
+    const auto deadline = clock::now() + source_timeout;
     connection_ = std::make_shared<runtime::control_connection>(home_);
-    talk_.emplace(server.login);
+    list_query_.emplace(server.login);
     if (!names_ || !names_->is_of(server.hostname, server.port))
         names_.emplace(home_, server.hostname, server.port);
     const auto addresses = co_await names_->resolve(deadline);
     if (!addresses) co_return addresses.error();
     const login_target target{*addresses, server.hostname, server.port, tls,
                               server.connect_timeout};
-    const auto failure = co_await connect_and_log_in(*connection_, *talk_, target, deadline);
-    if (failure || talk_->failure()) co_return failure;
+    const auto failure = co_await connect_and_log_in(*connection_, *list_query_, target, deadline);
+    if (failure || list_query_->failure()) co_return failure;
     // A blocked query would otherwise outlive its connection, and each attempt would add one.
-    talk_->ask(fmt::format("SET statement_timeout = '{}s'", source_limit.count() - 1), 0);
-    co_return co_await converse(*connection_, *talk_);
+    list_query_->ask(fmt::format("SET statement_timeout = '{}s'", source_timeout.count() - 1), 0);
+    co_return co_await converse(*connection_, *list_query_);
 }
 
 runtime::awaitable<discovery_answer> query_source::ask(node_config server,
@@ -64,18 +64,18 @@ runtime::awaitable<discovery_answer> query_source::ask(node_config server,
 {
     error_code failure;
     if (!connection_) failure = co_await open(server, tls);
-    if (!failure && !talk_->failure()) {
-        connection_->limit_to(clock::now() + source_limit);
-        talk_->ask(sql, default_port);
-        failure = co_await converse(*connection_, *talk_);
+    if (!failure && !list_query_->failure()) {
+        connection_->set_deadline(clock::now() + source_timeout);
+        list_query_->ask(sql, default_port);
+        failure = co_await converse(*connection_, *list_query_);
     }
-    if (!failure) failure = talk_->failure();
-    const auto cause = connection_->is_late()      ? "timeout"
-                       : !talk_->refusal().empty() ? config::printable(talk_->refusal())
-                       : failure                   ? failure.message()
-                                                   : "";
-    connection_->limit_to(clock::time_point::max());
-    if (cause.empty()) co_return talk_->answer();
+    if (!failure) failure = list_query_->failure();
+    const auto cause = connection_->is_late()            ? "timeout"
+                       : !list_query_->refusal().empty() ? config::printable(list_query_->refusal())
+                       : failure                         ? failure.message()
+                                                         : "";
+    connection_->set_deadline(clock::time_point::max());
+    if (cause.empty()) co_return list_query_->answer();
     close();
     co_return discovery_answer{
         .failure = fmt::format("the query failed on node {}: {}", server.id, cause)};

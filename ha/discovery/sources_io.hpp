@@ -1,8 +1,8 @@
 #pragma once
 
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "ha/client/probe_io.hpp"
-#include "ha/discovery/server_list_talk.hpp"
+#include "ha/discovery/server_list_query.hpp"
 #include "ha/patroni/patroni_io.hpp"
 
 #include <memory>
@@ -25,7 +25,7 @@ private:
     runtime::executor home_;
     std::string hostname_;
     // A resolver that hangs is awaited again, so that it holds only one thread.
-    std::optional<runtime::errand<result<std::vector<socket_address>>>> lookup_;
+    std::optional<runtime::background_job<result<std::vector<socket_address>>>> lookup_;
 };
 
 /// Lists the rows of a query.
@@ -45,7 +45,7 @@ private:
     runtime::executor home_;
     std::optional<address_source> names_;
     std::shared_ptr<runtime::control_connection> connection_;
-    std::optional<server_list_talk> talk_;
+    std::optional<server_list_query> list_query_;
 };
 
 /// Lists Patroni's members, the leader first. patroni_member::node refers to `nodes`.

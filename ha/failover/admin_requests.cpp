@@ -9,42 +9,42 @@ namespace pgtorii::ha {
 
 void admin_requests::take_requests()
 {
-    std::erase_if(own_, [this](pending_request& each) {
+    std::erase_if(state_, [this](pending_request& each) {
         if (!each.since) each.since = when_.now;
-        return take_request(each.asked, *each.since);
+        return take_request(each.request, *each.since);
     });
     if (!is_observer_) show_pause();
 }
 
 /// Returns false while the request waits for a probe.
-bool admin_requests::take_request(const admin_request& asked, clock::time_point since)
+bool admin_requests::take_request(const admin_request& request, clock::time_point since)
 {
-    const auto* const server = seen_.find(asked.node);
+    const auto* const server = observed_.find(request.node);
     std::optional<outcome> result;
-    if (asked.what == admin_request::kind::pause || asked.what == admin_request::kind::resume) {
-        result.emplace(set_paused(asked.what == admin_request::kind::pause));
+    if (request.what == admin_request::kind::pause || request.what == admin_request::kind::resume) {
+        result.emplace(set_paused(request.what == admin_request::kind::pause));
     } else if (!server) {
-        result.emplace(not_promotable(fmt::format("node id {} is not valid", asked.node)));
-    } else if (asked.what == admin_request::kind::adopt_slot) {
-        result.emplace(slots_.adopt_slot(asked.node));
-    } else if (asked.what == admin_request::kind::detach) {
-        nodes_.detach(asked.node);
+        result.emplace(not_promotable(fmt::format("node id {} is not valid", request.node)));
+    } else if (request.what == admin_request::kind::adopt_slot) {
+        result.emplace(slots_.adopt_slot(request.node));
+    } else if (request.what == admin_request::kind::detach) {
+        nodes_.detach(request.node);
         result.emplace();
     } else if ((!is_fresh(*server, since) || (primary() && !is_fresh(*primary(), since_))) &&
                !has_passed(since + probe_timeout)) {
         return false;
-    } else if (asked.what == admin_request::kind::attach) {
+    } else if (request.what == admin_request::kind::attach) {
         result = attach(*server, since);
-    } else if (asked.node == record_.primary && !record_.plan.is_active() &&
+    } else if (request.node == record_.primary && !record_.plan.is_active() &&
                condition() == primary_condition::fit) {
         result.emplace();  // a request is sent again when the watchdog's leader is lost
     } else if (auto refused = plan_.refuses_promotion(*server)) {
         result.emplace(std::move(refused));
     } else {
-        plan_.name_candidate(asked);
+        plan_.name_candidate(request);
         return true;
     }
-    if (result) out_.answers.emplace_back(asked.id, std::move(*result));
+    if (result) out_.answers.emplace_back(request.id, std::move(*result));
     return result.has_value();
 }
 
@@ -55,8 +55,8 @@ outcome admin_requests::set_paused(bool is_paused)
                        .detail = "This requires streaming replication mode with cluster_manager = "
                                  "builtin and without ALWAYS_PRIMARY."};
     if (std::exchange(record_.is_paused, is_paused) != is_paused)
-        say(config::message_level::log,
-            is_paused ? "automatic failover is paused" : "automatic failover is resumed");
+        add_log(config::message_level::log,
+                is_paused ? "automatic failover is paused" : "automatic failover is resumed");
     return std::nullopt;
 }
 

@@ -9,7 +9,7 @@ namespace pgtorii::ha {
 class admin_requests : machine_part {
 public:
     struct pending_request {
-        admin_request asked;
+        admin_request request;
         std::optional<clock::time_point> since{};
     };
     using memory = std::vector<pending_request>;
@@ -17,7 +17,7 @@ public:
     admin_requests(const machine_part& step, memory& own, node_states& nodes, plan_runner& plan,
                    slot_upkeep& slots)
         : machine_part(step),
-          own_(own),
+          state_(own),
           nodes_(nodes),
           plan_(plan),
           slots_(slots)
@@ -27,12 +27,12 @@ public:
     void take_requests();
 
 private:
-    bool take_request(const admin_request& asked, clock::time_point since);
+    bool take_request(const admin_request& request, clock::time_point since);
     outcome set_paused(bool is_paused);
     void show_pause();
     std::optional<outcome> attach(const server_evidence& server, clock::time_point since);
 
-    memory& own_;
+    memory& state_;
     node_states& nodes_;
     plan_runner& plan_;
     slot_upkeep& slots_;

@@ -12,7 +12,7 @@ using namespace std::chrono_literals;
 using config::message_level;
 
 /// Standbys take a moment to connect to a new or restarted primary.
-constexpr clock::duration commit_patience = 3s;
+constexpr clock::duration commit_wait_grace = 3s;
 
 }  // namespace
 
@@ -38,12 +38,12 @@ void commit_alerts::watch_commits()
     const bool is_serving = !record_.plan.is_active() && condition() == primary_condition::fit;
     if (is_serving && !primary()->answers) return;
     if (!is_serving || !lacks_synchronous_standbys(primary()->facts)) {
-        own_.commits_wait_since.reset();
+        state_.commits_wait_since.reset();
         return clear_alert("commits wait");
     }
-    if (!own_.commits_wait_since) own_.commits_wait_since = when_.now;
-    poll(*primary(), *own_.commits_wait_since);
-    if (primary()->looked_at < *own_.commits_wait_since + commit_patience) return;
+    if (!state_.commits_wait_since) state_.commits_wait_since = when_.now;
+    poll(*primary(), *state_.commits_wait_since);
+    if (primary()->probed_at < *state_.commits_wait_since + commit_wait_grace) return;
     raise_alert(
         "commits wait",
         fmt::format("commits on node {} wait for synchronous standbys", record_.primary),
@@ -63,16 +63,18 @@ void commit_alerts::warn_of_external_standbys()
     const auto is_current = [](const auto& each) { return each.gone_lsn == 0; };
     if (std::ranges::count_if(externals, is_current) < std::max(record_.sync.count, 1) ||
         !rules().promotes() || !rules().requires_proof()) {
-        own_.externals_since.reset();
-        own_.has_warned_of_externals = false;
+        state_.externals_since.reset();
+        state_.has_warned_of_externals = false;
         return;
     }
-    if (!own_.externals_since) own_.externals_since = when_.now;
-    const bool is_confirmed = std::ranges::all_of(seen_.servers, [&](const server_evidence& each) {
-        return !each.answers || each.progress.answered_at > *own_.externals_since;
-    });
-    if (!is_confirmed || std::exchange(own_.has_warned_of_externals, true)) return;
-    say(message_level::warning,
+    if (!state_.externals_since) state_.externals_since = when_.now;
+    const bool is_confirmed =
+        std::ranges::all_of(observed_.servers, [&](const server_evidence& each) {
+            return !each.answers || each.progress.answered_at > *state_.externals_since;
+        });
+    if (!is_confirmed || std::exchange(state_.has_warned_of_externals, true)) return;
+    add_log(
+        message_level::warning,
         fmt::format("synchronous standby \"{}\" is not a backend",
                     std::ranges::find_if(externals, is_current)->name),
         "It may be the only standby that has a commit, so no standby is promoted automatically.",

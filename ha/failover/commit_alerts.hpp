@@ -14,7 +14,7 @@ public:
         bool has_warned_of_externals = false;
     };
 
-    commit_alerts(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+    commit_alerts(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     void update();
 
@@ -23,7 +23,7 @@ private:
     void watch_writes();
     void warn_of_external_standbys();
 
-    memory& own_;
+    memory& state_;
 };
 
 }  // namespace pgtorii::ha

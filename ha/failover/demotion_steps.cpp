@@ -19,14 +19,14 @@ namespace {
 
 // These three timeouts run from the start of restart_command.
 // The time for the old primary to stop accepting connections.
-constexpr std::chrono::seconds shutdown_begin_limit{10};
+constexpr std::chrono::seconds shutdown_begin_timeout{10};
 /// The time for the old primary to run again. Clients wait 30 s by default.
-constexpr std::chrono::seconds restart_limit{20};
-/// Replaces restart_limit while the server reports that it is shutting down or starting up.
-constexpr std::chrono::seconds slow_restart_limit{60};
+constexpr std::chrono::seconds restart_timeout{20};
+/// Replaces restart_timeout while the server reports that it is shutting down or starting up.
+constexpr std::chrono::seconds slow_restart_timeout{60};
 
 /// A standby reconnects within wal_retrieve_retry_interval, 5 s by default.
-constexpr std::chrono::seconds reconnect_limit{12};
+constexpr std::chrono::seconds reconnect_timeout{12};
 
 }  // namespace
 
@@ -35,7 +35,7 @@ std::string switchover_steps::name_after_demotion() const
 {
     const auto& configured = primary()->config.application_name;
     const auto name = standby_name_of(record_, *primary());
-    if (name.empty()) return unused_listed_name(record_, seen_, *primary());
+    if (name.empty()) return unused_listed_name(record_, observed_, *primary());
     return name == normalized_name(configured) ? configured : name;
 }
 
@@ -60,12 +60,12 @@ bool switchover_steps::begin_demotion()
 {
     enter(plan_step::fencing);
     record_.edit(record_.primary).has_standby_signal = true;
-    say(config::message_level::log, fmt::format("restarting node {} as a standby of node {}",
-                                                record_.primary, record_.plan.candidate));
+    add_log(config::message_level::log, fmt::format("restarting node {} as a standby of node {}",
+                                                    record_.primary, record_.plan.candidate));
     await({.what = failover_order::kind::demote,
            .node = record_.primary,
            .other = record_.plan.candidate,
-           .conninfo = own_.demotion_conninfo});
+           .conninfo = state_.demotion_conninfo});
     return true;
 }
 
@@ -73,13 +73,13 @@ bool switchover_steps::begin_demotion()
 /// leader that resumes this step does not run the command, which may still be running elsewhere.
 bool switchover_steps::restart()
 {
-    if (!primary()) return call_off("the primary is no longer configured");
+    if (!primary()) return cancel_plan("the primary is no longer configured");
     const auto& old = *primary();
     if (step_.attempt_count == 0 && !step_.awaited.empty()) return false;
     if (step_.attempt_count == 0 && step_.result) {
-        if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
+        if (!step_.result->is_done) return cancel_plan(std::string{step_.result->cause});
         if (!planned() || !planned()->is_standby())
-            return call_off(fmt::format("node {} went down", record_.plan.candidate));
+            return cancel_plan(fmt::format("node {} went down", record_.plan.candidate));
         enter(plan_step::fencing);
         step_.attempt_count = 1;
         await_command("restart_command", rules().restart_command);
@@ -97,23 +97,23 @@ bool switchover_steps::await_restart(const server_evidence& old)
                    : fmt::format("restart_command has not restarted node {} as a standby in time",
                                  old.id());
     if (old.is_writable()) {
-        if (!has_failed && !has_passed(step_.begun + shutdown_begin_limit)) return false;
-        give({.what = failover_order::kind::stop_restart, .node = old.id()});
-        return call_off(cause);
+        if (!has_failed && !has_passed(step_.begun + shutdown_begin_timeout)) return false;
+        issue({.what = failover_order::kind::stop_restart, .node = old.id()});
+        return cancel_plan(cause);
     }
-    const auto limit = old.is_closed || old.is_standby() ? slow_restart_limit : restart_limit;
+    const auto limit = old.is_closed || old.is_standby() ? slow_restart_timeout : restart_timeout;
     if (!(has_failed && old.is_absent) && !has_passed(step_.begun + limit)) return false;
     if (planned() && !is_fresh(*planned(), when_.now - probe_timeout) &&
         !has_passed(step_.begun + limit + probe_timeout))
         return false;
-    if (!is_candidate_ready()) return call_off(cause);
+    if (!is_candidate_ready()) return cancel_plan(cause);
     // The candidate has every commit, so this goes on as a switchover without restart_command.
     auto& event = add_event("script", old.id(), "restart_command was run.");
     event.outcome = cause;
     event.hint = fmt::format(
         "Start node {}. If it does not stream then, stop it and run pgtorii rejoin.", old.id());
     const auto message = fmt::format("the switchover continues without node {}", old.id());
-    say(config::message_level::warning, message, cause, event.hint);
+    add_log(config::message_level::warning, message, cause, event.hint);
     if (!synchronous_objection(false).empty())
         answer(refusal{
             .message = message,
@@ -131,19 +131,19 @@ bool switchover_steps::await_shutdown_checkpoint(const server_evidence& old)
     const auto since = *step_.demoted_at;
     const auto* const next = planned();
     if (!next || (next->is_lost && !next->answers) || next->is_writable())
-        return call_off(
+        return cancel_plan(
             fmt::format("node {} is no longer available as a standby", record_.plan.candidate));
     poll(*next, since);
-    std::string lack;
+    std::string problem;
     if (!is_fresh(*next, since) || !is_candidate_ready() ||
         next->facts.received_lsn < old.facts.lsn)
-        lack = fmt::format("node {} did not receive the shutdown checkpoint of node {}", next->id(),
-                           old.id());
+        problem = fmt::format("node {} did not receive the shutdown checkpoint of node {}",
+                              next->id(), old.id());
     else if (!old.facts.is_receiving && !synchronous_objection(false).empty())
-        lack =
+        problem =
             fmt::format("node {} does not stream from node {}, which could not commit without it",
                         old.id(), next->id());
-    if (!lack.empty()) return has_passed(since + reconnect_limit) && call_off(lack);
+    if (!problem.empty()) return has_passed(since + reconnect_timeout) && cancel_plan(problem);
     return take_candidate(*next);
 }
 

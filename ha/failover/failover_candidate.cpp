@@ -18,10 +18,10 @@ constexpr std::uint64_t default_lag_max = 1024 * 1024;  // Patroni's default
 using server_list = std::vector<const server_evidence*>;
 
 template <class Predicate>
-server_list servers_where(const cluster_evidence& seen, Predicate is_wanted)
+server_list servers_where(const cluster_evidence& observed, Predicate is_wanted)
 {
     server_list found;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (each.config.is_configured && is_wanted(each)) found.push_back(&each);
     }
     return found;
@@ -45,14 +45,14 @@ bool would_shut_down(const server_evidence& standby, const server_evidence& prim
                                std::greater_equal<>{});
 }
 
-bool is_held_up(const server_evidence& standby)
+bool is_replay_blocked(const server_evidence& standby)
 {
     return !has_replayed_all(standby) && standby.facts.replay != replay_activity::paused &&
            standby.progress.replayed_at < standby.progress.answered_at;
 }
 
 /// Returns why the standby must not be promoted automatically; empty if it may.
-std::string objection_to_standby(const cluster_record& record, const cluster_evidence& seen,
+std::string objection_to_standby(const cluster_record& record, const cluster_evidence& observed,
                                  const failover_config& config, const server_evidence& standby)
 {
     const int id = standby.id();
@@ -63,18 +63,19 @@ std::string objection_to_standby(const cluster_record& record, const cluster_evi
     if (standby.config.failover_priority == 0)
         return fmt::format("Node {} has backend_failover_priority 0.", id);
     if (standby.is_lost) return fmt::format("Node {} fails its health check.", id);
-    if (const auto* const old = seen.find(record.primary); old && would_shut_down(standby, *old))
+    if (const auto* const old = observed.find(record.primary);
+        old && would_shut_down(standby, *old))
         return fmt::format("Node {} would shut down if it were promoted: max_connections or a "
                            "similar setting is lower than on the primary. Raise it, and restart "
                            "the server.",
                            id);
-    const auto proof = loss_with(record, seen, standby).proof;
+    const auto proof = loss_with(record, observed, standby).proof;
     if (!proof.risk.empty() && config.requires_proof()) return proof.risk;
     if (!proof.evident_risk.empty() && config.guard != config::sync_guard::off)
         return proof.evident_risk;
     // WAL that no synchronous standby has received holds no acknowledged commit.
     const bool is_covered = proof.risk.empty() && record.sync.count > 0 && !record.sync.is_optional;
-    const auto needed = is_covered ? record.sync.since_lsn : known_end_of_wal(record, seen);
+    const auto needed = is_covered ? record.sync.since_lsn : known_end_of_wal(record, observed);
     const auto lag = needed - std::min(needed, standby.facts.received_lsn);
     if (lag <= lag_limit(config, state)) return {};
     return fmt::format("Node {} lacks {} bytes of WAL, and failover_max_lag allows {}.", id, lag,
@@ -82,9 +83,9 @@ std::string objection_to_standby(const cluster_record& record, const cluster_evi
 }
 
 /// The standby on the newest timeline with the most WAL, whatever its history; -1 if none answers.
-int most_advanced_standby(const cluster_record& record, const cluster_evidence& seen)
+int most_advanced_standby(const cluster_record& record, const cluster_evidence& observed)
 {
-    const auto standbys = servers_where(seen, [&](const server_evidence& each) {
+    const auto standbys = servers_where(observed, [&](const server_evidence& each) {
         return each.is_standby() && !is_foreign(record, each.facts);
     });
     const auto best = std::ranges::max_element(standbys, {}, [](const server_evidence* each) {
@@ -103,27 +104,28 @@ bool vouches_for(const server_evidence& standby, const server_evidence& promoted
 }
 
 /// Returns why a server that was promoted outside pgtorii is not adopted; empty if it is.
-std::string objection_to_promoted(const cluster_record& record, const cluster_evidence& seen,
+std::string objection_to_promoted(const cluster_record& record, const cluster_evidence& observed,
                                   const failover_config& config, const server_evidence& promoted,
                                   clock::time_point lost_at)
 {
     const int id = promoted.id();
     const auto& node = record.node(id);
     const auto& facts = promoted.facts;
-    const auto& old = *seen.find(record.primary);
+    const auto& old = *observed.find(record.primary);
     if (is_foreign(record, facts)) return fmt::format("Node {} belongs to another cluster.", id);
     if (node.state == node_state::detached)
         return fmt::format("Node {} is not in recovery, but it is detached.", id);
-    if (streams_from(record, seen, old, promoted)) return {};
+    if (streams_from(record, observed, old, promoted)) return {};
     const bool is_old_writable = old.is_detached && !old.facts.in_recovery && record.timeline > 0;
     if (facts.timeline < record.timeline ||
         (is_old_writable && facts.timeline <= std::max(record.timeline, old.facts.timeline)))
         return fmt::format("Node {} is a former primary on timeline {}.", id, facts.timeline);
 
-    const auto loss = loss_with(record, seen, promoted);
+    const auto loss = loss_with(record, observed, promoted);
     const bool is_lossless = loss.is_known && loss.bytes == 0 && loss.proof.risk.empty();
     if (!is_lossless && config.promotes() && record.plan.step != plan_step::promoting &&
-        record.plan.commands_run.empty() && choose_candidate(record, seen, config, true).node >= 0)
+        record.plan.commands_run.empty() &&
+        choose_candidate(record, observed, config, true).node >= 0)
         return fmt::format("Node {} was promoted, but a standby has more WAL.", id);
     // A promotion after the primary failed was deliberate, so it is accepted.
     if (promoted.progress.standby_at > lost_at) return {};
@@ -131,7 +133,7 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
         return fmt::format("Node {} is a former primary.", id);
 
     const auto standbys =
-        servers_where(seen, [&](const auto& each) { return is_current_standby(record, each); });
+        servers_where(observed, [&](const auto& each) { return is_current_standby(record, each); });
     if (node.history == node_history::diverged) {
         // The primary's last answer may be seconds old, so a more recent source must confirm the
         // end of its WAL.
@@ -146,7 +148,7 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
     }
     if (is_lossless || (old.is_writable() && old.facts.fenced_timeline != 0 && !record.is_fenced))
         return {};
-    const bool is_followed = has_standbys(record, seen, promoted);
+    const bool is_followed = has_standbys(record, observed, promoted);
     for (const auto* each : standbys) {
         if (loss.is_known ? each->facts.received_lsn > facts.fork_lsn : !is_followed)
             return fmt::format("Node {} was promoted, but node {} may have commits that it lacks.",
@@ -163,23 +165,23 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
 }
 
 /// Returns why a writable server can't be the first primary; empty if it can.
-std::string objection_to_first(const cluster_record& record, const cluster_evidence& seen,
+std::string objection_to_first(const cluster_record& record, const cluster_evidence& observed,
                                const server_evidence& server)
 {
     const int id = server.id();
     const auto& facts = server.facts;
-    const auto* const recorded = seen.find(record.primary);
+    const auto* const recorded = observed.find(record.primary);
     if (recorded && !recorded->answers)
         return fmt::format("Node {} was the primary, and does not respond.", record.primary);
     if (facts.timeline != 0 && facts.fenced_timeline == facts.timeline)
         return fmt::format("Node {} was made read-only for a switchover.", id);
-    const auto others = servers_where(seen, [&](const auto& each) { return each.id() != id; });
+    const auto others = servers_where(observed, [&](const auto& each) { return each.id() != id; });
     const auto state = record.node(id).state;
     if ((state == node_state::former_primary || state == node_state::down) &&
         !std::ranges::all_of(others, &server_evidence::is_standby))
         return fmt::format("Node {} is marked down in pgpool_status, and may have been replaced.",
                            id);
-    const auto standbys = servers_where(seen, [&](const server_evidence& each) {
+    const auto standbys = servers_where(observed, [&](const server_evidence& each) {
         return each.is_standby() &&
                (each.facts.system_identifier == facts.system_identifier ||
                 each.facts.system_identifier == 0 || facts.system_identifier == 0);
@@ -202,11 +204,11 @@ std::string objection_to_first(const cluster_record& record, const cluster_evide
 
 }  // namespace
 
-wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
+wal_loss loss_with(const cluster_record& record, const cluster_evidence& observed,
                    const server_evidence& successor)
 {
     const auto& facts = successor.facts;
-    const auto end = known_end_of_wal(record, seen);
+    const auto end = known_end_of_wal(record, observed);
     auto position = facts.in_recovery ? facts.received_lsn : facts.fork_lsn;
     if (successor.id() == record.primary && !facts.in_recovery)
         position = retained_position(record, facts);
@@ -218,13 +220,13 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
         position = position == 0 ? record.fork_lsn : std::min(position, record.fork_lsn);
     if (is_foreign(record, facts)) position = 0;
     const bool is_vouched_for =
-        is_on_timeline && std::ranges::any_of(seen.servers, [&](const auto& each) {
+        is_on_timeline && std::ranges::any_of(observed.servers, [&](const auto& each) {
             return is_current_standby(record, each) && vouches_for(each, successor, end);
         });
     if (is_vouched_for) position = end;
     // A standby's promotion replays all its WAL, and a promoted server confirmed nothing later.
     const int checked = is_on_timeline ? successor.id() : -1;
-    auto proof = prove_commits(record, seen, checked, position);
+    auto proof = prove_commits(record, observed, checked, position);
     if (!is_on_timeline && record.sync.count > 0)
         proof.risk = proof.evident_risk =
             fmt::format("Node {} is not on the primary's timeline.", successor.id());
@@ -234,14 +236,14 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
             .is_known = position != 0};
 }
 
-candidate choose_candidate(const cluster_record& record, const cluster_evidence& seen,
+candidate choose_candidate(const cluster_record& record, const cluster_evidence& observed,
                            const failover_config& config, bool needs_replay)
 {
     auto standbys =
-        servers_where(seen, [&](const auto& each) { return is_current_standby(record, each); });
+        servers_where(observed, [&](const auto& each) { return is_current_standby(record, each); });
     if (standbys.empty()) {
         return {.reason = "No reachable standby is on the timeline of the failed primary.",
-                .next_best = most_advanced_standby(record, seen)};
+                .next_best = most_advanced_standby(record, observed)};
     }
     const auto serves = [&](const server_evidence* each) {
         return record.node(each->id()).state == node_state::serving;
@@ -254,14 +256,15 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
     const auto& newest = *standbys.front();
     if (config.is_by_id)
         std::ranges::sort(standbys, {}, [&](auto* each) {
-            const bool loses_commits = !loss_with(record, seen, *each).proof.evident_risk.empty();
+            const bool loses_commits =
+                !loss_with(record, observed, *each).proof.evident_risk.empty();
             return std::tuple(loses_commits, !serves(each), -each->config.failover_priority,
                               each->id());
         });
     std::string reasons;
     for (const auto* each : standbys) {
-        auto reason = objection_to_standby(record, seen, config, *each);
-        if (reason.empty() && needs_replay && is_held_up(*each))
+        auto reason = objection_to_standby(record, observed, config, *each);
+        if (reason.empty() && needs_replay && is_replay_blocked(*each))
             reason =
                 fmt::format("WAL replay on node {} is blocked, probably by a query.", each->id());
         if (reason.empty()) {
@@ -284,16 +287,16 @@ candidate choose_candidate(const cluster_record& record, const cluster_evidence&
                           "pg_monitor, it needs a primary_conninfo."),
                 .next_best = each->id()};
     }
-    const auto* const old = seen.find(record.primary);
-    const bool is_doomed = old && would_shut_down(newest, *old);
-    return {.reason = reasons, .next_best = is_doomed ? -1 : newest.id()};
+    const auto* const old = observed.find(record.primary);
+    const bool would_fail = old && would_shut_down(newest, *old);
+    return {.reason = reasons, .next_best = would_fail ? -1 : newest.id()};
 }
 
-wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& seen,
+wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& observed,
                                  const failover_config& config, bool needs_replay)
 {
     const auto standbys =
-        servers_where(seen, [&](const auto& each) { return is_current_standby(record, each); });
+        servers_where(observed, [&](const auto& each) { return is_current_standby(record, each); });
     if (standbys.empty()) return {};
     const auto& newest = **std::ranges::max_element(standbys, {}, [](const server_evidence* each) {
         return std::tuple(each->facts.received_lsn, each->config.failover_priority);
@@ -301,12 +304,13 @@ wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evi
     auto by_position = config;
     by_position.is_by_id = false;
     const auto* const best =
-        seen.find(choose_candidate(record, seen, by_position, needs_replay).node);
+        observed.find(choose_candidate(record, observed, by_position, needs_replay).node);
     if (best && best->facts.received_lsn == newest.facts.received_lsn) return {};
-    auto afterwards = seen;
+    auto afterwards = observed;
     for (auto& each : afterwards.servers) {
         if (is_current_standby(record, each) && each.facts.may_alter_system &&
-            each.facts.replay != replay_activity::paused && !(needs_replay && is_held_up(each)))
+            each.facts.replay != replay_activity::paused &&
+            !(needs_replay && is_replay_blocked(each)))
             each.facts.lsn = each.facts.received_lsn = newest.facts.received_lsn;
     }
     const auto* const next =
@@ -316,11 +320,11 @@ wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evi
     return {.from = newest.id(), .to = next->id()};
 }
 
-candidate choose_promoted(const cluster_record& record, const cluster_evidence& seen,
+candidate choose_promoted(const cluster_record& record, const cluster_evidence& observed,
                           const failover_config& config, clock::time_point lost_at)
 {
-    if (!seen.find(record.primary)) return {};
-    auto promoted = servers_where(seen, [&](const server_evidence& each) {
+    if (!observed.find(record.primary)) return {};
+    auto promoted = servers_where(observed, [&](const server_evidence& each) {
         return each.is_writable() && each.id() != record.primary &&
                (!each.is_lost || each.is_detached);
     });
@@ -331,7 +335,7 @@ candidate choose_promoted(const cluster_record& record, const cluster_evidence& 
     });
     candidate refused;
     for (const auto* each : promoted) {
-        auto reason = objection_to_promoted(record, seen, config, *each, lost_at);
+        auto reason = objection_to_promoted(record, observed, config, *each, lost_at);
         if (reason.empty()) return {.node = each->id()};
         if (refused.reason.empty())
             refused = {.reason = std::move(reason), .next_best = each->id()};
@@ -339,25 +343,27 @@ candidate choose_promoted(const cluster_record& record, const cluster_evidence& 
     return refused;
 }
 
-candidate choose_first_primary(const cluster_record& record, const cluster_evidence& seen)
+candidate choose_first_primary(const cluster_record& record, const cluster_evidence& observed)
 {
-    const auto writable = servers_where(seen, [](const auto& each) { return each.is_writable(); });
+    const auto writable =
+        servers_where(observed, [](const auto& each) { return each.is_writable(); });
     candidate refused{.reason = "No server responds as a primary.",
-                      .next_best = most_advanced_standby(record, seen)};
+                      .next_best = most_advanced_standby(record, observed)};
     server_list fit;
     for (const auto* each : writable) {
-        auto reason = objection_to_first(record, seen, *each);
+        auto reason = objection_to_first(record, observed, *each);
         if (reason.empty() && each->id() == record.primary) return {.node = each->id()};
         if (reason.empty())
             fit.push_back(each);
         else
             refused.reason = std::move(reason);
-        const auto* const standby = seen.find(refused.next_best);
-        if (!standby || streams_from(record, seen, *standby, *each)) refused.next_best = each->id();
+        const auto* const standby = observed.find(refused.next_best);
+        if (!standby || streams_from(record, observed, *standby, *each))
+            refused.next_best = each->id();
     }
     if (fit.empty()) return refused;
     const auto is_followed = [&](const server_evidence* each) {
-        return has_standbys(record, seen, *each) ||
+        return has_standbys(record, observed, *each) ||
                std::ranges::any_of(each->facts.receivers, [](const auto& row) {
                    return row.state.empty() || row.state == "streaming";
                });

@@ -24,13 +24,13 @@ struct wal_loss {
 };
 
 /// `successor` is a standby, or has been promoted already.
-wal_loss loss_with(const cluster_record& record, const cluster_evidence& seen,
+wal_loss loss_with(const cluster_record& record, const cluster_evidence& observed,
                    const server_evidence& successor);
 
 /// Chooses the standby that replaces a lost primary: of those that pass failover_synchronous_guard
 /// and failover_max_lag, the one with the most WAL, then the highest priority. With
 /// `needs_replay`, a standby whose replay is held up is passed over.
-candidate choose_candidate(const cluster_record& record, const cluster_evidence& seen,
+candidate choose_candidate(const cluster_record& record, const cluster_evidence& observed,
                            const failover_config& config, bool needs_replay);
 
 struct wal_transfer {
@@ -39,15 +39,15 @@ struct wal_transfer {
 };
 
 /// If no eligible standby has the most WAL, chooses one that is to fetch it.
-wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& seen,
+wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evidence& observed,
                                  const failover_config& config, bool needs_replay);
 
 /// Chooses among the servers that were promoted outside pgtorii. The recorded primary has been down
 /// since `lost_at`. The reason is empty if there is no such server.
-candidate choose_promoted(const cluster_record& record, const cluster_evidence& seen,
+candidate choose_promoted(const cluster_record& record, const cluster_evidence& observed,
                           const failover_config& config, clock::time_point lost_at);
 
 /// Chooses the primary of a cluster without a recorded history.
-candidate choose_first_primary(const cluster_record& record, const cluster_evidence& seen);
+candidate choose_first_primary(const cluster_record& record, const cluster_evidence& observed);
 
 }  // namespace pgtorii::ha

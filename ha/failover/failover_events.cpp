@@ -10,8 +10,8 @@ namespace pgtorii::ha {
 
 using config::message_level;
 
-void machine_part::say(message_level level, std::string message, std::string detail,
-                       std::string hint)
+void machine_part::add_log(message_level level, std::string message, std::string detail,
+                           std::string hint)
 {
     if (!is_observer_)
         out_.log.push_back({level, std::move(message), std::move(detail), std::move(hint)});
@@ -39,7 +39,7 @@ failover_record& machine_part::add_event(std::string kind, int node, std::string
 /// Adds the time since the event's server last responded, if it has stopped responding.
 void machine_part::add_detection(failover_record& event) const
 {
-    const auto* const server = seen_.find(event.node);
+    const auto* const server = observed_.find(event.node);
     if (!server || !(server->has_failed || server->is_absent || server->is_closed) ||
         !server->write_failure.empty() || server->progress.alive_at == clock::time_point{})
         return;
@@ -63,7 +63,7 @@ void machine_part::block(failover_record& event, std::string message, std::strin
     event.outcome = failover_record::blocked;
     event.detail = detail;
     event.hint = hint;
-    say(message_level::warning, std::move(message), std::move(detail), std::move(hint));
+    add_log(message_level::warning, std::move(message), std::move(detail), std::move(hint));
 }
 
 /// An alert is an open event outside of a plan.
@@ -98,7 +98,7 @@ void machine_part::clear_alert(const std::string& kind)
 /// Returns a hint that suggests only commands that would work in the current state.
 std::string machine_part::hint_to_promote(int node) const
 {
-    const auto* const server = seen_.find(node);
+    const auto* const server = observed_.find(node);
     const auto* const old = primary();
     std::string hint;
     if (old && record_.node(old->id()).state == node_state::detached && old->is_writable() &&
@@ -107,10 +107,10 @@ std::string machine_part::hint_to_promote(int node) const
         hint = fmt::format("Run pcp_attach_node -n {} to use the primary again.", old->id());
     else if (!old || !old->answers)
         hint = "Start the servers that are down.";
-    if (const auto* const leader = seen_.managers_leader(); leader && leader->is_writable())
+    if (const auto* const leader = observed_.managers_leader(); leader && leader->is_writable())
         return fmt::format("If patronictl list confirms that leader, run pcp_promote_node -n {}.",
                            leader->id());
-    if (seen_.manager)
+    if (observed_.manager)
         return hint + (hint.empty() ? "" : " ") +
                "Patroni chooses the primary: see patronictl list.";
     if (rules().asks_patroni && !(server && server->is_writable()))

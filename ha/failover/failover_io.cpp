@@ -19,9 +19,9 @@ using runtime::awaitable;
 using runtime::tuple_token;
 
 /// The reports of other watchdog nodes trigger no callback, so they are polled.
-constexpr clock::duration votes_period = 100ms;
+constexpr clock::duration vote_poll_period = 100ms;
 /// In a switchover, transactions at the other nodes of a watchdog get this long to end.
-constexpr clock::duration leaving_pause = 500ms;
+constexpr clock::duration peer_drain_delay = 500ms;
 constexpr clock::duration script_poll_period = 50ms;
 
 bool needs_leader(const failover_config& config)
@@ -37,7 +37,7 @@ failover::failover(runtime::executor home, const config::settings& settings, mon
       servers_(servers),
       board_(board),
       clients_(std::move(clients)),
-      members_(members),
+      watchdog_(members),
       discards_status_(discards_status),
       file_(home, settings, servers.state().decided().epoch),
       patroni_(home, servers),
@@ -54,7 +54,7 @@ failover::failover(runtime::executor home, const config::settings& settings, mon
 
 void failover::start()
 {
-    servers_.tell([this] { on_news(); });
+    servers_.tell([this] { on_input(); });
     tasks_.spawn([this] { return work(); });
     tasks_.spawn([this] { return run_queue(); });
     tasks_.spawn([this] { return patroni_.watch(); });
@@ -66,25 +66,25 @@ void failover::use_tls(const runtime::tls_contexts& tls)
     patroni_.use_tls(tls.patroni);
 }
 
-void failover::on_news()
+void failover::on_input()
 {
-    has_news_ = true;
+    has_input_ = true;
     wake_.cancel();
 }
 
 awaitable<void> failover::work()
 {
     for (;;) {
-        has_news_ = false;
+        has_input_ = false;
         auto wake_at = clock::time_point::max();
-        if (members_) update_role();
-        if (role_ != role::following && (term_ == 0 || members_->can_decide()))
+        if (watchdog_) update_role();
+        if (role_ != role::following && (term_ == 0 || watchdog_->can_decide()))
             wake_at = co_await decide();
-        if (members_) {
+        if (watchdog_) {
             show_events();
-            wake_at = std::min(wake_at, clock::now() + votes_period);
+            wake_at = std::min(wake_at, clock::now() + vote_poll_period);
         }
-        if (has_news_ || wake_at <= clock::now()) {
+        if (has_input_ || wake_at <= clock::now()) {
             co_await boost::asio::post(home_, tuple_token);
             continue;
         }
@@ -95,25 +95,25 @@ awaitable<void> failover::work()
 
 void failover::adopt(const agreed_state& agreed)
 {
-    if (members_->leading_term() == 0) incoming_ = agreed;
-    on_news();
+    if (watchdog_->leading_term() == 0) incoming_ = agreed;
+    on_input();
 }
 
 void failover::update_role()
 {
-    const auto term = members_->leading_term();
+    const auto term = watchdog_->leading_term();
     auto agreed = std::exchange(incoming_, std::nullopt);
-    if (term != term_) agreed = members_->newest();
+    if (term != term_) agreed = watchdog_->newest();
     if (agreed) is_agreed_current_ = record_of(*agreed).term == agreed->id.term;
     const auto next = term != 0                                          ? role::deciding
-                      : is_agreed_current_ && members_->has_leader()     ? role::following
+                      : is_agreed_current_ && watchdog_->has_leader()    ? role::following
                       : needs_leader(servers_.state().config().failover) ? role::observing
                                                                          : role::independent;
     if (!agreed && next == role_) return;
     term_ = term;
     role_ = next;
     // A follower discards its local observations and uses the agreed record.
-    auto record = next == role::following ? record_of(members_->agreed())
+    auto record = next == role::following ? record_of(watchdog_->agreed())
                   : agreed                ? merged_with(*agreed)
                                           : machine_.record();
     if (next == role::deciding && discards_status_)
@@ -135,17 +135,17 @@ cluster_record failover::merged_with(const agreed_state& agreed)
         renumber_nodes(own, config);
     }
     const std::pair version{record.term, record.serial};
-    const bool is_whole = record.serial != 0 && record.primary >= 0;
+    const bool is_complete = record.serial != 0 && record.primary >= 0;
     // A new leader starts from the agreed record, so that it runs the scripts for changes that it
     // had only observed.
-    const bool is_binding =
+    const bool prefers_agreed =
         version > version_ || (role_ == role::deciding && needs_leader(config.failover));
     const bool differs = record.plan.is_active() || own.plan.is_active() ||
                          (record.primary >= 0 && record.primary != own.primary);
     if (version >= version_) own.is_paused = record.is_paused;
     version_ = std::max(version_, version);
-    if (is_whole ? is_binding : differs) {
-        if (!is_whole) record.nodes.resize(config.nodes.size());
+    if (is_complete ? prefers_agreed : differs) {
+        if (!is_complete) record.nodes.resize(config.nodes.size());
         return record;
     }
     own.epoch = std::max(own.epoch, record.epoch);
@@ -167,31 +167,31 @@ void failover::restart_machine(cluster_record record)
 /// Returns this node's probe results. On the leader they are combined with the peers' votes.
 cluster_evidence failover::evidence()
 {
-    auto seen = servers_.state().evidence();
-    return term_ == 0 ? seen : members_->judged(std::move(seen));
+    auto observed = servers_.state().evidence();
+    return term_ == 0 ? observed : watchdog_->with_peer_votes(std::move(observed));
 }
 
 /// Runs one step of the machine, and returns the time of the next one.
 awaitable<clock::time_point> failover::decide()
 {
-    auto made = machine_.step(evidence(), servers_.state().config(),
-                              {clock::now(), std::chrono::system_clock::now()});
+    auto output = machine_.step(evidence(), servers_.state().config(),
+                                {clock::now(), std::chrono::system_clock::now()});
     const bool has_changed = machine_.record() != servers_.state().decided();
-    const bool is_unstored = members_ ? version_.first != term_ : file_.is_behind();
+    const bool is_unstored = watchdog_ ? version_.first != term_ : file_.is_stale();
     // The log comes first: a crash must not hide a loss that the stored record leads to.
-    for (const auto& each : made.log)
+    for (const auto& each : output.log)
         runtime::log::write(each.level, {},
                             {.message = each.message, .detail = each.detail, .hint = each.hint});
     if (role_ == role::deciding && (has_changed || is_unstored) &&
         !co_await store(machine_.record())) {
-        restart_machine(record_of(members_->newest()));
+        restart_machine(record_of(watchdog_->newest()));
         co_return clock::time_point::max();
     }
     if (has_changed) publish(machine_.record());
-    for (auto& each : made.orders) give(std::move(each));
-    for (const auto& [node, from] : made.probes) servers_.probe_from(node, from);
-    for (auto& [id, how] : made.answers) answer(id, std::move(how));
-    co_return has_changed ? clock::now() : made.wake_at;
+    for (auto& each : output.orders) issue(std::move(each));
+    for (const auto& [node, from] : output.probes) servers_.probe_from(node, from);
+    for (auto& [id, ended] : output.answers) answer(id, std::move(ended));
+    co_return has_changed ? clock::now() : output.wake_at;
 }
 
 /// Returns false if the watchdog has another leader.
@@ -201,8 +201,8 @@ awaitable<bool> failover::store(cluster_record record)
     record.serial = version_.second + 1;
     is_storing_ = true;
     bool is_stored = true;
-    if (members_)
-        is_stored = co_await members_->agree(record);
+    if (watchdog_)
+        is_stored = co_await watchdog_->agree(record);
     else
         co_await file_.store(record);
     is_storing_ = false;
@@ -226,7 +226,7 @@ void failover::show_events()
 {
     const auto& record = servers_.state().decided();
     const auto& view = *servers_.view();
-    if (role_ != role::observing || members_->has_leader() || record.primary < 0 ||
+    if (role_ != role::observing || watchdog_->has_leader() || record.primary < 0 ||
         view.is_valid(record.primary)) {
         no_quorum_.reset();
     } else if (!no_quorum_) {
@@ -244,7 +244,7 @@ void failover::show_events()
     board_.set_synchronous_count(record.sync.is_optional ? 0 : record.sync.count);
 }
 
-void failover::give(failover_order order)
+void failover::issue(failover_order order)
 {
     if (order.is_queued) {
         queue_.push_back(std::move(order));
@@ -271,15 +271,15 @@ awaitable<void> failover::run_queue()
 
 awaitable<void> failover::carry_out(failover_order order, std::uint64_t machine)
 {
-    order_result how{.is_done = true};
+    order_result ended{.is_done = true};
     const bool is_script = order.what == failover_order::kind::command;
     if (is_script) ++script_count_;
-    if (role_ == role::deciding && machine == machine_number_) how = co_await result_of(order);
+    if (role_ == role::deciding && machine == machine_number_) ended = co_await result_of(order);
     if (is_script) --script_count_;
     if (tasks_.is_stopped() || machine != machine_number_) co_return;
-    machine_.on_result(order.id, std::move(how));
+    machine_.on_result(order.id, std::move(ended));
     servers_.probe_from(order.node, clock::now());
-    on_news();
+    on_input();
 }
 
 awaitable<order_result> failover::result_of(failover_order order)
@@ -288,8 +288,8 @@ awaitable<order_result> failover::result_of(failover_order order)
     if (order.is_exclusive) co_return co_await run_exclusively(std::move(order));
     // Otherwise, after a restart, the stale record would claim a stronger guarantee than the
     // primary gives.
-    if (order.what == set_standby_names && order.node == order.other && !members_ &&
-        file_.is_behind())
+    if (order.what == set_standby_names && order.node == order.other && !watchdog_ &&
+        file_.is_stale())
         co_return order_result{
             .cause = fmt::format("node {}: the state file cannot be written", order.node)};
     if (order.what == command)
@@ -303,7 +303,7 @@ awaitable<order_result> failover::result_of(failover_order order)
     } else if (order.what == delegate) {
         failure = co_await patroni_.switch_over(order.node);
     } else if (order.what == leave) {
-        runtime::timer pause{home_, members_ ? leaving_pause : clock::duration{}};
+        runtime::timer pause{home_, watchdog_ ? peer_drain_delay : clock::duration{}};
         static_cast<void>(co_await pause.async_wait(tuple_token));
         failure = co_await clients_.leave(order.node, order.limit);
     } else {
@@ -345,11 +345,11 @@ awaitable<order_result> failover::run_exclusively(failover_order order)
     co_return result;
 }
 
-void failover::answer(std::uint64_t request, outcome how)
+void failover::answer(std::uint64_t request, outcome ended)
 {
     const auto found = waiters_.extract(request);
     if (found.empty()) return;
-    found.mapped()->answer.emplace(std::move(how));
+    found.mapped()->answer.emplace(std::move(ended));
     found.mapped()->wake.cancel();
 }
 
@@ -359,15 +359,15 @@ switchover_preview failover::preview(int node)
                             {clock::now(), std::chrono::system_clock::now()});
 }
 
-awaitable<outcome> failover::request(admin_request asked)
+awaitable<outcome> failover::request(admin_request admin_command)
 {
-    if (members_ && !is_storing_) update_role();
+    if (watchdog_ && !is_storing_) update_role();
     if (role_ != role::deciding) co_return not_promotable("this node is not the watchdog leader");
     const auto waiting = std::make_shared<waiter>(runtime::timer{home_, clock::time_point::max()});
-    asked.id = ++request_count_;
-    waiters_[asked.id] = waiting;
-    machine_.on_request(asked);
-    on_news();
+    admin_command.id = ++request_count_;
+    waiters_[admin_command.id] = waiting;
+    machine_.on_request(admin_command);
+    on_input();
     static_cast<void>(co_await waiting->wake.async_wait(tuple_token));
     co_return waiting->answer.value_or(not_promotable("pgpool-II is shutting down"));
 }

@@ -52,12 +52,12 @@ public:
     void share_members(patroni::listener with) { patroni_.share_members(std::move(with)); }
 
     /// A failover or switchover is making progress, or about to begin.
-    bool is_at_work() const { return has_news_ || is_storing_ || machine_.is_at_work(); }
+    bool is_in_progress() const { return has_input_ || is_storing_ || machine_.is_in_progress(); }
     /// Whether stop() would interrupt a failover, a switchover or a script.
     bool has_unfinished_work() const
     {
         return script_count_ > 0 ||
-               (role_ == role::deciding && (!queue_.empty() || machine_.is_at_work()));
+               (role_ == role::deciding && (!queue_.empty() || machine_.is_in_progress()));
     }
 
     /// False while no leader of the watchdog has confirmed the record.
@@ -71,7 +71,7 @@ public:
 
     /// Waits until the command has taken effect, or returns its error. In a watchdog cluster, only
     /// the leader accepts commands.
-    runtime::awaitable<outcome> request(admin_request asked);
+    runtime::awaitable<outcome> request(admin_request admin_command);
     /// See failover_machine::preview(). Works on any watchdog node.
     switchover_preview preview(int node);
 
@@ -95,20 +95,20 @@ private:
     runtime::awaitable<bool> store(cluster_record record);
     void publish(const cluster_record& record);
     void show_events();
-    void answer(std::uint64_t request, outcome how);
+    void answer(std::uint64_t request, outcome ended);
     cluster_evidence evidence();
-    void give(failover_order order);
+    void issue(failover_order order);
     runtime::awaitable<void> run_queue();
     runtime::awaitable<void> carry_out(failover_order order, std::uint64_t machine);
     runtime::awaitable<order_result> result_of(failover_order order);
     runtime::awaitable<order_result> run_exclusively(failover_order order);
-    void on_news();
+    void on_input();
 
     runtime::executor home_;
     monitor& servers_;
     failover_board& board_;
     sessions clients_;
-    watchdog* members_;
+    watchdog* watchdog_;
     bool discards_status_;  // -D applies until a leader's record is adopted or written
     runtime::tls_context_ptr tls_;
     record_file file_;
@@ -125,7 +125,7 @@ private:
     std::uint64_t machine_number_ = 0;  // results for an earlier machine are ignored
     std::optional<failover_record> no_quorum_;
 
-    bool has_news_ = false;
+    bool has_input_ = false;
     bool is_storing_ = false;
     bool is_script_running_ = false;  // an exclusive script is running
     std::size_t script_count_ = 0;    // scripts that are running or about to run

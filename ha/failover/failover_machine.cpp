@@ -14,19 +14,20 @@ failover_machine::failover_machine(cluster_record stored, clock::time_point sinc
 {
 }
 
-decision failover_machine::step(cluster_evidence seen, const cluster_config& config, moment when)
+decision failover_machine::step(cluster_evidence observed, const cluster_config& config,
+                                moment when)
 {
     decision out;
-    for (auto& each : seen.servers) {
-        if (each.config.is_configured && each.looked_at < shared_.since)
+    for (auto& each : observed.servers) {
+        if (each.config.is_configured && each.probed_at < shared_.since)
             out.probes.emplace_back(each.id(), shared_.since);
         if (each.progress.answered_at < shared_.since) each.answers = each.has_facts = false;
     }
-    machine_part step{shared_, seen, config, when, out};
+    machine_part step{shared_, observed, config, when, out};
     reset_discovered_nodes(shared_.record, config);
     if (config.compares_histories() && renumber_nodes(shared_.record, config)) {
-        step.say(config::message_level::log, "the backends have been renumbered",
-                 "The entries of the state file now apply to the new node IDs.");
+        step.add_log(config::message_level::log, "the backends have been renumbered",
+                     "The entries of the state file now apply to the new node IDs.");
     }
     run_parts(step, config.compares_histories());
     return out;
@@ -51,7 +52,7 @@ void failover_machine::run_parts(const machine_part& step, bool compares_histori
     }
     if (compares_histories) {
         tracking.check_restart();
-        tracking.forget_other_cluster([&] { plan.call_off("the cluster was reinitialized"); });
+        tracking.forget_other_cluster([&] { plan.cancel_plan("the cluster was reinitialized"); });
         before.has_history = record().has_history;  // a new history may have any primary
         if (decides) plan.follow_manager();
         tracking.find_first_primary();
@@ -61,7 +62,7 @@ void failover_machine::run_parts(const machine_part& step, bool compares_histori
     nodes.track_nodes();
     admin_requests{step, requests_, nodes, plan, slots}.take_requests();
     if (!compares_histories) {
-        if (record().plan.is_active()) plan.call_off("the configuration has changed");
+        if (record().plan.is_active()) plan.cancel_plan("the configuration has changed");
         nodes.choose_fixed_primary();
     } else if (decides) {
         plan.update();
@@ -74,10 +75,10 @@ void failover_machine::run_parts(const machine_part& step, bool compares_histori
     always_assert(is_legal_transition(before, record()));
 }
 
-void failover_machine::on_result(std::uint64_t order, order_result how)
+void failover_machine::on_result(std::uint64_t order, order_result result)
 {
     if (const auto found = shared_.running.find(order); found != shared_.running.end())
-        found->second.result = std::move(how);
+        found->second.result = std::move(result);
 }
 
 std::vector<running_order> failover_machine::take_ended_orders()

@@ -28,29 +28,29 @@ public:
     failover_machine(cluster_record stored, clock::time_point since, bool is_observer = false);
 
     /// The option -D: servers that all have another system identifier start a new record.
-    void allow_new_cluster() { tracking_.may_start_anew = true; }
+    void allow_new_cluster() { tracking_.allows_new_cluster = true; }
     /// These take effect at the next step().
-    void on_request(const admin_request& asked) { requests_.push_back({.asked = asked}); }
-    void on_result(std::uint64_t order, order_result how);
+    void on_request(const admin_request& request) { requests_.push_back({.request = request}); }
+    void on_result(std::uint64_t order, order_result result);
 
     /// To be called after each probe, result and request, and at decision::wake_at.
-    decision step(cluster_evidence seen, const cluster_config& config, moment when);
+    decision step(cluster_evidence observed, const cluster_config& config, moment when);
 
     const cluster_record& record() const { return shared_.record; }
     /// Whether a plan is under way and not blocked.
-    bool is_at_work() const { return is_plan_at_work(record()); }
+    bool is_in_progress() const { return is_plan_running(record()); }
     /// Predicts the outcome of promoting `node`, or the best standby if that is -1. Omits the
     /// checks that need further queries.
-    switchover_preview preview(int node, const cluster_evidence& seen, const cluster_config& config,
-                               moment when) const;
+    switchover_preview preview(int node, const cluster_evidence& observed,
+                               const cluster_config& config, moment when) const;
 
 private:
-    switchover_preview preview_best(const cluster_evidence& seen, const cluster_config& config,
+    switchover_preview preview_best(const cluster_evidence& observed, const cluster_config& config,
                                     moment when) const;
     std::vector<running_order> take_ended_orders();
     void run_parts(const machine_part& step, bool compares_histories);
 
-    machine_part::shared_memory shared_;
+    machine_part::shared_state shared_;
     bool is_new_ = true;
     primary_tracking::memory tracking_;
     node_states::memory nodes_;

@@ -14,7 +14,7 @@ using config::message_level;
 using order_kind = failover_order::kind;
 
 /// The standbys get this long to receive and replay the last WAL before they are compared.
-constexpr clock::duration replay_patience = 2s;
+constexpr clock::duration replay_timeout = 2s;
 
 std::string cause_of(primary_condition found, const server_evidence& primary)
 {
@@ -41,12 +41,13 @@ bool failover_steps::begin_if_lost()
     if (found == primary_condition::fit || found == primary_condition::unknown) {
         // A primary that is unusable but not marked down is kept unless there is a replacement.
         if (!server.has_failed && !server.stays_closed) return false;
-        for (const auto& each : seen_.servers) poll(each, {});
-        const bool has_standby = may_replace_primary() &&
-                                 (!rules().failover_command.empty() ||
-                                  choose_candidate(record_, seen_, rules(), false).next_best >= 0 ||
-                                  choose_candidate(record_, seen_, rules(), false).node >= 0);
-        if (!has_standby && choose_promoted(record_, seen_, rules(), lost_at()).node < 0)
+        for (const auto& each : observed_.servers) poll(each, {});
+        const bool has_standby =
+            may_replace_primary() &&
+            (!rules().failover_command.empty() ||
+             choose_candidate(record_, observed_, rules(), false).next_best >= 0 ||
+             choose_candidate(record_, observed_, rules(), false).node >= 0);
+        if (!has_standby && choose_promoted(record_, observed_, rules(), lost_at()).node < 0)
             return false;
     }
     begin(plan_step::closing, false, cause_of(found, server));
@@ -63,9 +64,9 @@ bool failover_steps::close()
     }
     // A detached primary without a successor keeps its direct clients.
     const bool is_replaced =
-        own_.named
-            ? own_.named->asked.node != record_.primary
-            : may_replace_primary() && choose_candidate(record_, seen_, rules(), false).node >= 0;
+        state_.named ? state_.named->request.node != record_.primary
+                     : may_replace_primary() &&
+                           choose_candidate(record_, observed_, rules(), false).node >= 0;
     if (step_.attempt_count++ == 0 && is_replaced && rules().is_managed && old &&
         old->is_writable() && old->facts.may_alter_system && !old->has_failed &&
         !is_foreign(record_, old->facts)) {
@@ -76,7 +77,8 @@ bool failover_steps::close()
         return false;
     }
     if (!step_.result->is_done || (step_.attempt_count == 1 && record_.plan.is_switchover)) {
-        say(message_level::warning,
+        add_log(
+            message_level::warning,
             fmt::format("could not make node {} read-only", record_.primary),
             step_.result->is_done ? "sr_check_user cannot run ALTER SYSTEM on that node."
                                   : step_.result->cause,
@@ -87,24 +89,24 @@ bool failover_steps::close()
     return true;
 }
 
-/// Whether the standbys' positions may still change, within replay_patience.
-bool failover_steps::are_standbys_moving()
+/// Whether the standbys' positions may still change, within replay_timeout.
+bool failover_steps::are_standbys_advancing()
 {
     bool is_moving = false;
-    for (const auto& each : seen_.servers) {
-        const bool is_in_flux =
+    for (const auto& each : observed_.servers) {
+        const bool may_advance =
             (each.facts.is_receiving && each.progress.has_received) || !is_position_known(each);
-        if (!is_current_standby(record_, each) || !is_in_flux) continue;
+        if (!is_current_standby(record_, each) || !may_advance) continue;
         poll(each, step_.begun);
         is_moving = true;
     }
-    return is_moving && !has_passed(step_.begun + replay_patience);
+    return is_moving && !has_passed(step_.begun + replay_timeout);
 }
 
 /// Whether a server answers again, and is down only until its next health check.
 bool failover_steps::is_server_returning()
 {
-    return std::ranges::any_of(seen_.servers, [this](const server_evidence& each) {
+    return std::ranges::any_of(observed_.servers, [this](const server_evidence& each) {
         return each.answers && each.has_failed && !each.is_detached &&
                !has_passed(each.progress.returned_at + probe_timeout);
     });
@@ -112,65 +114,65 @@ bool failover_steps::is_server_returning()
 
 bool failover_steps::choose()
 {
-    if (!step_.awaited.empty() || !are_all_fresh(step_.settled()) || are_standbys_moving() ||
+    if (!step_.awaited.empty() || !are_all_fresh(step_.settled()) || are_standbys_advancing() ||
         is_server_returning())
         return false;
-    if (own_.named) return choose_named();
+    if (state_.named) return choose_named();
     if (tracking_.accepts_restore()) return adopt(*primary());
-    auto promoted = choose_promoted(record_, seen_, rules(), lost_at());
+    auto promoted = choose_promoted(record_, observed_, rules(), lost_at());
     if (condition() == primary_condition::contested) {
-        const int rival = rival_at_start(record_, seen_)->id();
+        const int rival = rival_at_start(record_, observed_)->id();
         promoted = {.reason = fmt::format("Node {} may have replaced node {} while pgtorii was not "
                                           "running; both are writable.",
                                           rival, record_.primary),
                     .next_best = rival};
     }
-    if (const auto* const leader = seen_.managers_leader(); leader && leader->is_writable())
+    if (const auto* const leader = observed_.managers_leader(); leader && leader->is_writable())
         promoted = {.reason = fmt::format("Patroni's leader, node {}, is on timeline {}.",
                                           leader->id(), leader->facts.timeline)};
-    else if (seen_.manager)
+    else if (observed_.manager)
         promoted = {.reason = "Patroni has no leader that is a writable backend."};
-    if (promoted.node >= 0) return adopt(*seen_.find(promoted.node));
+    if (promoted.node >= 0) return adopt(*observed_.find(promoted.node));
     // This undoes a switchover, so neither a pause nor a priority applies.
     if (const auto* const old = primary(); old && is_demoted(*old) && !old->is_lost &&
                                            has_all_wal(*old) &&
-                                           has_passed(own_.candidates[old->id()].retry_at))
+                                           has_passed(state_.candidates[old->id()].retry_at))
         return take_candidate(*old);
 
     if (is_fetching_wal()) return false;
-    const bool needs_replay = has_passed(step_.begun + replay_patience);
-    const auto transfer = choose_wal_transfer(record_, seen_, rules(), needs_replay);
+    const bool needs_replay = has_passed(step_.begun + replay_timeout);
+    const auto transfer = choose_wal_transfer(record_, observed_, rules(), needs_replay);
     // Standbys are sealed only if a promotion is imminent; otherwise replication continues.
     const int likely =
-        transfer.to >= 0 ? transfer.to : choose_candidate(record_, seen_, rules(), false).node;
+        transfer.to >= 0 ? transfer.to : choose_candidate(record_, observed_, rules(), false).node;
     if (likely >= 0 && reason_to_wait(likely).empty() &&
         (begin_sealing() || begin_fetching(transfer)))
         return false;
     const auto standby = choose_standby(needs_replay);
     if (standby.node < 0) return wait_for_candidate(standby, promoted);
-    const auto& next = *seen_.find(standby.node);
+    const auto& next = *observed_.find(standby.node);
     if (!has_replayed_all(next) && next.facts.replay != replay_activity::paused) {
         poll(next, step_.begun);
-        if (has_passed(step_.begun + promotion_patience))
+        if (has_passed(step_.begun + promotion_timeout))
             wait_for_candidate({.reason = fmt::format("Node {} is still replaying WAL.", next.id()),
                                 .next_best = next.id()},
                                {});
         return false;
     }
     if (!standby.reason.empty())
-        say(message_level::warning,
-            fmt::format("node {} is chosen as the failover candidate", standby.node),
-            standby.reason);
+        add_log(message_level::warning,
+                fmt::format("node {} is chosen as the failover candidate", standby.node),
+                standby.reason);
     return take_candidate(next);
 }
 
 candidate failover_steps::choose_standby(bool needs_replay)
 {
-    auto standby = choose_candidate(record_, seen_, rules(), needs_replay);
+    auto standby = choose_candidate(record_, observed_, rules(), needs_replay);
     if (standby.node < 0) return standby;
     auto reason = reason_to_wait(standby.node);
     if (reason.empty() && rules().requires_proof() && rules().fence_command.empty()) {
-        reason = loss_with(record_, seen_, *seen_.find(standby.node)).proof.unsealed;
+        reason = loss_with(record_, observed_, *observed_.find(standby.node)).proof.unsealed;
         if (!reason.empty())
             reason += step_.seal_failure.empty()
                           ? " Let sr_check_user run ALTER SYSTEM there, or set fence_command."
@@ -189,19 +191,19 @@ std::string failover_steps::reason_to_wait(int node)
         return fmt::format("Node {} has not failed. {}", record_.primary,
                            cause_of(condition(), *primary()));
     if (record_.is_restored && primary()->is_writable() &&
-        seen_.find(node)->facts.received_lsn < record_.replicated_lsn)
+        observed_.find(node)->facts.received_lsn < record_.replicated_lsn)
         return fmt::format("Node {} lacks WAL that another standby had.", node);
     const auto& commands = record_.plan.commands_run;
     if (std::ranges::any_of(commands, [](int each) { return each >= 0; }))
         return fmt::format("failover_command did not promote a server{}.",
-                           own_.promotion_failure.empty() ? "" : ": " + own_.promotion_failure);
-    if (!own_.promotion_failure.empty() && !has_passed(own_.candidates[node].retry_at))
-        return fmt::format("Node {} could not be promoted: {}.", node, own_.promotion_failure);
+                           state_.promotion_failure.empty() ? "" : ": " + state_.promotion_failure);
+    if (!state_.promotion_failure.empty() && !has_passed(state_.candidates[node].retry_at))
+        return fmt::format("Node {} could not be promoted: {}.", node, state_.promotion_failure);
     // After a power failure, hosts boot in any order. This wait is over once a standby is sealed.
     const bool is_booting = rules().failover_command.empty() && !primary()->is_detached &&
-                            own_.sealing_plan != record_.plan.event &&
+                            state_.sealing_plan != record_.plan.event &&
                             primary()->progress.answered_at == clock::time_point{};
-    if (is_booting && !has_passed(seen_.started + rules().startup_grace))
+    if (is_booting && !has_passed(observed_.started + rules().startup_grace))
         return fmt::format("Node {} has not responded since pgtorii started, and "
                            "failover_startup_grace has not expired.",
                            record_.primary);
@@ -210,24 +212,24 @@ std::string failover_steps::reason_to_wait(int node)
 
 bool failover_steps::choose_named()
 {
-    const auto* const next = seen_.find(own_.named->asked.node);
+    const auto* const next = observed_.find(state_.named->request.node);
     if (!next || !next->answers) {
-        answer(not_promotable(fmt::format("node {} went down", own_.named->asked.node)));
+        answer(not_promotable(fmt::format("node {} went down", state_.named->request.node)));
         return true;
     }
-    if (seen_.manager && !(next == seen_.managers_leader() && next->is_writable())) {
+    if (observed_.manager && !(next == observed_.managers_leader() && next->is_writable())) {
         record_.plan.candidate = next->id();
         enter(plan_step::delegating);
         return true;
     }
     if (next->id() == record_.primary && condition() == primary_condition::fit) {
         answer(std::nullopt);
-        return call_off("an administrator chose the old primary");
+        return cancel_plan("an administrator chose the old primary");
     }
     if (next->is_writable()) return adopt(*next);
     // The administrator has not yet been warned of this data loss.
-    if (const auto loss = loss_with(record_, seen_, *next);
-        !own_.named->is_forced && !loss.proof.risk.empty()) {
+    if (const auto loss = loss_with(record_, observed_, *next);
+        !state_.named->is_forced && !loss.proof.risk.empty()) {
         answer(not_promotable(loss.proof.risk));
         return true;
     }
@@ -238,7 +240,7 @@ bool failover_steps::wait_for_candidate(const candidate& standby, const candidat
 {
     auto& commands = record_.plan.commands_run;
     const auto* const old = primary();
-    const bool has_none = choose_candidate(record_, seen_, rules(), false).node < 0;
+    const bool has_none = choose_candidate(record_, observed_, rules(), false).node < 0;
     if (has_none && commands.empty() && may_replace_primary() &&
         !rules().failover_command.empty()) {
         // As in Pgpool-II, the script learns of the loss with %m = -1.
@@ -246,8 +248,8 @@ bool failover_steps::wait_for_candidate(const candidate& standby, const candidat
                     main_node(old->id()), true);
         commands.push_back(-1);
     }
-    const auto* const best = seen_.find(standby.next_best);
-    const auto* const other = seen_.find(promoted.next_best);
+    const auto* const best = observed_.find(standby.next_best);
+    const auto* const other = observed_.find(promoted.next_best);
     const bool prefers_promoted = other && !(best && is_current_standby(record_, *best)) &&
                                   (!best || other->facts.timeline > record_.timeline);
     int named = prefers_promoted ? promoted.next_best : standby.next_best;
@@ -269,10 +271,10 @@ bool failover_steps::wait_for_candidate(const candidate& standby, const candidat
             hint += fmt::format(" If it was restored on purpose, run pcp_promote_node -n {}.",
                                 old->id());
     }
-    const auto refusing = std::ranges::find_if(seen_.servers, [](const server_evidence& each) {
+    const auto refusing = std::ranges::find_if(observed_.servers, [](const server_evidence& each) {
         return each.is_refusing && !each.is_closed;
     });
-    if (refusing != seen_.servers.end()) {
+    if (refusing != observed_.servers.end()) {
         detail += fmt::format(" Node {} rejects sr_check_user: {}.", refusing->id(),
                               refusing->rejection && !refusing->rejection->message.empty()
                                   ? fmt::format("{} ({})", refusing->rejection->message,

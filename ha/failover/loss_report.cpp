@@ -13,9 +13,9 @@ using config::message_level;
 
 wal_loss plan_runner::assess_loss(const server_evidence& successor)
 {
-    auto loss = loss_with(record_, seen_, successor);
+    auto loss = loss_with(record_, observed_, successor);
     // A restart hides where a candidate forked, but no client has written since it was checked.
-    auto& known = own_.candidates[successor.id()];
+    auto& known = state_.candidates[successor.id()];
     const auto last_commit = known.last_commit_lsn;
     const bool was_checked = loss.is_known
                                  ? last_commit != 0 && successor.facts.fork_lsn >= last_commit
@@ -23,7 +23,7 @@ wal_loss plan_runner::assess_loss(const server_evidence& successor)
     if (was_checked && !is_foreign(record_, successor.facts) &&
         successor.facts.timeline > record_.timeline)
         loss.proof = {.open_set = last_commit != 0 ? "" : known.unproven};
-    if (own_.fencing == fence_state::succeeded || (primary() && primary()->is_standby()))
+    if (state_.fencing == fence_state::succeeded || (primary() && primary()->is_standby()))
         loss.proof.unsealed.clear();
     known.safe_in_plan = loss.proof.risk.empty() ? record_.plan.event : 0;
     known.unproven = loss.proof.gap();
@@ -32,7 +32,7 @@ wal_loss plan_runner::assess_loss(const server_evidence& successor)
 
 /// Describes the slots and synchronous settings that the old primary had and the new one lacks.
 /// Each sentence begins with a space.
-std::string plan_runner::handicaps_of(const server_evidence& successor) const
+std::string plan_runner::describe_lost_features(const server_evidence& successor) const
 {
     std::string text;
     if (const int slots = record_.failover_slot_count - successor.facts.failover_slot_count;
@@ -72,24 +72,24 @@ void plan_runner::report_loss(const server_evidence& successor)
         verdict = "The old primary was never reached: later commits may be lost, too.";
     if (!is_proven) ++record_.loss_count;
 
-    const auto handicaps = handicaps_of(successor);
+    const auto lost_features = describe_lost_features(successor);
     auto& event = plan_event();
     event.outcome = failover_record::in_progress;
     event.epoch = record_.epoch;
     event.new_primary = successor.id();
     event.lost_bytes = is_clean ? 0 : loss.bytes;
-    event.was_forced = own_.named && !seems_safe;
+    event.was_forced = state_.named && !seems_safe;
     event.hint.clear();
     event.detail = fmt::format("{}{} bytes of WAL are known to be lost. {}{}",
                                seems_safe || event.lost_bytes == 0 ? "" : "At least ",
-                               event.lost_bytes, verdict, handicaps);
-    say(is_proven && handicaps.empty() ? message_level::log : message_level::warning,
-        is_demoted(successor) ? fmt::format("node {} is promoted again", successor.id())
-        : record_.primary < 0
-            ? fmt::format("node {} replaces an unknown server as the primary", successor.id())
-            : fmt::format("node {} replaces node {} as the primary", successor.id(),
-                          record_.primary),
-        event.detail);
+                               event.lost_bytes, verdict, lost_features);
+    add_log(is_proven && lost_features.empty() ? message_level::log : message_level::warning,
+            is_demoted(successor) ? fmt::format("node {} is promoted again", successor.id())
+            : record_.primary < 0
+                ? fmt::format("node {} replaces an unknown server as the primary", successor.id())
+                : fmt::format("node {} replaces node {} as the primary", successor.id(),
+                              record_.primary),
+            event.detail);
 }
 
 }  // namespace pgtorii::ha

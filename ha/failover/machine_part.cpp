@@ -9,10 +9,10 @@ namespace pgtorii::ha {
 
 using namespace std::chrono_literals;
 
-machine_part::machine_part(shared_memory& shared, const cluster_evidence& seen,
+machine_part::machine_part(shared_state& shared, const cluster_evidence& observed,
                            const cluster_config& config, moment when, decision& out)
     : record_(shared.record),
-      seen_(seen),
+      observed_(observed),
       config_(config),
       when_(when),
       since_(shared.since),
@@ -22,14 +22,14 @@ machine_part::machine_part(shared_memory& shared, const cluster_evidence& seen,
 {
 }
 
-machine_part::machine_part(const machine_part& step, const cluster_evidence& seen)
-    : machine_part(step.shared_, seen, step.config_, step.when_, step.out_)
+machine_part::machine_part(const machine_part& step, const cluster_evidence& observed)
+    : machine_part(step.shared_, observed, step.config_, step.when_, step.out_)
 {
 }
 
-std::uint64_t machine_part::give(failover_order order)
+std::uint64_t machine_part::issue(failover_order order)
 {
-    if (const auto* const server = seen_.find(order.node)) order.seal = server->facts.seal;
+    if (const auto* const server = observed_.find(order.node)) order.seal = server->facts.seal;
     // A deposed leader may have seen a seal that its successor set. Changing the record forces a
     // write before the order runs, and a deposed leader fails that write.
     using enum failover_order::kind;
@@ -64,7 +64,7 @@ std::uint64_t machine_part::run_command(std::string parameter, const std::string
 {
     if (command.empty() || is_observer_) return 0;
     const auto config_of = [this](int id) {
-        const auto* const found = seen_.find(id);
+        const auto* const found = observed_.find(id);
         return found ? &found->config : nullptr;
     };
     const bool is_follow = parameter == "follow_primary_command";
@@ -75,13 +75,13 @@ std::uint64_t machine_part::run_command(std::string parameter, const std::string
                                   .successor = config_of(successor),
                                   .old_primary = has_none ? nullptr : config_of(old_primary),
                                   .old_main = old_main};
-    const auto id = give({.what = failover_order::kind::command,
-                          .node = node,
-                          .other = successor,
-                          .text = fill_in(command, servers),
-                          .is_queued = is_queued,
-                          .is_restart = parameter == "restart_command",
-                          .is_exclusive = parameter == "failover_command"});
+    const auto id = issue({.what = failover_order::kind::command,
+                           .node = node,
+                           .other = successor,
+                           .text = fill_in(command, servers),
+                           .is_queued = is_queued,
+                           .is_restart = parameter == "restart_command",
+                           .is_exclusive = parameter == "failover_command"});
     shared_.running[id].parameter = std::move(parameter);
     return id;
 }
@@ -94,7 +94,7 @@ void machine_part::end_event_with(std::uint64_t order, std::uint64_t event)
 /// Whether a probe that began at `since` or later has ended. Asks for one otherwise.
 bool machine_part::is_fresh(const server_evidence& server, clock::time_point since)
 {
-    if (server.looked_at >= since) return true;
+    if (server.probed_at >= since) return true;
     out_.probes.emplace_back(server.id(), since);
     return false;
 }
@@ -103,7 +103,7 @@ bool machine_part::is_fresh(const server_evidence& server, clock::time_point sin
 bool machine_part::are_all_fresh(clock::time_point since)
 {
     bool is_waiting = false;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (!each.config.is_configured || is_fresh(each, since)) continue;
         // A down server either refuses the connection at once or hangs, so wait only briefly for
         // it.
@@ -115,8 +115,8 @@ bool machine_part::are_all_fresh(clock::time_point since)
 /// Returns the probe results, with answers from before `since` treated as missing.
 cluster_evidence machine_part::evidence_since(clock::time_point since) const
 {
-    auto recent = seen_;
-    for (auto& each : recent.servers) each.answers = each.answers && each.looked_at >= since;
+    auto recent = observed_;
+    for (auto& each : recent.servers) each.answers = each.answers && each.probed_at >= since;
     return recent;
 }
 
@@ -124,7 +124,7 @@ cluster_evidence machine_part::evidence_since(clock::time_point since) const
 void machine_part::poll(const server_evidence& server, clock::time_point since)
 {
     const auto pause = std::clamp<clock::duration>((when_.now - since) / 4, 10ms, 1s);
-    out_.probes.emplace_back(server.id(), server.looked_at + pause);
+    out_.probes.emplace_back(server.id(), server.probed_at + pause);
 }
 
 /// Returns true if `limit` has passed. Otherwise schedules a step for that time.
@@ -139,7 +139,7 @@ bool machine_part::has_passed(clock::time_point limit)
 int machine_part::main_node(int including) const
 {
     const auto& plan = record_.plan;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         const bool is_replaced =
             each.id() == record_.primary && plan.is_active() && !plan.is_switchover;
         const bool serves = each.config.is_configured && !is_replaced &&
@@ -150,9 +150,9 @@ int machine_part::main_node(int including) const
     return -1;
 }
 
-std::string machine_part::place_of(int node) const
+std::string machine_part::address_of(int node) const
 {
-    const auto* const found = seen_.find(node);
+    const auto* const found = observed_.find(node);
     return found ? fmt::format("{}({})", found->config.hostname, found->config.port)
                  : std::string{};
 }

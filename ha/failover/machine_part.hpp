@@ -38,7 +38,7 @@ struct running_order {
 /// step's input and output. It keeps state between steps in its private `memory`.
 class machine_part {
 public:
-    struct shared_memory {
+    struct shared_state {
         cluster_record record;
         clock::time_point since;
         bool is_observer = false;
@@ -48,27 +48,27 @@ public:
         std::map<int, clock::time_point> changed_at{};
     };
 
-    machine_part(shared_memory& shared, const cluster_evidence& seen, const cluster_config& config,
-                 moment when, decision& out);
+    machine_part(shared_state& shared, const cluster_evidence& observed,
+                 const cluster_config& config, moment when, decision& out);
     /// Copies `step`, but uses different probe results.
-    machine_part(const machine_part& step, const cluster_evidence& seen);
+    machine_part(const machine_part& step, const cluster_evidence& observed);
 
-    void say(config::message_level level, std::string message, std::string detail = {},
-             std::string hint = {});
+    void add_log(config::message_level level, std::string message, std::string detail = {},
+                 std::string hint = {});
 
 protected:
     /// A server that has not answered a probe by then counts as unreachable.
     static constexpr std::chrono::seconds probe_timeout{3};
 
     const failover_config& rules() const { return config_.failover; }
-    const server_evidence* primary() const { return seen_.find(record_.primary); }
-    primary_condition condition() const { return condition_of_primary(record_, seen_); }
+    const server_evidence* primary() const { return observed_.find(record_.primary); }
+    primary_condition condition() const { return condition_of_primary(record_, observed_); }
     clock::time_point& changed_at(int node) { return shared_.changed_at[node]; }
     int main_node(int including = -1) const;
-    std::string place_of(int node) const;
+    std::string address_of(int node) const;
 
     // Orders
-    std::uint64_t give(failover_order order);
+    std::uint64_t issue(failover_order order);
     bool is_busy(int node, std::string_view parameter = {}) const;
     bool is_running(failover_order::kind what) const;
     std::uint64_t run_command(std::string parameter, const std::string& command, int node,
@@ -94,7 +94,7 @@ protected:
     std::string hint_to_promote(int node) const;
 
     cluster_record& record_;
-    const cluster_evidence& seen_;
+    const cluster_evidence& observed_;
     const cluster_config& config_;
     const moment when_;
     const clock::time_point since_;
@@ -102,7 +102,7 @@ protected:
     decision& out_;
 
 private:
-    shared_memory& shared_;
+    shared_state& shared_;
 };
 
 }  // namespace pgtorii::ha

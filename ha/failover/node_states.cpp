@@ -21,8 +21,8 @@ void node_states::degenerate(int node, node_state next, std::string kind, std::s
     // Without a primary %P would be -1, which makes Pgpool-II's sample script promote a standby.
     const bool lacks_primary = config_.compares_histories() && !record_.has_history;
     if (!was_serving || rules().has_manager || is_observer_ || lacks_primary) return;
-    say(message_level::log,
-        fmt::format("=== Starting degeneration. shutdown host {} ===", place_of(node)));
+    add_log(message_level::log,
+            fmt::format("=== Starting degeneration. shutdown host {} ===", address_of(node)));
     auto& event =
         add_event(node == record_.primary ? "failover" : std::move(kind), node, std::move(cause));
     add_detection(event);
@@ -32,7 +32,8 @@ void node_states::degenerate(int node, node_state next, std::string kind, std::s
         event.outcome = "done";
     else
         end_event_with(order, event.number);
-    say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(node)));
+    add_log(message_level::log,
+            fmt::format("=== Failover done. shutdown host {} ===", address_of(node)));
 }
 
 void node_states::fail_back(int node)
@@ -40,14 +41,14 @@ void node_states::fail_back(int node)
     set_state(node, node_state::rejoining);
     const int old_main = main_node();
     set_state(node, node_state::serving);
-    own_[node].is_reserved = false;
+    state_[node].is_reserved = false;
     if (rules().has_manager) return;
-    say(message_level::log,
-        fmt::format("=== Starting fail back. reconnect host {} ===", place_of(node)));
+    add_log(message_level::log,
+            fmt::format("=== Starting fail back. reconnect host {} ===", address_of(node)));
     run_command("failback_command", rules().failback_command, node, main_node(node), old_main,
                 true);
-    say(message_level::log,
-        fmt::format("=== Failback done. reconnect host {} ===", place_of(node)));
+    add_log(message_level::log,
+            fmt::format("=== Failback done. reconnect host {} ===", address_of(node)));
 }
 
 /// Resets the entries of removed backends, so that a server that reuses an ID starts as a new node.
@@ -59,7 +60,7 @@ void node_states::forget_removed_nodes()
         (config_.compares_histories() && condition() != primary_condition::fit))
         return;
     for (int id = 0; id < std::ssize(record_.nodes); ++id) {
-        if (seen_.find(id)) continue;
+        if (observed_.find(id)) continue;
         record_.edit(id) = {.state = node_state::rejoining, .sync = record_.node(id).sync};
     }
 }
@@ -70,7 +71,7 @@ void node_states::track_nodes()
     // While a server is promoted, the others may be on either timeline, or restarted by the script.
     if (record_.plan.step == plan_step::promoting) return;
     forget_removed_nodes();
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         const int id = each.id();
         if (!each.config.is_configured || (compares && id == record_.primary)) continue;
         auto& node = record_.edit(id);
@@ -107,7 +108,7 @@ void node_states::track_standby(const server_evidence& server)
     const auto name = standby_name_of(record_, server);
     node.name = name == normalized_name(server.config.application_name) ? "" : name;
 
-    const auto history = history_of(record_, seen_, server);
+    const auto history = history_of(record_, observed_, server);
     if (history != node_history::current || !seems_ahead(server)) {
         node.history = history;
         return;
@@ -128,7 +129,7 @@ void node_states::track_standby(const server_evidence& server)
                                record_.primary, id);
     event.hint =
         fmt::format("Save what you need from node {0}, then run pcp_recovery_node {0}.", id);
-    say(message_level::warning, message, event.detail, event.hint);
+    add_log(message_level::warning, message, event.detail, event.hint);
 }
 
 /// Whether the standby has replayed more than the serving primary has last reported.
@@ -152,14 +153,14 @@ void node_states::track_writable(const server_evidence& server)
         // It is a false primary only if a later probe finds the recorded primary still writable,
         // because that may just have been replaced.
         const auto found = condition();
-        const bool is_in_office =
+        const bool is_primary_valid =
             found == primary_condition::fit ||
             (found == primary_condition::detached && server.facts.timeline == record_.timeline);
         const bool is_previous_address = server.config.is_discovered && primary() &&
                                          server.facts.start_time == primary()->facts.start_time;
         const bool is_expected = is_previous_address || id == record_.plan.candidate ||
                                  (record_.plan.is_active() && found == primary_condition::fit);
-        if (!is_in_office || is_expected || !primary()->is_writable() ||
+        if (!is_primary_valid || is_expected || !primary()->is_writable() ||
             primary()->progress.answered_at <= server.progress.writable_since)
             return;
         node.history = node_history::diverged;
@@ -220,7 +221,7 @@ void node_states::track_return(const server_evidence& server)
 /// long.
 bool node_states::may_fail_back(int node, bool streams)
 {
-    auto& times = own_[node];
+    auto& times = state_[node];
     if (!streams) {
         times.streaming_since.reset();
         return false;
@@ -255,10 +256,11 @@ void node_states::choose_fixed_primary()
     const bool is_streaming = config_.mode == config::clustering_mode::streaming_replication;
     if (flagged >= 0 && (rules().failover_command.empty() || !is_streaming)) return;
     // Writes never move to a subscriber when an administrator has detached the publisher.
-    if (is_logical && (!seen_.is_complete || (old && !old->is_standby() &&
-                                              (old->is_detached || own_[old->id()].is_reserved))))
+    if (is_logical &&
+        (!observed_.is_complete ||
+         (old && !old->is_standby() && (old->is_detached || state_[old->id()].is_reserved))))
         return;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (!each.config.is_configured) continue;
         if (is_logical && !old && each.is_detached && each.is_writable()) return;
         if (!serves(each.id())) continue;
@@ -281,7 +283,7 @@ void node_states::detach(int node)
         return set_state(node, node_state::detached);
     degenerate(node, node_state::detached, "standby detached", "An administrator has detached it.");
     if (node == record_.primary && config_.mode == config::clustering_mode::logical_replication)
-        own_[node].is_reserved = true;
+        state_[node].is_reserved = true;
 }
 
 }  // namespace pgtorii::ha

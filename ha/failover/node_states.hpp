@@ -14,7 +14,7 @@ public:
     };
     using memory = std::map<int, node_memory>;
 
-    node_states(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+    node_states(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     void track_nodes();
     void choose_fixed_primary();
@@ -31,7 +31,7 @@ private:
     bool may_fail_back(int node, bool streams);
     void degenerate(int node, node_state next, std::string kind, std::string cause);
 
-    memory& own_;
+    memory& state_;
 };
 
 }  // namespace pgtorii::ha

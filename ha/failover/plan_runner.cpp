@@ -22,7 +22,7 @@ const char* name_of(plan_step step)
 
 }  // namespace
 
-bool is_plan_at_work(const cluster_record& record)
+bool is_plan_running(const cluster_record& record)
 {
     return std::ranges::any_of(record.events, [&](const failover_record& each) {
         return each.number == record.plan.event && each.outcome == failover_record::in_progress;
@@ -34,8 +34,8 @@ void plan_runner::resume()
 {
     const auto& plan = record_.plan;
     if (record_.is_paused)
-        say(config::message_level::warning, "automatic failover is paused", {},
-            "Run pcp_resume_failover to resume it.");
+        add_log(config::message_level::warning, "automatic failover is paused", {},
+                "Run pcp_resume_failover to resume it.");
     for (auto& event : record_.events) {
         if (event.is_open_pause()) continue;
         if (event.outcome == failover_record::in_progress && event.number != plan.event)
@@ -44,7 +44,7 @@ void plan_runner::resume()
     }
     if (!plan.is_active() || plan.step == plan_step::promoting || plan.is_restarting()) return;
     if (plan.is_switchover)
-        call_off("pgtorii was restarted, or the watchdog leader has changed");
+        cancel_plan("pgtorii was restarted, or the watchdog leader has changed");
     else
         enter(plan_step::closing);
 }
@@ -53,7 +53,7 @@ bool plan_runner::on_result(const running_order& ended)
 {
     if (std::erase(step_.awaited, ended.order.id) == 0) return false;
     if (ended.order.what == failover_order::kind::check_demotion)
-        own_.demotion_conninfo = ended.result->conninfo;
+        state_.demotion_conninfo = ended.result->conninfo;
     if (ended.order.what == failover_order::kind::seal) note_seal(ended.order.node, *ended.result);
     if (!step_.result || step_.result->is_done) step_.result = ended.result;
     step_.ended = when_.now;
@@ -65,7 +65,7 @@ void plan_runner::note_seal(int node, const order_result& result)
     if (result.is_done)
         step_.sealed[node] = result.had_no_effect ? seal_state::has_no_sender : seal_state::sealed;
     else if (std::exchange(step_.seal_failure, result.cause) != result.cause)
-        say(message_level::warning, fmt::format("could not seal node {}", node), result.cause);
+        add_log(message_level::warning, fmt::format("could not seal node {}", node), result.cause);
 }
 
 void plan_runner::update()
@@ -73,7 +73,7 @@ void plan_runner::update()
     while (advance()) {
     }
     if (record_.plan.is_restarting() || !primary() || !primary()->is_writable()) return;
-    for (auto& each : own_.candidates) each.second.last_commit_lsn = 0;
+    for (auto& each : state_.candidates) each.second.last_commit_lsn = 0;
 }
 
 /// A candidate is judged only by probes of the present step, and not while a script rebuilds it.
@@ -81,7 +81,7 @@ void plan_runner::update()
 cluster_evidence plan_runner::evidence_for_step() const
 {
     if (record_.plan.step == plan_step::checking) return evidence_since(step_.begun);
-    if (record_.plan.step != plan_step::choosing) return seen_;
+    if (record_.plan.step != plan_step::choosing) return observed_;
     auto recent = evidence_since(step_.settled());
     for (auto& each : recent.servers) {
         if (each.is_standby() && is_busy(each.id(), "follow_primary_command")) each.answers = false;
@@ -100,19 +100,19 @@ bool plan_runner::advance()
     // Past the catch-up the old primary is not needed any more, and fence_command may stop it.
     if (plan.is_switchover && plan.step < plan_step::fencing &&
         plan.step != plan_step::delegating) {
-        if (condition() != primary_condition::fit) return call_off("the primary went down");
+        if (condition() != primary_condition::fit) return cancel_plan("the primary went down");
         if (!planned() || planned()->is_lost || !planned()->facts.in_recovery)
-            return call_off(fmt::format("node {} went down", plan.candidate));
+            return cancel_plan(fmt::format("node {} went down", plan.candidate));
     }
-    if (!plan.is_active()) return failover_steps{*this, seen_}.begin_if_lost();
-    for (const auto& each : seen_.servers) {
+    if (!plan.is_active()) return failover_steps{*this, observed_}.begin_if_lost();
+    for (const auto& each : observed_.servers) {
         if (each.facts.seal.starts_with(fmt::format("{}.", plan.event)))
-            own_.sealing_plan = plan.event;
+            state_.sealing_plan = plan.event;
     }
-    const auto seen = evidence_for_step();
-    failover_steps failover{*this, seen};
-    switchover_steps switchover{*this, seen};
-    promotion_steps promotion{*this, seen};
+    const auto observed = evidence_for_step();
+    failover_steps failover{*this, observed};
+    switchover_steps switchover{*this, observed};
+    promotion_steps promotion{*this, observed};
     switch (plan.step) {
     case plan_step::checking: return switchover.check();
     case plan_step::leaving: return switchover.leave();
@@ -131,20 +131,20 @@ bool plan_runner::advance()
 void plan_runner::begin(plan_step first, bool is_switchover, std::string cause)
 {
     if (rules().promotes())
-        say(message_level::log,
-            fmt::format("=== Starting degeneration. shutdown host {} ===",
-                        place_of(record_.primary)),
-            cause);
+        add_log(message_level::log,
+                fmt::format("=== Starting degeneration. shutdown host {} ===",
+                            address_of(record_.primary)),
+                cause);
     const auto* const kind = is_switchover        ? "switchover"
                              : rules().promotes() ? "failover"
                                                   : "primary lost";
     auto& event = add_event(kind, record_.primary, std::move(cause));
     if (!is_switchover) add_detection(event);
     record_.plan = {.step = first, .is_switchover = is_switchover, .event = event.number};
-    if (record_.lsn != 0) record_.lsn = known_end_of_wal(record_, seen_);
-    own_.plan_begun = when_.now;
+    if (record_.lsn != 0) record_.lsn = known_end_of_wal(record_, observed_);
+    state_.plan_begun = when_.now;
     step_ = {.begun = when_.now};
-    own_.fencing = fence_state::due;
+    state_.fencing = fence_state::due;
 }
 
 void plan_runner::enter(plan_step next)
@@ -164,7 +164,7 @@ void plan_runner::enter(plan_step next)
 void plan_runner::await(failover_order order)
 {
     step_.result.reset();
-    step_.awaited.push_back(give(std::move(order)));
+    step_.awaited.push_back(issue(std::move(order)));
 }
 
 /// Returns true if a reload has removed the command, which counts as its success.
@@ -193,7 +193,7 @@ failover_record& plan_runner::plan_event()
 /// Returns the time of the earliest sign that the primary had failed.
 clock::time_point plan_runner::lost_at() const
 {
-    const auto begun = record_.plan.is_active() ? own_.plan_begun : when_.now;
+    const auto begun = record_.plan.is_active() ? state_.plan_begun : when_.now;
     const auto failing = primary() ? primary()->progress.failing_since : begun;
     return failing == clock::time_point{} ? begun : std::min(begun, failing);
 }
@@ -211,13 +211,13 @@ bool plan_runner::may_replace_primary() const
 
 bool plan_runner::end_if_primary_is_back()
 {
-    if (own_.named) return false;
-    if (!record_.has_history) return call_off("no primary is known");
+    if (state_.named) return false;
+    if (!record_.has_history) return cancel_plan("no primary is known");
     if (condition() != primary_condition::fit || !primary()->answers || primary()->has_failed ||
         primary()->stays_closed || !is_fresh(*primary(), step_.begun))
         return false;
     const bool has_run_command = !record_.plan.commands_run.empty();
-    call_off("the primary is available again");
+    cancel_plan("the primary is available again");
     if (has_run_command) nodes_.fail_back(record_.primary);
     return true;
 }
@@ -233,7 +233,7 @@ bool plan_runner::is_demoted(const server_evidence& server) const
 bool plan_runner::has_all_wal(const server_evidence& demoted) const
 {
     auto needed = std::max(record_.replicated_lsn, record_.sync.confirmed_lsn);
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (is_current_standby(record_, each)) needed = std::max(needed, each.facts.lsn);
     }
     return is_position_known(demoted) && demoted.facts.received_lsn >= needed;
@@ -242,19 +242,20 @@ bool plan_runner::has_all_wal(const server_evidence& demoted) const
 /// Patroni's leader is the primary as soon as it is writable.
 void plan_runner::follow_manager()
 {
-    const auto* const leader = seen_.managers_leader();
+    const auto* const leader = observed_.managers_leader();
     if (!leader) return;
     const bool is_recorded = record_.has_history && leader->id() == record_.primary;
     if (is_recorded && condition() != primary_condition::other_history) return;
-    poll(*leader, own_.plan_begun);
+    poll(*leader, state_.plan_begun);
     if (!leader->is_writable() || leader->is_lost) return;
     // Patroni lists a dead leader until its lease ends, and the address may be reused before.
-    const auto reported = seen_.manager->system_identifier;
+    const auto reported = observed_.manager->system_identifier;
     const auto expected = reported != 0 ? reported : record_.system_identifier;
     if (leader->config.is_discovered && leader->facts.system_identifier != expected) return;
     if (!record_.has_history) {
         // A restart discards a discovered primary, so only the servers can refute a stale report.
-        if (config_.discovers() && (!seen_.is_complete || successor_of(*leader, seen_))) return;
+        if (config_.discovers() && (!observed_.is_complete || successor_of(*leader, observed_)))
+            return;
         return tracking_.start_history(*leader);
     }
     if (follow_new_address(*leader)) return;
@@ -262,7 +263,7 @@ void plan_runner::follow_manager()
     // rewound the recorded primary to follow that leader.
     const bool is_older =
         !is_foreign(record_, leader->facts) && leader->facts.timeline < record_.timeline;
-    if (is_older && !(primary() && streams_from(record_, seen_, *primary(), *leader))) return;
+    if (is_older && !(primary() && streams_from(record_, observed_, *primary(), *leader))) return;
     if (!record_.plan.is_active())
         begin(plan_step::choosing, false, "Patroni reports a different leader.");
     adopt(*leader);
@@ -277,7 +278,7 @@ bool plan_runner::follow_new_address(const server_evidence& leader)
         old->config.application_name != leader.config.application_name ||
         is_foreign(record_, leader.facts) || leader.facts.timeline != record_.timeline)
         return false;
-    if (record_.plan.is_active()) call_off("the primary has a new address");
+    if (record_.plan.is_active()) cancel_plan("the primary has a new address");
     ++record_.epoch;
     record_.primary = leader.id();
     record_.edit(leader.id()).history = node_history::current;
@@ -294,16 +295,17 @@ bool plan_runner::take_candidate(const server_evidence& next)
     plan.is_prepared = false;
     plan.standby_names.clear();
     enter(plan_step::fencing);
-    if (!rules().fence_command.empty() && primary() && own_.fencing == fence_state::due &&
+    if (!rules().fence_command.empty() && primary() && state_.fencing == fence_state::due &&
         !is_demoted(*primary()))
         return true;
     enter(plan_step::promoting);
     ++record_.epoch;
     plan.candidate_start = next.facts.start_time;
     report_loss(next);
-    if (const auto* const sender = sender_of(record_, seen_, next);
+    if (const auto* const sender = sender_of(record_, observed_, next);
         sender && sender->is_standby() && sender != primary() && &next != primary()) {
-        say(message_level::warning,
+        add_log(
+            message_level::warning,
             fmt::format("node {} stops streaming from the standby node {}", next.id(),
                         sender->id()),
             {},
@@ -318,7 +320,8 @@ bool plan_runner::adopt(const server_evidence& server)
 {
     const bool has_run_command =
         !record_.plan.commands_run.empty() || record_.plan.step == plan_step::promoting;
-    if (!has_run_command && !own_.named && server.id() != record_.primary && may_replace_primary())
+    if (!has_run_command && !state_.named && server.id() != record_.primary &&
+        may_replace_primary())
         run_command("failover_command", rules().failover_command, record_.primary, server.id(),
                     main_node(record_.primary), true);
     ++record_.epoch;
@@ -339,31 +342,33 @@ bool plan_runner::finish(const server_evidence& server)
     event.outcome = "done";
     event.new_primary = server.id();
     event.detail = std::exchange(record_.plan, {}).loss;
-    own_.promotion_failure.clear();
-    own_.candidates.clear();
+    state_.promotion_failure.clear();
+    state_.candidates.clear();
     tracking_.set_primary(server);
     if (record_.sync.is_owned && !standby_names.empty())
-        strengthen_record(record_, seen_, standby_names,
+        strengthen_record(record_, observed_, standby_names,
                           server.facts.fork_lsn != 0 ? server.facts.fork_lsn : server.facts.lsn);
     if (follows && old >= 0) record_.edit(old).must_follow = false;
-    if (own_.named && own_.named->asked.node != server.id())
+    if (state_.named && state_.named->request.node != server.id())
         answer(not_promotable(fmt::format("node {} has become the primary", server.id())));
     answer(std::nullopt);
     out_.wake_at = when_.now;
     if (rules().has_manager) return false;
-    say(message_level::log, fmt::format("failover: set new primary node: {}", server.id()));
-    say(message_level::log, fmt::format("failover: set new main node: {}", main_node()));
-    say(message_level::log, fmt::format("=== Failover done. shutdown host {} ===", place_of(old)));
+    add_log(message_level::log, fmt::format("failover: set new primary node: {}", server.id()));
+    add_log(message_level::log, fmt::format("failover: set new main node: {}", main_node()));
+    add_log(message_level::log,
+            fmt::format("=== Failover done. shutdown host {} ===", address_of(old)));
     if (rules().follow_primary_command.empty() && old >= 0 && old != server.id() && !follows) {
-        say(message_level::log, fmt::format("node {} stays down until it is a standby", old), {},
-            fmt::format("Stop it, and run pcp_recovery_node {}, or pgtorii rejoin on its host.",
-                        old));
+        add_log(message_level::log, fmt::format("node {} stays down until it is a standby", old),
+                {},
+                fmt::format("Stop it, and run pcp_recovery_node {}, or pgtorii rejoin on its host.",
+                            old));
     }
     return false;  // the probe results predate this record
 }
 
 /// Cancels the plan. standby_upkeep then undoes its changes on the servers.
-bool plan_runner::call_off(const std::string& why)
+bool plan_runner::cancel_plan(const std::string& why)
 {
     enter(plan_step::none);
     auto& event = plan_event();
@@ -372,10 +377,10 @@ bool plan_runner::call_off(const std::string& why)
     event.lost_bytes = 0;
     if (!record_.plan.loss.empty()) event.detail.clear();
     if (rules().promotes() || record_.plan.is_switchover)
-        say(message_level::log,
-            fmt::format("{} of node {} was canceled", event.kind, record_.primary), why);
+        add_log(message_level::log,
+                fmt::format("{} of node {} was canceled", event.kind, record_.primary), why);
     record_.plan = {};
-    own_.promotion_failure.clear();
+    state_.promotion_failure.clear();
     answer(not_promotable(why));
     out_.wake_at = when_.now;
     return true;

@@ -7,7 +7,7 @@
 namespace pgtorii::ha {
 
 /// Whether a plan is under way and not blocked.
-bool is_plan_at_work(const cluster_record& record);
+bool is_plan_running(const cluster_record& record);
 
 /// Begins and ends cluster_record::plan, and runs its steps. The steps are in the derived classes
 /// of plan_steps.hpp; each returns true if the plan has moved on.
@@ -34,7 +34,7 @@ public:
     };
     /// A candidate that pcp_promote_node has named.
     struct named_candidate {
-        admin_request asked;
+        admin_request request;
         bool is_forced = false;  ///< The failover was blocked when the request arrived.
     };
     struct candidate_memory {
@@ -62,15 +62,15 @@ public:
     plan_runner(const machine_part& step, memory& own, primary_tracking& tracking,
                 node_states& nodes)
         : machine_part(step),
-          own_(own),
+          state_(own),
           step_(own.step),
           tracking_(tracking),
           nodes_(nodes)
     {
     }
     /// Copies `plan`, but uses different probe results.
-    plan_runner(const plan_runner& plan, const cluster_evidence& seen)
-        : plan_runner(machine_part{plan, seen}, plan.own_, plan.tracking_, plan.nodes_)
+    plan_runner(const plan_runner& plan, const cluster_evidence& observed)
+        : plan_runner(machine_part{plan, observed}, plan.state_, plan.tracking_, plan.nodes_)
     {
     }
 
@@ -79,18 +79,18 @@ public:
     bool on_result(const running_order& ended);
     void follow_manager();
     void update();
-    bool call_off(const std::string& why);
+    bool cancel_plan(const std::string& why);
 
     // promotion_request.cpp
     outcome refuses_promotion(const server_evidence& server) const;
-    void name_candidate(const admin_request& asked);
+    void name_candidate(const admin_request& request);
     void send_answers();
 
 protected:
     /// A script or a promotion that takes longer is shown as blocked.
-    static constexpr std::chrono::seconds promotion_patience{10};
+    static constexpr std::chrono::seconds promotion_timeout{10};
 
-    const server_evidence* planned() const { return seen_.find(record_.plan.candidate); }
+    const server_evidence* planned() const { return observed_.find(record_.plan.candidate); }
     failover_record& plan_event();
     clock::time_point lost_at() const;
     bool may_replace_primary() const;
@@ -106,9 +106,9 @@ protected:
     bool finish(const server_evidence& server);
     bool end_if_primary_is_back();
     bool follow_new_address(const server_evidence& leader);
-    void answer(outcome how);
+    void answer(outcome result);
 
-    memory& own_;
+    memory& state_;
     step_progress& step_;
     primary_tracking& tracking_;
 
@@ -118,7 +118,7 @@ private:
     cluster_evidence evidence_for_step() const;
     void report_loss(const server_evidence& successor);  // loss_report.cpp
     wal_loss assess_loss(const server_evidence& successor);
-    std::string handicaps_of(const server_evidence& successor) const;
+    std::string describe_lost_features(const server_evidence& successor) const;
 
     node_states& nodes_;
 };

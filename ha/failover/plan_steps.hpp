@@ -14,7 +14,7 @@ public:
     bool choose();
 
 private:
-    bool are_standbys_moving();
+    bool are_standbys_advancing();
     bool is_server_returning();
     bool choose_named();
     candidate choose_standby(bool needs_replay);
@@ -45,7 +45,7 @@ private:
     std::vector<const server_evidence*> standbys_to_move() const;
     std::string synchronous_objection(bool counts_old_primary) const;
     bool has_replayed_target();
-    bool call_off_if_late();
+    bool cancel_on_timeout();
 
     // demotion_steps.cpp
     std::string name_after_demotion() const;

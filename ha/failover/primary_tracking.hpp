@@ -16,12 +16,12 @@ public:
         std::uint64_t replicated;
     };
     struct memory {
-        bool may_start_anew = false;  ///< The option -D.
+        bool allows_new_cluster = false;  ///< The option -D.
         std::optional<wal_positions> unstored{};
         clock::time_point position_stored_at{};
     };
 
-    primary_tracking(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+    primary_tracking(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     void check_restart();
     bool accepts_restore() const;
@@ -33,11 +33,11 @@ public:
     void set_primary(const server_evidence& server);
 
 private:
-    void assume_silent_primary();
+    void infer_down_primary();
     void take_new_timeline(const server_evidence& server);
     void note_positions(const server_evidence& server);
 
-    memory& own_;
+    memory& state_;
 };
 
 }  // namespace pgtorii::ha

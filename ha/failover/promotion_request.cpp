@@ -14,27 +14,27 @@ outcome plan_runner::refuses_promotion(const server_evidence& server) const
     const int id = server.id();
     const auto& plan = record_.plan;
     if (!config_.compares_histories()) return not_promotable("ALWAYS_PRIMARY names the primary");
-    if (is_plan_at_work(record_) && !own_.named && plan.step == plan_step::promoting &&
+    if (is_plan_running(record_) && !state_.named && plan.step == plan_step::promoting &&
         plan.candidate == id)
         return std::nullopt;  // the request gets the outcome of this promotion
-    if (is_plan_at_work(record_) &&
-        (own_.named || plan.is_switchover || plan.step > plan_step::choosing))
+    if (is_plan_running(record_) &&
+        (state_.named || plan.is_switchover || plan.step > plan_step::choosing))
         return not_promotable("promote node operation is in progress");
     // A mistyped node ID must not discard the commits of a working cluster.
     const bool is_past =
         is_foreign(record_, server.facts) || server.facts.timeline < record_.timeline;
-    if (server.is_writable() && is_past && (!plan.is_active() || is_plan_at_work(record_)))
+    if (server.is_writable() && is_past && (!plan.is_active() || is_plan_running(record_)))
         return not_promotable(fmt::format("node id {} is not a standby that can be promoted: it is "
                                           "a former primary, or belongs to another cluster",
                                           id));
-    if (server.is_writable() && (!seen_.manager || &server == seen_.managers_leader()))
+    if (server.is_writable() && (!observed_.manager || &server == observed_.managers_leader()))
         return std::nullopt;
-    if (rules().has_manager && !seen_.manager) {
+    if (rules().has_manager && !observed_.manager) {
         return not_promotable(rules().asks_patroni
                                   ? "Patroni does not respond at patroni_urls"
                                   : "promotion is left to an external manager (cluster_manager)");
     }
-    if (!rules().promotes() && !seen_.manager)
+    if (!rules().promotes() && !observed_.manager)
         return not_promotable("neither failover_command nor auto_promote is set");
     const bool is_switchover = record_.has_history && !plan.is_active();
     const bool is_unfit = is_switchover && (!is_current_standby(record_, server) || server.is_lost);
@@ -43,51 +43,51 @@ outcome plan_runner::refuses_promotion(const server_evidence& server) const
     return std::nullopt;
 }
 
-void plan_runner::name_candidate(const admin_request& asked)
+void plan_runner::name_candidate(const admin_request& request)
 {
     auto& plan = record_.plan;
-    const auto& server = *seen_.find(asked.node);
-    const bool is_blocked = plan.is_active() && !is_plan_at_work(record_);
+    const auto& server = *observed_.find(request.node);
+    const bool is_blocked = plan.is_active() && !is_plan_running(record_);
     // A pause alone has not warned the administrator of any loss.
     const bool is_only_paused = record_.is_paused && plan.step == plan_step::choosing &&
-                                choose_candidate(record_, seen_, rules(), true).node >= 0;
+                                choose_candidate(record_, observed_, rules(), true).node >= 0;
     answer(not_promotable("another promote request has replaced it"));
-    own_.named = {.asked = asked,
-                  .is_forced = (is_blocked && !is_only_paused) || !record_.has_history ||
-                               server.is_writable()};
+    state_.named = {.request = request,
+                    .is_forced = (is_blocked && !is_only_paused) || !record_.has_history ||
+                                 server.is_writable()};
     if (!plan.is_active()) {
         const bool is_switchover =
             record_.has_history && !server.is_writable() && !primary()->is_closed;
         begin(is_switchover ? plan_step::checking : plan_step::closing, is_switchover,
-              fmt::format("An administrator requested the promotion of node {}.", asked.node));
-        plan.candidate = asked.node;
+              fmt::format("An administrator requested the promotion of node {}.", request.node));
+        plan.candidate = request.node;
         plan.restarts = is_switchover && !rules().restart_command.empty();
         return;
     }
     if (!is_blocked) return;
     // The administrator takes responsibility for the old primary, and for a candidate whose
     // promotion was already ordered.
-    if (plan.step == plan_step::fencing) own_.fencing = fence_state::waived;
-    if (plan.step == plan_step::promoting && plan.candidate != asked.node && planned()) {
+    if (plan.step == plan_step::fencing) state_.fencing = fence_state::waived;
+    if (plan.step == plan_step::promoting && plan.candidate != request.node && planned()) {
         auto& abandoned = record_.edit(plan.candidate);
         abandoned.history = node_history::diverged;
         abandoned.was_abandoned = true;
     }
-    if (server.is_standby()) std::erase(plan.commands_run, asked.node);
+    if (server.is_standby()) std::erase(plan.commands_run, request.node);
     plan.is_switchover = plan.restarts = false;
     enter(plan_step::choosing);
 }
 
 /// Answers pcp_promote_node, if it waits.
-void plan_runner::answer(outcome how)
+void plan_runner::answer(outcome result)
 {
-    if (const auto named = std::exchange(own_.named, std::nullopt))
-        own_.answers.emplace_back(named->asked.id, std::move(how));
+    if (const auto named = std::exchange(state_.named, std::nullopt))
+        state_.answers.emplace_back(named->request.id, std::move(result));
 }
 
 void plan_runner::send_answers()
 {
-    std::ranges::move(std::exchange(own_.answers, {}), std::back_inserter(out_.answers));
+    std::ranges::move(std::exchange(state_.answers, {}), std::back_inserter(out_.answers));
 }
 
 }  // namespace pgtorii::ha

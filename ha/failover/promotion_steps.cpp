@@ -15,7 +15,7 @@ using order_kind = failover_order::kind;
 
 constexpr clock::duration promotion_retry_pause = 5s;
 /// pcp_promote_node returns after this time, although the plan continues.
-constexpr clock::duration promote_answer_limit = 60s;
+constexpr clock::duration promote_answer_timeout = 60s;
 
 }  // namespace
 
@@ -23,7 +23,8 @@ bool promotion_steps::fence()
 {
     const auto& plan = record_.plan;
     if (step_.result && step_.result->is_done) {
-        own_.fencing = rules().fence_command.empty() ? fence_state::waived : fence_state::succeeded;
+        state_.fencing =
+            rules().fence_command.empty() ? fence_state::waived : fence_state::succeeded;
         if (plan.is_switchover && planned()) return take_candidate(*planned());
         enter(plan_step::choosing);  // the standbys may have received more WAL meanwhile
         return true;
@@ -32,20 +33,20 @@ bool promotion_steps::fence()
                                   record_.primary, plan.candidate);
     if (!step_.awaited.empty()) {
         if (has_passed(std::max(step_.begun, step_.ended + promotion_retry_pause) +
-                       promotion_patience))
+                       promotion_timeout))
             block(plan_event(), "fence_command has not finished",
                   "No standby is promoted before fence_command has succeeded.", hint);
-        if (has_passed(step_.begun + promote_answer_limit))
+        if (has_passed(step_.begun + promote_answer_timeout))
             answer(not_promotable("fence_command has not finished"));
         return false;
     }
     if (step_.result) {
         const auto cause = "fence_command has failed: " + step_.result->cause;
-        if (plan.is_switchover) return call_off(cause);
+        if (plan.is_switchover) return cancel_plan(cause);
         answer(not_promotable(cause + "; repeat the command to promote without it"));
         if (end_if_primary_is_back()) return true;
-        const int promoted = choose_promoted(record_, seen_, rules(), lost_at()).node;
-        if (promoted >= 0) return adopt(*seen_.find(promoted));
+        const int promoted = choose_promoted(record_, observed_, rules(), lost_at()).node;
+        if (promoted >= 0) return adopt(*observed_.find(promoted));
         block(plan_event(), "fence_command has failed: no standby is promoted",
               cause +
                   (record_.is_paused ? ". Automatic failover is paused." : ". It will be retried."),
@@ -71,7 +72,7 @@ bool promotion_steps::promote()
         // Earlier versions of pgtorii_ha may name a candidate that was given up long ago.
         if (!are_all_fresh(since_)) return false;
         if (!next->is_writable() || (primary() && primary()->is_writable()))
-            return call_off("the promotion was not completed before the restart");
+            return cancel_plan("the promotion was not completed before the restart");
     }
     if (next->is_writable() && !is_foreign(record_, next->facts)) return finish(*next);
     poll(*next, std::max(step_.begun, step_.ended));
@@ -82,7 +83,7 @@ bool promotion_steps::promote()
     const bool is_lost =
         (next->is_lost && next->has_failed && !next->answers) || next->is_writable();
     const bool is_booting = next->progress.answered_at == clock::time_point{} &&
-                            !has_passed(seen_.started + rules().startup_grace);
+                            !has_passed(observed_.started + rules().startup_grace);
     if (is_lost && !is_booting && !(is_by_script && is_running)) {
         std::erase(plan.commands_run, next->id());
         return give_up_candidate(fmt::format("node {} went down during its promotion", next->id()));
@@ -98,11 +99,11 @@ bool promotion_steps::promote()
     if (is_by_script) return await_command("failover_command", rules().failover_command);
     if (step_.result && step_.result->had_no_effect && step_.attempt_count == 1 &&
         step_.begun > since_) {
-        own_.promotion_failure = step_.result->cause;
-        own_.candidates[next->id()].retry_at = when_.now + promotion_retry_pause;
-        say(message_level::error, fmt::format("could not promote node {}", next->id()),
-            own_.promotion_failure);
-        return give_up_candidate(own_.promotion_failure);
+        state_.promotion_failure = step_.result->cause;
+        state_.candidates[next->id()].retry_at = when_.now + promotion_retry_pause;
+        add_log(message_level::error, fmt::format("could not promote node {}", next->id()),
+                state_.promotion_failure);
+        return give_up_candidate(state_.promotion_failure);
     }
     // A promotion cannot be undone, so a request with an unknown outcome is repeated.
     if (!step_.result || has_passed(step_.ended + promotion_retry_pause)) {
@@ -117,27 +118,27 @@ bool promotion_steps::end_script(const server_evidence& next)
 {
     auto& commands = record_.plan.commands_run;
     if (std::ranges::count(commands, next.id()) == 0) commands.push_back(next.id());
-    own_.promotion_failure = step_.result ? step_.result->cause : "";
+    state_.promotion_failure = step_.result ? step_.result->cause : "";
     const auto ended = std::max(step_.begun, step_.ended);
     if (!are_all_fresh(ended)) return false;
     // The script may have chosen another server.
     const int other = choose_promoted(record_, evidence_since(ended), rules(), lost_at()).node;
-    if (other >= 0) return adopt(*seen_.find(other));
-    if (!has_passed(ended + promotion_patience)) return false;
+    if (other >= 0) return adopt(*observed_.find(other));
+    if (!has_passed(ended + promotion_timeout)) return false;
     const auto why =
         fmt::format("failover_command has finished, but node {} is not a primary", next.id());
-    say(message_level::error, why, own_.promotion_failure);
-    return give_up_candidate(own_.promotion_failure.empty() ? why
-                                                            : why + ": " + own_.promotion_failure);
+    add_log(message_level::error, why, state_.promotion_failure);
+    return give_up_candidate(
+        state_.promotion_failure.empty() ? why : why + ": " + state_.promotion_failure);
 }
 
 bool promotion_steps::await_promotion(const server_evidence& next)
 {
-    if (!has_passed(step_.begun + promotion_patience)) return false;
+    if (!has_passed(step_.begun + promotion_timeout)) return false;
     const auto message = fmt::format("promotion of node {} is unconfirmed", next.id());
-    if (has_passed(step_.begun + promote_answer_limit) && !is_busy(-1, "failover_command"))
+    if (has_passed(step_.begun + promote_answer_timeout) && !is_busy(-1, "failover_command"))
         answer(not_promotable(message + "; see SHOW POOL_FAILOVERS"));
-    auto others = seen_;
+    auto others = observed_;
     others.servers[static_cast<std::size_t>(next.id())].answers = false;
     const auto other = choose_candidate(record_, others, rules(), true);
     const bool has_old = condition() == primary_condition::fit && primary()->answers;
@@ -164,10 +165,10 @@ bool promotion_steps::give_up_candidate(const std::string& why)
     if (const auto* const old = primary(); record_.plan.is_switchover && planned() && old &&
                                            record_.node(old->id()).has_standby_signal &&
                                            (old->is_absent || old->is_standby()))
-        own_.candidates[planned()->id()].last_commit_lsn = record_.plan.end_lsn;
-    if (record_.plan.is_switchover) return call_off(why);
-    say(message_level::warning,
-        fmt::format("node {} is no longer the candidate", record_.plan.candidate), why);
+        state_.candidates[planned()->id()].last_commit_lsn = record_.plan.end_lsn;
+    if (record_.plan.is_switchover) return cancel_plan(why);
+    add_log(message_level::warning,
+            fmt::format("node {} is no longer the candidate", record_.plan.candidate), why);
     answer(not_promotable(why));
     record_.plan.candidate = plan_event().new_primary = -1;
     enter(plan_step::choosing);

@@ -16,8 +16,8 @@ cluster_record load_record(const config::settings& settings)
 {
     const auto path = work_file(settings, failover_file::name);
     const auto read =
-        read_consensus_memory(read_work_file(path, agreed_state::total_bytes_max * 2));
-    if (read.memory == recall::lost) {
+        read_persistent_state(read_work_file(path, agreed_state::total_bytes_max * 2));
+    if (read.memory == file_condition::lost) {
         runtime::log::write(
             config::message_level::warning, {},
             {.message = fmt::format("ignoring state file \"{}\"", path),
@@ -40,7 +40,7 @@ runtime::awaitable<void> record_file::store(const cluster_record& record)
     // Writes must not overlap, or an older text could replace a newer one.
     if (writing_ && !writing_->is_over()) co_return;
     // If this node later joins a watchdog, the highest epoch counts as the newest state.
-    consensus_memory memory;
+    persistent_state memory;
     memory.state = with_record({}, record);
     memory.state.id.number = record.epoch;
     writing_.emplace(
@@ -58,7 +58,7 @@ runtime::awaitable<void> record_file::store(const cluster_record& record)
     if (is_over) writing_.reset();
     const bool is_written = outcome && !*outcome;
     if (is_written) stored_epoch_ = record.epoch;
-    if (std::exchange(is_behind_, !is_written) || is_written) co_return;
+    if (std::exchange(is_stale_, !is_written) || is_written) co_return;
     runtime::log::write(
         config::message_level::warning, {},
         {.message = fmt::format("could not write state file \"{}\"", path_),

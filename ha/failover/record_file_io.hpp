@@ -2,7 +2,7 @@
 
 #include "config/parameters/settings.hpp"
 #include "config/text/problem.hpp"
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "core/runtime/executor.hpp"
 #include "ha/record/cluster_record.hpp"
 
@@ -25,14 +25,14 @@ public:
     /// failure, or two seconds, it logs a warning and returns.
     runtime::awaitable<void> store(const cluster_record& record);
     /// The last store() has failed, and should be repeated.
-    bool is_behind() const { return is_behind_; }
+    bool is_stale() const { return is_stale_; }
 
 private:
     runtime::executor home_;
     std::string path_;
     std::uint64_t stored_epoch_;
-    std::optional<runtime::errand<std::optional<config::problem>>> writing_;
-    bool is_behind_ = false;
+    std::optional<runtime::background_job<std::optional<config::problem>>> writing_;
+    bool is_stale_ = false;
 };
 
 }  // namespace pgtorii::ha

@@ -26,7 +26,7 @@ bool failover_steps::needs_seal(const server_evidence& server) const
     if (is_member && record_.sync.is_owned) return true;
     if (std::ranges::count(step_.fetched, server.id()) > 0) return true;
     // A cascaded standby gets no more WAL once its upstream is sealed, and keeps following it.
-    const auto* const sender = sender_of(record_, seen_, server);
+    const auto* const sender = sender_of(record_, observed_, server);
     return !(sender && sender->is_standby()) && (is_member || node.state != node_state::detached);
 }
 
@@ -37,12 +37,12 @@ bool failover_steps::begin_sealing()
     if (step_.seal.empty())
         step_.seal =
             fmt::format("{}.{}", record_.plan.event, when_.wall.time_since_epoch().count());
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (!needs_seal(each)) continue;
         const bool is_sealed = !each.facts.seal.empty() && each.facts.receiver_pid == 0;
         if (!step_.sealed.contains(each.id())) {
-            say(config::message_level::log, fmt::format("sealing node {}", each.id()),
-                "It stops receiving WAL from the old primary.");
+            add_log(config::message_level::log, fmt::format("sealing node {}", each.id()),
+                    "It stops receiving WAL from the old primary.");
         } else if (is_sealed || !has_passed(step_.ended + seal_retry_pause)) {
             continue;
         }
@@ -60,9 +60,9 @@ bool failover_steps::begin_fetching(wal_transfer transfer)
         (std::ranges::count(step_.fetched, transfer.to) > 0 &&
          !has_passed(step_.fetched_at + fetch_retry_pause)))
         return false;
-    say(config::message_level::log,
-        fmt::format("node {} fetches WAL from node {}", transfer.to, transfer.from),
-        fmt::format("Node {} has the most WAL, but is not eligible.", transfer.from));
+    add_log(config::message_level::log,
+            fmt::format("node {} fetches WAL from node {}", transfer.to, transfer.from),
+            fmt::format("Node {} has the most WAL, but is not eligible.", transfer.from));
     if (std::ranges::count(record_.moved, transfer.to, &moved_standby::node) == 0)
         record_.moved.push_back({.node = transfer.to,
                                  .candidate = transfer.from,
@@ -70,7 +70,7 @@ bool failover_steps::begin_fetching(wal_transfer transfer)
                                  .port = primary()->config.port});
     std::erase(step_.fetched, transfer.to);
     step_.fetched.push_back(transfer.to);
-    step_.target_lsn = seen_.find(transfer.from)->facts.received_lsn;
+    step_.target_lsn = observed_.find(transfer.from)->facts.received_lsn;
     step_.sealed.erase(transfer.to);
     await({.what = failover_order::kind::follow, .node = transfer.to, .other = transfer.from});
     return true;
@@ -78,7 +78,7 @@ bool failover_steps::begin_fetching(wal_transfer transfer)
 
 bool failover_steps::is_fetching_wal()
 {
-    const auto* const next = step_.target_lsn == 0 ? nullptr : seen_.find(step_.fetched.back());
+    const auto* const next = step_.target_lsn == 0 ? nullptr : observed_.find(step_.fetched.back());
     if (next && step_.result && step_.result->is_done &&
         next->facts.received_lsn < step_.target_lsn &&
         !has_passed(std::max(step_.ended, next->progress.replayed_at) + probe_timeout)) {

@@ -26,11 +26,11 @@ const slot_row* physical_slot(const slot_survey& survey, const std::string& name
     return found && !found->is_logical && !found->is_temporary ? found : nullptr;
 }
 
-std::string standby_slot_name(const cluster_record& record, const cluster_evidence& seen,
+std::string standby_slot_name(const cluster_record& record, const cluster_evidence& observed,
                               const slot_survey& primary, int id, const std::string& setting)
 {
     const auto& node = record.node(id);
-    const auto* const sender = sender_of(record, seen, *seen.find(id));
+    const auto* const sender = sender_of(record, observed, *observed.find(id));
     const bool is_direct = sender && sender->id() == record.primary;
     const bool is_moving = node.must_move || node.must_follow || is_being_moved(record, id);
     if (sender && !is_direct && !is_moving) return {};
@@ -61,7 +61,7 @@ struct slot_planner {
     using enum slot_change::kind;
 
     cluster_record& record;
-    const cluster_evidence& seen;
+    const cluster_evidence& observed;
     const failover_config& rules;
     int node;
     const slot_survey& here;
@@ -136,7 +136,7 @@ struct slot_planner {
         const bool is_wanted = is_for_primary || retains;
         if (!copy) {
             if (!is_wanted || !rules.moves_standbys() || here.find(name) || !has_room() ||
-                !is_current_standby(record, *seen.find(node)))
+                !is_current_standby(record, *observed.find(node)))
                 return;
             changes.push_back({create, name, std::min(needed, here.lsn)});
         } else if (!is_for_primary && !original && !is_recorded(name)) {
@@ -169,7 +169,7 @@ struct slot_planner {
     /// A former primary's own failover slot keeps PostgreSQL from synchronizing that slot.
     void drop_superseded_slots()
     {
-        if (!primary || !is_current_standby(record, *seen.find(node))) return;
+        if (!primary || !is_current_standby(record, *observed.find(node))) return;
         for (const auto& each : here.slots) {
             const auto* const successor = primary->find(each.name);
             if (each.is_failover && !each.is_synced && !each.is_active && successor &&
@@ -193,17 +193,17 @@ int slot_owner(const cluster_record& record, const std::string& name)
     return static_cast<int>(found - record.nodes.begin());
 }
 
-void learn_slot_names(cluster_record& record, const cluster_evidence& seen,
+void learn_slot_names(cluster_record& record, const cluster_evidence& observed,
                       const slot_surveys& surveys)
 {
     for (int id = 0; id < std::ssize(record.nodes); ++id) {
-        if (!seen.find(id)) record.edit(id).slot_name.clear();
+        if (!observed.find(id)) record.edit(id).slot_name.clear();
     }
     if (!surveys.contains(record.primary)) return;
     const auto& primary = surveys.at(record.primary);
     for (const auto& [id, survey] : surveys) {
         if (id == record.primary) continue;
-        auto name = standby_slot_name(record, seen, primary, id, survey.primary_slot_name);
+        auto name = standby_slot_name(record, observed, primary, id, survey.primary_slot_name);
         if (const int before = slot_owner(record, name); before >= 0)
             record.edit(before).slot_name.clear();
         record.edit(id).slot_name = std::move(name);
@@ -211,12 +211,12 @@ void learn_slot_names(cluster_record& record, const cluster_evidence& seen,
     record.edit(record.primary).slot_name = future_slot_name(record, primary);
 }
 
-bool is_kept_copy(const cluster_record& record, const cluster_evidence& seen,
+bool is_kept_copy(const cluster_record& record, const cluster_evidence& observed,
                   const failover_config& rules, const created_slot& slot)
 {
     const int owner = slot_owner(record, slot.name);
-    const auto* const server = seen.find(slot.node);
-    if (!manages_slots(rules) || !rules.synchronizes_slots || !seen.find(owner) ||
+    const auto* const server = observed.find(slot.node);
+    if (!manages_slots(rules) || !rules.synchronizes_slots || !observed.find(owner) ||
         owner == slot.node || !server || !server->facts.may_alter_system)
         return false;
     return slot.node == record.primary ? slot.standby < 0 : server->is_standby();
@@ -233,15 +233,15 @@ void record_slot(cluster_record& record, created_slot slot)
         record.slots.push_back(std::move(slot));
 }
 
-std::vector<slot_change> plan_slots(cluster_record& record, const cluster_evidence& seen,
+std::vector<slot_change> plan_slots(cluster_record& record, const cluster_evidence& observed,
                                     const failover_config& rules, const slot_surveys& surveys,
                                     int node)
 {
     const auto* const primary =
         surveys.contains(record.primary) ? &surveys.at(record.primary) : nullptr;
-    slot_planner planner{record, seen, rules, node, surveys.at(node), primary};
+    slot_planner planner{record, observed, rules, node, surveys.at(node), primary};
     planner.drop_superseded_slots();
-    for (const auto& each : seen.servers) planner.plan_slot_of(each);
+    for (const auto& each : observed.servers) planner.plan_slot_of(each);
     return std::move(planner.changes);
 }
 

@@ -26,18 +26,18 @@ int slot_owner(const cluster_record& record, const std::string& name);
 
 /// Updates node_record::slot_name. A cascading standby has none; the primary has the name that it
 /// would use as a standby.
-void learn_slot_names(cluster_record& record, const cluster_evidence& seen,
+void learn_slot_names(cluster_record& record, const cluster_evidence& observed,
                       const slot_surveys& surveys);
 
 /// Whether plan_slots() is responsible for this recorded slot.
-bool is_kept_copy(const cluster_record& record, const cluster_evidence& seen,
+bool is_kept_copy(const cluster_record& record, const cluster_evidence& observed,
                   const failover_config& rules, const created_slot& slot);
 
 /// Enters a slot in the record, or updates its entry.
 void record_slot(cluster_record& record, created_slot slot);
 
 /// Returns the changes for a surveyed node, and enters its copies in the record.
-std::vector<slot_change> plan_slots(cluster_record& record, const cluster_evidence& seen,
+std::vector<slot_change> plan_slots(cluster_record& record, const cluster_evidence& observed,
                                     const failover_config& rules, const slot_surveys& surveys,
                                     int node);
 

@@ -27,16 +27,17 @@ void slot_rounds::on_result(const running_order& ended)
     const auto& request = ended.order.slots;
     const auto& result = *ended.result;
     if (request.is_empty()) {
-        if (result.slots.survey) own_.surveys[node] = *result.slots.survey;
+        if (result.slots.survey) state_.surveys[node] = *result.slots.survey;
         return;
     }
     for (const auto& each : result.slots.changes) log_change(node, each);
     if (result.slots.has_set_standby_slots) report_setting(node, *request.standby_slots);
     if (result.is_done)
-        own_.failing.erase(node);
-    else if (own_.failing.insert(node).second)
-        say(config::message_level::warning,
-            fmt::format("could not maintain the replication slots on node {}", node), result.cause);
+        state_.failing.erase(node);
+    else if (state_.failing.insert(node).second)
+        add_log(config::message_level::warning,
+                fmt::format("could not maintain the replication slots on node {}", node),
+                result.cause);
 }
 
 // Rounds continue during a pause or a blocked failover, because a copy that is not advanced retains
@@ -44,9 +45,9 @@ void slot_rounds::on_result(const running_order& ended)
 void slot_rounds::update()
 {
     if (is_running(failover_order::kind::maintain_slots)) return;
-    auto surveys = std::exchange(own_.surveys, {});
+    auto surveys = std::exchange(state_.surveys, {});
     if (!manages_slots(rules()) || !record_.has_history || record_.plan.is_switchover) return;
-    if (!surveys.empty() && own_.epoch == record_.epoch) end_round(std::move(surveys));
+    if (!surveys.empty() && state_.epoch == record_.epoch) end_round(std::move(surveys));
     if (!is_running(failover_order::kind::maintain_slots)) begin_round();
 }
 
@@ -63,42 +64,42 @@ bool slot_rounds::can_survey(const server_evidence& server) const
 void slot_rounds::begin_round()
 {
     topology servers;
-    for (const auto& each : seen_.servers)
+    for (const auto& each : observed_.servers)
         servers.emplace_back(can_survey(each), each.id() == record_.primary,
                              record_.node(each.id()).must_move,
                              each.facts.is_receiving ? each.facts.receiver_pid : 0);
-    const auto period = own_.are_slots_used ? slot_round_period : slotless_round_period;
-    const bool is_urgent = servers != own_.servers && !record_.plan.is_active();
-    if (!has_passed(own_.begun + (is_urgent ? slot_round_pause : period))) return;
-    own_.begun = when_.now;
-    own_.epoch = record_.epoch;
-    own_.servers = std::move(servers);
-    own_.are_slots_used = true;
-    for (const auto& each : seen_.servers) {
+    const auto period = state_.are_slots_used ? slot_round_period : slotless_round_period;
+    const bool is_urgent = servers != state_.servers && !record_.plan.is_active();
+    if (!has_passed(state_.begun + (is_urgent ? slot_round_pause : period))) return;
+    state_.begun = when_.now;
+    state_.epoch = record_.epoch;
+    state_.servers = std::move(servers);
+    state_.are_slots_used = true;
+    for (const auto& each : observed_.servers) {
         if (can_survey(each))
-            give({.what = failover_order::kind::maintain_slots, .node = each.id()});
+            issue({.what = failover_order::kind::maintain_slots, .node = each.id()});
     }
 }
 
 void slot_rounds::end_round(slot_surveys surveys)
 {
     std::erase_if(surveys, [this](const auto& each) {
-        const auto* const server = seen_.find(each.first);
+        const auto* const server = observed_.find(each.first);
         return !server || !can_survey(*server) || each.second.in_recovery != server->is_standby();
     });
-    learn_slot_names(record_, seen_, surveys);
+    learn_slot_names(record_, observed_, surveys);
     clear_demoted_primary(surveys);
-    own_.are_slots_used = !surveys.contains(record_.primary) || !record_.slots.empty();
+    state_.are_slots_used = !surveys.contains(record_.primary) || !record_.slots.empty();
     for (const auto& [node, survey] : surveys) {
         slot_request request{.in_recovery = survey.in_recovery,
-                             .changes = plan_slots(record_, seen_, rules(), surveys, node),
-                             .standby_slots = adapt_standby_slots(record_, seen_, survey)};
-        if (!survey.slots.empty() || !request.is_empty()) own_.are_slots_used = true;
+                             .changes = plan_slots(record_, observed_, rules(), surveys, node),
+                             .standby_slots = adapt_standby_slots(record_, observed_, survey)};
+        if (!survey.slots.empty() || !request.is_empty()) state_.are_slots_used = true;
         if (!survey.in_recovery && !request.standby_slots) report_missing(survey);
         if (!request.is_empty())
-            give({.what = failover_order::kind::maintain_slots,
-                  .node = node,
-                  .slots = std::move(request)});
+            issue({.what = failover_order::kind::maintain_slots,
+                   .node = node,
+                   .slots = std::move(request)});
     }
 }
 
@@ -110,7 +111,7 @@ void slot_rounds::clear_demoted_primary(const slot_surveys& surveys)
     if (rules().synchronizes_slots || !rules().moves_standbys() ||
         rules().restart_command.empty() || old == record_.primary || !surveys.contains(old) ||
         !surveys.contains(record_.primary) ||
-        std::exchange(own_.cleared_epoch, record_.epoch) == record_.epoch)
+        std::exchange(state_.cleared_epoch, record_.epoch) == record_.epoch)
         return;
     for (const auto& each : surveys.at(old).slots) {
         const int owner = slot_owner(record_, each.name);
@@ -122,9 +123,10 @@ void slot_rounds::clear_demoted_primary(const slot_surveys& surveys)
 void slot_rounds::log_change(int node, const slot_change& change)
 {
     using enum slot_change::kind;
-    const auto write = [&](const char* verb, const char* detail) {
-        say(config::message_level::log,
-            fmt::format("{} replication slot \"{}\" on node {}", verb, change.name, node), detail);
+    const auto write = [&](const char* action, const char* detail) {
+        add_log(config::message_level::log,
+                fmt::format("{} replication slot \"{}\" on node {}", action, change.name, node),
+                detail);
     };
     switch (change.what) {
     case advance: return;
@@ -140,7 +142,7 @@ void slot_rounds::log_change(int node, const slot_change& change)
 void slot_rounds::report_setting(int node, const standby_slots_change& change)
 {
     if (change.note.empty())
-        return say(
+        return add_log(
             config::message_level::log,
             fmt::format("synchronized_standby_slots has its configured value on node {}", node));
     auto& event = add_event("slot", node,
@@ -150,22 +152,22 @@ void slot_rounds::report_setting(int node, const standby_slots_change& change)
     event.detail = change.value->empty()
                        ? "Logical failover slots wait for no standby."
                        : fmt::format("Logical failover slots wait for {}.", *change.value);
-    say(change.value->empty() ? config::message_level::warning : config::message_level::log,
-        fmt::format("changed synchronized_standby_slots on node {}", node),
-        event.cause + " " + event.detail);
+    add_log(change.value->empty() ? config::message_level::warning : config::message_level::log,
+            fmt::format("changed synchronized_standby_slots on node {}", node),
+            event.cause + " " + event.detail);
 }
 
 void slot_rounds::report_missing(const slot_survey& primary)
 {
     auto names = missing_standby_slots(record_, primary);
-    if (std::exchange(own_.missing, names) == names || names.empty()) return;
+    if (std::exchange(state_.missing, names) == names || names.empty()) return;
     auto& event = add_event("slot", record_.primary,
                             fmt::format("synchronized_standby_slots lists slots that do not "
                                         "exist: {}.",
                                         fmt::join(names, ", ")));
     event.outcome = fmt::format("logical failover slots cannot advance on node {}", event.node);
     event.hint = "Create these slots and connect their standbys, or remove them from the setting.";
-    say(config::message_level::warning, event.outcome, event.cause, event.hint);
+    add_log(config::message_level::warning, event.outcome, event.cause, event.hint);
 }
 
 }  // namespace pgtorii::ha

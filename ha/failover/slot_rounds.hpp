@@ -26,7 +26,7 @@ public:
         std::vector<std::string> missing;  ///< The last missing_standby_slots().
     };
 
-    slot_rounds(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+    slot_rounds(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     /// Handles the result of a maintain_slots order.
     void on_result(const running_order& ended);
@@ -41,7 +41,7 @@ private:
     void report_setting(int node, const standby_slots_change& change);
     void report_missing(const slot_survey& primary);
 
-    memory& own_;
+    memory& state_;
 };
 
 }  // namespace pgtorii::ha

@@ -23,11 +23,11 @@ void slot_upkeep::on_result(const running_order& ended)
     const auto& order = ended.order;
     const auto& result = *ended.result;
     if (order.what == failover_order::kind::maintain_slots)
-        return slot_rounds{*this, own_.rounds}.on_result(ended);
+        return slot_rounds{*this, state_.rounds}.on_result(ended);
     if (order.what == failover_order::kind::follow || order.what == failover_order::kind::demote)
         claim_copy(ended);
     const auto forget = [this](int node, const std::string& name) {
-        own_.slot_checks.erase({node, name});
+        state_.slot_checks.erase({node, name});
         std::erase_if(record_.slots, [&](const created_slot& each) {
             return each.node == node && each.name == name;
         });
@@ -42,8 +42,8 @@ void slot_upkeep::on_result(const running_order& ended)
         return;
     }
     // A standby that is no longer a backend keeps the slot that it is using.
-    const bool is_released =
-        order.what == failover_order::kind::drop_slot && result.is_done && !seen_.find(order.other);
+    const bool is_released = order.what == failover_order::kind::drop_slot && result.is_done &&
+                             !observed_.find(order.other);
     if (result.is_slot_gone || is_released) forget(order.node, order.text);
     if (order.what == failover_order::kind::restore && result.is_done) {
         for (const auto& name : order.names) forget(order.other, name);
@@ -53,9 +53,9 @@ void slot_upkeep::on_result(const running_order& ended)
     if (record_.slots.size() < cluster_record::slot_count_max)
         record_.slots.push_back(
             {.node = order.other, .standby = order.node, .name = result.created_slot});
-    say(config::message_level::log,
-        fmt::format("created replication slot \"{}\" on node {} for node {}", result.created_slot,
-                    order.other, order.node));
+    add_log(config::message_level::log,
+            fmt::format("created replication slot \"{}\" on node {} for node {}",
+                        result.created_slot, order.other, order.node));
 }
 
 /// When a standby is repointed, the copy becomes its real slot and retains all WAL that it needs. A
@@ -63,7 +63,7 @@ void slot_upkeep::on_result(const running_order& ended)
 void slot_upkeep::claim_copy(const running_order& ended)
 {
     const auto& order = ended.order;
-    const auto* const standby = seen_.find(order.node);
+    const auto* const standby = observed_.find(order.node);
     if (!standby || (!ended.result->is_done && standby->facts.lsn > record_.fork_lsn)) return;
     const created_slot copy{.node = order.other, .name = record_.node(order.node).slot_name};
     if (const auto found = std::ranges::find(record_.slots, copy); found != record_.slots.end())
@@ -85,10 +85,10 @@ outcome slot_upkeep::adopt_slot(int standby)
 /// A standby that is down, or a former primary, needs its slot when it comes back.
 bool slot_upkeep::is_obsolete(const created_slot& slot) const
 {
-    const auto* const standby = seen_.find(slot.standby);
+    const auto* const standby = observed_.find(slot.standby);
     if (!standby || standby == primary()) return true;
     const auto& node = record_.node(slot.standby);
-    const auto* const sender = sender_of(record_, seen_, *standby);
+    const auto* const sender = sender_of(record_, observed_, *standby);
     return sender && sender->id() != slot.node && standby->progress.is_steady &&
            !node.must_follow && !node.must_move && is_current_standby(record_, *standby);
 }
@@ -96,7 +96,7 @@ bool slot_upkeep::is_obsolete(const created_slot& slot) const
 void slot_upkeep::update()
 {
     drop_obsolete_slots();
-    slot_rounds{*this, own_.rounds}.update();
+    slot_rounds{*this, state_.rounds}.update();
 }
 
 void slot_upkeep::drop_obsolete_slots()
@@ -105,38 +105,38 @@ void slot_upkeep::drop_obsolete_slots()
     if (!rules().is_managed || record_.plan.is_active() || condition() != primary_condition::fit)
         return;
     std::erase_if(record_.slots, [this](const created_slot& each) {
-        const auto* const server = seen_.find(each.node);
-        if (each.name.empty() && !seen_.find(each.standby)) return true;
+        const auto* const server = observed_.find(each.node);
+        if (each.name.empty() && !observed_.find(each.standby)) return true;
         return !server || (server->answers && is_foreign(record_, server->facts));
     });
     for (const auto& slot : record_.slots) {
-        if (is_kept_copy(record_, seen_, rules(), slot)) continue;
+        if (is_kept_copy(record_, observed_, rules(), slot)) continue;
         // A copy looks active while it is being advanced. An abandoned copy is dropped even during
         // a pause, because it retains WAL.
         if (slot.standby < 0 ? is_running(maintain_slots) : record_.is_paused) continue;
         const bool is_moving =
             is_busy(slot.standby) ||
             std::ranges::count(record_.moved, slot.standby, &moved_standby::node) > 0;
-        if (!seen_.find(slot.node)->answers || is_busy(slot.node) || is_moving) continue;
-        auto& timer = own_.slot_checks[{slot.node, slot.name}];
+        if (!observed_.find(slot.node)->answers || is_busy(slot.node) || is_moving) continue;
+        auto& timer = state_.slot_checks[{slot.node, slot.name}];
         if (slot.name.empty()) {
-            if (!seen_.find(slot.standby)->answers || !has_passed(timer.due)) continue;
+            if (!observed_.find(slot.standby)->answers || !has_passed(timer.due)) continue;
             timer.due = when_.now + slot_retry_pause;
-            give({.what = check_slot, .node = slot.node, .other = slot.standby});
+            issue({.what = check_slot, .node = slot.node, .other = slot.standby});
             continue;
         }
         const bool drops = is_obsolete(slot);
-        const auto* const standby = seen_.find(slot.standby);
-        const auto* const sender = standby ? sender_of(record_, seen_, *standby) : nullptr;
+        const auto* const standby = observed_.find(slot.standby);
+        const auto* const sender = standby ? sender_of(record_, observed_, *standby) : nullptr;
         const bool streams = !drops && sender;
         const std::pair state{drops, streams};
         if (std::exchange(timer.state, state) == state && !has_passed(timer.due)) continue;
         timer.due = when_.now + (drops ? slot_retry_pause : slot_check_period);
-        give({.what = drops ? drop_slot : check_slot,
-              .node = slot.node,
-              .other = drops || streams ? slot.standby : -1,
-              .text = slot.name,
-              .sender = drops && sender ? sender->id() : -1});
+        issue({.what = drops ? drop_slot : check_slot,
+               .node = slot.node,
+               .other = drops || streams ? slot.standby : -1,
+               .text = slot.name,
+               .sender = drops && sender ? sender->id() : -1});
     }
 }
 

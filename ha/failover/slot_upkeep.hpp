@@ -18,7 +18,7 @@ public:
         slot_rounds::memory rounds;
     };
 
-    slot_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+    slot_upkeep(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     /// Call it for every order that has ended.
     void on_result(const running_order& ended);
@@ -30,7 +30,7 @@ private:
     void drop_obsolete_slots();
     bool is_obsolete(const created_slot& slot) const;
 
-    memory& own_;
+    memory& state_;
 };
 
 }  // namespace pgtorii::ha

@@ -27,7 +27,7 @@ bool is_slot_active(const slot_survey& server, const std::string& name)
 }
 
 /// Returns the slot that takes the place of the primary's own; empty if there is none yet.
-std::string substitute_slot(const cluster_record& record, const cluster_evidence& seen,
+std::string substitute_slot(const cluster_record& record, const cluster_evidence& observed,
                             const slot_survey& primary, const slot_names& configured)
 {
     const auto is_unlisted = [&](int node) {
@@ -37,7 +37,7 @@ std::string substitute_slot(const cluster_record& record, const cluster_evidence
     for (const auto& name : slot_names_in(primary.standby_slots.value)) {
         if (is_unlisted(slot_owner(record, name))) return name;
     }
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         const auto& name = record.node(each.id()).slot_name;
         const bool is_suitable = is_unlisted(record.previous_primary)
                                      ? each.id() == record.previous_primary
@@ -47,7 +47,7 @@ std::string substitute_slot(const cluster_record& record, const cluster_evidence
     return {};
 }
 
-slot_names slots_to_await(const cluster_record& record, const cluster_evidence& seen,
+slot_names slots_to_await(const cluster_record& record, const cluster_evidence& observed,
                           const slot_survey& primary, const slot_names& configured)
 {
     auto names = configured;
@@ -56,7 +56,7 @@ slot_names slots_to_await(const cluster_record& record, const cluster_evidence& 
         return owner == record.primary ||
                (owner < 0 && name == primary.primary_slot_name && !primary.find(name));
     });
-    if (own_count > 0) names.push_back(substitute_slot(record, seen, primary, configured));
+    if (own_count > 0) names.push_back(substitute_slot(record, observed, primary, configured));
     std::erase_if(names, [&](const std::string& name) {
         const int owner = slot_owner(record, name);
         const auto& node = record.node(owner);
@@ -70,7 +70,7 @@ slot_names slots_to_await(const cluster_record& record, const cluster_evidence& 
 }  // namespace
 
 std::optional<standby_slots_change> adapt_standby_slots(const cluster_record& record,
-                                                        const cluster_evidence& seen,
+                                                        const cluster_evidence& observed,
                                                         const slot_survey& server)
 {
     const auto& setting = server.standby_slots;
@@ -81,7 +81,7 @@ std::optional<standby_slots_change> adapt_standby_slots(const cluster_record& re
     const bool is_from_auto = is_adapted ? !saved.empty() : setting.is_from_auto;
     const auto configured = slot_names_in(is_adapted && !is_from_auto ? setting.file_value : saved);
     const auto wanted =
-        server.in_recovery ? configured : slots_to_await(record, seen, server, configured);
+        server.in_recovery ? configured : slots_to_await(record, observed, server, configured);
     if (wanted == configured) {
         if (setting.note.empty()) return std::nullopt;
         return is_from_auto ? standby_slots_change{.value = saved} : standby_slots_change{};

@@ -14,7 +14,7 @@ namespace pgtorii::ha {
 /// Returns nullopt if the setting is right. A primary must wait neither for its own slot nor for a
 /// former primary that has not returned. A standby gets the administrator's value back.
 std::optional<standby_slots_change> adapt_standby_slots(const cluster_record& record,
-                                                        const cluster_evidence& seen,
+                                                        const cluster_evidence& observed,
                                                         const slot_survey& server);
 
 /// Returns the listed slots that do not exist, and that no standby will get by following.

@@ -12,7 +12,7 @@ using namespace std::chrono_literals;
 using config::message_level;
 
 /// A cascaded standby follows its sender to the new timeline within this time.
-constexpr clock::duration cascade_patience = 7s;
+constexpr clock::duration cascade_timeout = 7s;
 /// Retries are limited, because the candidate of a switchover and its slots may be permanently
 /// gone.
 constexpr int restore_count_max = 5;
@@ -21,16 +21,16 @@ constexpr int restore_count_max = 5;
 
 void standby_upkeep::update()
 {
-    if (!record_.plan.is_active() && std::exchange(own_.epoch, record_.epoch) != record_.epoch)
-        own_.nodes.clear();
-    std::erase_if(own_.conninfos, [this](const auto& each) {
+    if (!record_.plan.is_active() && std::exchange(state_.epoch, record_.epoch) != record_.epoch)
+        state_.nodes.clear();
+    std::erase_if(state_.conninfos, [this](const auto& each) {
         return std::ranges::count(record_.moved, each.first, &moved_standby::node) == 0;
     });
     undo_demotions();
     undo_changes();
     if (rules().is_managed && !record_.plan.is_active() && condition() == primary_condition::fit) {
         remove_seals();
-        mend_cascades();
+        repair_cascades();
         move_standbys();
     }
     run_follow_commands();
@@ -39,7 +39,7 @@ void standby_upkeep::update()
 void standby_upkeep::on_result(const running_order& ended, bool was_awaited)
 {
     if (ended.order.what == failover_order::kind::follow && !ended.result->conninfo.empty())
-        own_.conninfos[ended.order.node] = ended.result->conninfo;
+        state_.conninfos[ended.order.node] = ended.result->conninfo;
     if (!was_awaited) end_order(ended);
 }
 
@@ -53,12 +53,12 @@ bool standby_upkeep::is_undoing() const
 void standby_upkeep::undo_demotions()
 {
     if (record_.plan.is_restarting()) return;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (!record_.node(each.id()).has_standby_signal) continue;
         if (each.is_standby() && each.id() != record_.primary)
             record_.edit(each.id()).has_standby_signal = false;
         else if (each.is_writable() && may_retry(each))
-            give({.what = failover_order::kind::undo_demotion, .node = each.id()});
+            issue({.what = failover_order::kind::undo_demotion, .node = each.id()});
     }
 }
 
@@ -74,7 +74,7 @@ std::vector<std::string> standby_upkeep::slots_of(int standby, int node) const
 
 bool standby_upkeep::may_retry(const server_evidence& server)
 {
-    const auto retry_at = own_.nodes[server.id()].retry_at;
+    const auto retry_at = state_.nodes[server.id()].retry_at;
     return !is_busy(server.id()) && has_passed(retry_at) && is_fresh(server, retry_at) &&
            server.answers;
 }
@@ -83,62 +83,63 @@ void standby_upkeep::undo_changes()
 {
     using enum failover_order::kind;
     const bool is_idle = record_.has_history && !record_.plan.holds_clients();
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         // The setting may also have been copied, by pg_basebackup or pg_rewind.
         const auto fenced = each.facts.fenced_timeline;
         const bool is_left_over = fenced != 0 && each.facts.may_alter_system &&
                                   (each.facts.in_recovery || fenced != each.facts.timeline);
         const bool is_own = record_.is_fenced && each.id() == record_.primary;
         if (!is_idle || !(is_own || is_left_over) || !may_retry(each)) continue;
-        if (is_own && fenced == 0 && std::exchange(own_.nodes[each.id()].is_unfenced, false))
+        if (is_own && fenced == 0 && std::exchange(state_.nodes[each.id()].is_unfenced, false))
             record_.is_fenced = false;
         else
-            give({.what = unfence, .node = each.id()});
+            issue({.what = unfence, .node = each.id()});
     }
-    std::erase_if(record_.moved, [this](const auto& each) { return !seen_.find(each.node); });
+    std::erase_if(record_.moved, [this](const auto& each) { return !observed_.find(each.node); });
     for (const auto& each : record_.moved) {
         // slot_upkeep drops the slots on a candidate that is down.
-        const auto* const holder = seen_.find(each.candidate);
-        if (is_idle && may_retry(*seen_.find(each.node)))
-            give({.what = restore,
-                  .node = each.node,
-                  .other = each.candidate,
-                  .text = each.host,
-                  .port = each.port,
-                  .names = holder && holder->answers ? slots_of(each.node, each.candidate)
-                                                     : std::vector<std::string>{},
-                  .conninfo = own_.conninfos[each.node]});
+        const auto* const holder = observed_.find(each.candidate);
+        if (is_idle && may_retry(*observed_.find(each.node)))
+            issue({.what = restore,
+                   .node = each.node,
+                   .other = each.candidate,
+                   .text = each.host,
+                   .port = each.port,
+                   .names = holder && holder->answers ? slots_of(each.node, each.candidate)
+                                                      : std::vector<std::string>{},
+                   .conninfo = state_.conninfos[each.node]});
     }
 }
 
 /// Unseals the standbys if the primary has not changed. Otherwise move_standbys() repoints them.
 void standby_upkeep::remove_seals()
 {
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         const auto& node = record_.node(each.id());
         const bool stays =
             &each == primary() || (each.is_standby() && !node.must_move && !node.must_follow);
         if (!each.facts.seal.empty() && stays && !is_foreign(record_, each.facts) &&
             may_retry(each))
-            give({.what = failover_order::kind::unseal,
-                  .node = each.id(),
-                  .other = record_.primary,
-                  .prefers_file = !rules().moves_standbys()});
+            issue({.what = failover_order::kind::unseal,
+                   .node = each.id(),
+                   .other = record_.primary,
+                   .prefers_file = !rules().moves_standbys()});
     }
 }
 
 /// If the primary lacks synchronous standbys, repoints cascaded ones whose upstream has failed to
 /// it.
-void standby_upkeep::mend_cascades()
+void standby_upkeep::repair_cascades()
 {
     const bool is_needed =
         record_.sync.is_owned && record_.sync.count < rules().synchronous_node_count;
     if (!rules().moves_standbys()) return;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (!is_current_standby(record_, each)) continue;
-        auto& last_sender = own_.nodes[each.id()].sender;
-        if (const auto* const sender = sender_of(record_, seen_, each)) last_sender = sender->id();
-        const auto* const lost = seen_.find(last_sender);
+        auto& last_sender = state_.nodes[each.id()].sender;
+        if (const auto* const sender = sender_of(record_, observed_, each))
+            last_sender = sender->id();
+        const auto* const lost = observed_.find(last_sender);
         if (lost && lost != primary() && lost->has_failed &&
             (is_needed || lacks_synchronous_standbys(primary()->facts)))
             record_.edit(each.id()).must_move = true;
@@ -150,7 +151,7 @@ void standby_upkeep::mend_cascades()
 void standby_upkeep::move_standbys()
 {
     const bool commits_wait = lacks_synchronous_standbys(primary()->facts);
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         const int id = each.id();
         const auto& node = record_.node(id);
         const bool is_sealed = !each.facts.seal.empty();
@@ -158,7 +159,7 @@ void standby_upkeep::move_standbys()
             (node.state == node_state::detached && !is_sealed) || !each.is_standby() ||
             is_foreign(record_, each.facts) || each.facts.timeline > record_.timeline)
             continue;
-        const auto* const sender = sender_of(record_, seen_, each);
+        const auto* const sender = sender_of(record_, observed_, each);
         // A standby that was down during a switchover streams from the demoted primary. That is not
         // a deliberate cascade.
         const bool is_cascaded = sender && sender->is_standby() &&
@@ -166,31 +167,31 @@ void standby_upkeep::move_standbys()
         const bool is_ours = rules().moves_standbys() ||
                              (is_sealed && !is_busy(record_.previous_primary, "failover_command") &&
                               is_fresh(each, changed_at(id)));
-        if (streams_from(record_, seen_, each, *primary()) &&
+        if (streams_from(record_, observed_, each, *primary()) &&
             (is_cascaded || !sender || sender == primary())) {
             if (each.progress.is_steady) end_move(each);
             poll(each, changed_at(id));
-        } else if (is_ours && (!is_cascaded || has_passed(changed_at(id) + cascade_patience)) &&
+        } else if (is_ours && (!is_cascaded || has_passed(changed_at(id) + cascade_timeout)) &&
                    may_retry(each)) {
-            give({.what = failover_order::kind::follow,
-                  .node = id,
-                  .other = record_.primary,
-                  .prefers_file = !rules().moves_standbys(),
-                  .ends_conflicts = commits_wait && node.sync == sync_role::member});
+            issue({.what = failover_order::kind::follow,
+                   .node = id,
+                   .other = record_.primary,
+                   .prefers_file = !rules().moves_standbys(),
+                   .ends_conflicts = commits_wait && node.sync == sync_role::member});
         }
     }
 }
 
 void standby_upkeep::end_move(const server_evidence& standby)
 {
-    auto& due = own_.nodes[standby.id()].end_move_at;
+    auto& due = state_.nodes[standby.id()].end_move_at;
     if (!standby.facts.may_alter_system) {
         record_.edit(standby.id()).must_move = false;
     } else if (has_passed(due)) {
-        due = when_.now + cascade_patience;
-        give({.what = failover_order::kind::end_follow,
-              .node = standby.id(),
-              .other = record_.primary});
+        due = when_.now + cascade_timeout;
+        issue({.what = failover_order::kind::end_follow,
+               .node = standby.id(),
+               .other = record_.primary});
     }
 }
 
@@ -204,8 +205,9 @@ void standby_upkeep::run_follow_commands()
         return;
     for (int id = 0; id < std::ssize(record_.nodes); ++id) {
         if (!record_.node(id).must_follow) continue;
-        if (seen_.find(id) && run_command("follow_primary_command", rules().follow_primary_command,
-                                          id, record_.primary, record_.previous_primary, true) != 0)
+        if (observed_.find(id) &&
+            run_command("follow_primary_command", rules().follow_primary_command, id,
+                        record_.primary, record_.previous_primary, true) != 0)
             return;
         record_.edit(id).must_follow = false;
     }
@@ -218,7 +220,7 @@ void standby_upkeep::end_command(const running_order& ended)
     if (ended.parameter == "follow_primary_command" && order.other == record_.primary)
         record_.edit(order.node).must_follow = false;
     changed_at(order.node) = when_.now;
-    for (const auto& each : seen_.servers) is_fresh(each, when_.now);
+    for (const auto& each : observed_.servers) is_fresh(each, when_.now);
     auto* event = find_event(ended.event);
     if (!event && !result.is_done)
         event = &add_event("script", order.node, ended.parameter + " was run.");
@@ -241,10 +243,10 @@ void standby_upkeep::end_order(const running_order& ended)
         order.what != unfence && order.what != undo_demotion)
         return;
     if (order.what == follow && order.other != record_.primary) {  // its plan was canceled
-        own_.nodes[order.node].retry_at = when_.now;  // requires a new probe of its LSN
+        state_.nodes[order.node].retry_at = when_.now;  // requires a new probe of its LSN
         return;
     }
-    auto& times = own_.nodes[order.node];
+    auto& times = state_.nodes[order.node];
     if (result.had_no_effect) {  // the next probe shows its seal
         times.retry_at = when_.now + 1s;
         return;
@@ -259,13 +261,14 @@ void standby_upkeep::end_order(const running_order& ended)
         std::erase_if(record_.moved, [&](const auto& each) { return each.node == order.node; });
     if (order.what == follow && result.is_done) {
         changed_at(order.node) = when_.now;
-        times.retry_at += cascade_patience;
-        say(message_level::log, fmt::format("node {} follows node {}", order.node, order.other));
+        times.retry_at += cascade_timeout;
+        add_log(message_level::log,
+                fmt::format("node {} follows node {}", order.node, order.other));
     }
     if (order.what == unseal && result.is_done) {
         times.retry_at += 1s;
         if (order.node != order.other)
-            say(message_level::log, fmt::format("node {} is no longer sealed", order.node));
+            add_log(message_level::log, fmt::format("node {} is no longer sealed", order.node));
     }
     if (times.failure_count == 1) report_failure(order, result);
 }
@@ -291,7 +294,7 @@ void standby_upkeep::report_failure(const failover_order& order, const order_res
                      : fmt::format("Point its primary_conninfo at node {}. If its WAL has "
                                    "diverged, use pgtorii rejoin or pcp_recovery_node.",
                                    record_.primary);
-    say(message_level::warning, message, result.cause, event.hint);
+    add_log(message_level::warning, message, result.cause, event.hint);
 }
 
 }  // namespace pgtorii::ha

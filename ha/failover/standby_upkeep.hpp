@@ -22,7 +22,7 @@ public:
         std::map<int, std::string> conninfos{};
     };
 
-    standby_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+    standby_upkeep(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     /// Call it for every order that has ended.
     void on_result(const running_order& ended, bool was_awaited);
@@ -33,7 +33,7 @@ private:
     void undo_demotions();
     void undo_changes();
     void remove_seals();
-    void mend_cascades();
+    void repair_cascades();
     void move_standbys();
     void end_move(const server_evidence& standby);
     void run_follow_commands();
@@ -43,7 +43,7 @@ private:
     void report_failure(const failover_order& order, const order_result& result);
     std::vector<std::string> slots_of(int standby, int node) const;
 
-    memory& own_;
+    memory& state_;
 };
 
 }  // namespace pgtorii::ha

@@ -7,35 +7,36 @@
 
 namespace pgtorii::ha {
 
-switchover_preview failover_machine::preview(int node, const cluster_evidence& seen,
+switchover_preview failover_machine::preview(int node, const cluster_evidence& observed,
                                              const cluster_config& config, moment when) const
 {
-    if (node < 0) return preview_best(seen, config, when);
-    const auto* const server = seen.find(node);
+    if (node < 0) return preview_best(observed, config, when);
+    const auto* const server = observed.find(node);
     if (!server) return {.refused = not_promotable(fmt::format("node id {} is not valid", node))};
 
     auto copy = *this;
     decision ignored;
-    const machine_part step{copy.shared_, seen, config, when, ignored};
+    const machine_part step{copy.shared_, observed, config, when, ignored};
     primary_tracking tracking{step, copy.tracking_};
     node_states nodes{step, copy.nodes_};
     plan_runner plan{step, copy.plan_, tracking, nodes};
     switchover_preview found{.node = node, .refused = plan.refuses_promotion(*server)};
-    if (found.refused || record().plan.is_active() || !seen.find(record().primary)) return found;
+    if (found.refused || record().plan.is_active() || !observed.find(record().primary))
+        return found;
     plan.name_candidate({.what = admin_request::kind::promote, .node = node});
     found.is_switchover = copy.record().plan.is_switchover;
     if (!found.is_switchover) return found;
-    auto objection = switchover_steps{plan, seen}.objection_to_switchover();
+    auto objection = switchover_steps{plan, observed}.objection_to_switchover();
     if (!objection.empty()) found.refused = not_promotable(std::move(objection));
     return found;
 }
 
 /// A switchover loses no WAL, so the priority comes before the position.
-switchover_preview failover_machine::preview_best(const cluster_evidence& seen,
+switchover_preview failover_machine::preview_best(const cluster_evidence& observed,
                                                   const cluster_config& config, moment when) const
 {
     std::vector<const server_evidence*> standbys;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (each.config.is_configured && each.is_standby() && each.facts.is_receiving &&
             !each.is_detached && !each.config.disallow_failover &&
             each.config.failover_priority > 0 && !each.facts.has_apply_delay &&
@@ -50,9 +51,9 @@ switchover_preview failover_machine::preview_best(const cluster_evidence& seen,
                                           "delay and eligible for failover")};
     }
     for (const auto* const each : standbys) {
-        if (auto found = preview(each->id(), seen, config, when); !found.refused) return found;
+        if (auto found = preview(each->id(), observed, config, when); !found.refused) return found;
     }
-    return preview(standbys.front()->id(), seen, config, when);
+    return preview(standbys.front()->id(), observed, config, when);
 }
 
 }  // namespace pgtorii::ha

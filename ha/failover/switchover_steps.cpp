@@ -13,9 +13,9 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr std::chrono::seconds catch_up_limit{10};
+constexpr std::chrono::seconds catch_up_timeout{10};
 /// Patroni may answer before its new leader is writable.
-constexpr std::chrono::seconds delegation_limit{30};
+constexpr std::chrono::seconds delegation_timeout{30};
 
 /// After it is repointed, such a standby streams only once it has replayed its existing WAL.
 bool replays_late(const server_evidence& standby)
@@ -29,8 +29,8 @@ bool replays_late(const server_evidence& standby)
 std::vector<const server_evidence*> switchover_steps::standbys_to_move() const
 {
     std::vector<const server_evidence*> found;
-    for (const auto& each : seen_.servers) {
-        const auto* const sender = sender_of(record_, seen_, each);
+    for (const auto& each : observed_.servers) {
+        const auto* const sender = sender_of(record_, observed_, each);
         if (each.id() != record_.plan.candidate && is_current_standby(record_, each) &&
             each.facts.is_receiving && (!each.is_lost || each.is_detached) &&
             (!sender || sender == primary()))
@@ -50,7 +50,7 @@ std::string switchover_steps::objection_to_switchover() const
         return fmt::format("the primary cannot write; pcp_detach_node -n {} starts a failover. {}",
                            record_.primary, failure);
     if (!next.answers) return fmt::format("node {} went down", next.id());
-    if (seen_.manager) return {};
+    if (observed_.manager) return {};
     if (std::ranges::any_of(record_.nodes, &node_record::must_follow))
         return "follow_primary_command is still running";
     const auto moved = standbys_to_move();
@@ -73,14 +73,14 @@ std::string switchover_steps::synchronous_objection(bool counts_old_primary) con
     if (rules().owns_standby_names() && next.facts.may_alter_system) {
         if (rules().synchronous_mode != config::sync_mode::strict) return {};
         synchronous_choice::standby_list eligible;
-        for (const auto& each : seen_.servers) {
-            if (&each != &next && objection_to_listing(record_, seen_, each).empty())
+        for (const auto& each : observed_.servers) {
+            if (&each != &next && why_not_listed(record_, observed_, each).empty())
                 eligible.push_back(&each);
         }
         setting = setting_for(eligible, {.synchronous_mode = config::sync_mode::strict});
     }
     const auto listed = parse_standby_names(setting);
-    const auto count = std::ranges::count_if(seen_.servers, [&](const server_evidence& each) {
+    const auto count = std::ranges::count_if(observed_.servers, [&](const server_evidence& each) {
         if (&each == primary() && record_.plan.restarts)
             return counts_old_primary && !replays_late(each) &&
                    listed.matches(name_after_demotion());
@@ -88,7 +88,7 @@ std::string switchover_steps::synchronous_objection(bool counts_old_primary) con
         const bool will_follow =
             rules().follow_primary_command.empty()
                 ? (rules().moves_standbys() && std::ranges::count(moved, &each) > 0) ||
-                      sender_of(record_, seen_, each) == &next
+                      sender_of(record_, observed_, each) == &next
                 : each.answers && &each != &next;
         return will_follow && !replays_late(each) && (name.empty() || listed.matches(name));
     });
@@ -113,12 +113,12 @@ bool switchover_steps::has_replayed_target()
     return next.answers && is_replayed;
 }
 
-bool switchover_steps::call_off_if_late()
+bool switchover_steps::cancel_on_timeout()
 {
-    if (!has_passed(std::max(step_.begun, step_.ended) + catch_up_limit)) return false;
-    const bool has_it = planned()->facts.received_lsn >= step_.target_lsn;
-    return call_off(fmt::format("node {} did not {} the remaining WAL in time", planned()->id(),
-                                has_it ? "replay" : "receive"));
+    if (!has_passed(std::max(step_.begun, step_.ended) + catch_up_timeout)) return false;
+    const bool has_wal = planned()->facts.received_lsn >= step_.target_lsn;
+    return cancel_plan(fmt::format("node {} did not {} the remaining WAL in time", planned()->id(),
+                                   has_wal ? "replay" : "receive"));
 }
 
 /// Checks the preconditions, without changing a server or blocking a client.
@@ -127,20 +127,20 @@ bool switchover_steps::check()
     if (!are_all_fresh(step_.begun) || !step_.awaited.empty()) return false;
     // Wait until the changes of an earlier plan have been undone.
     if (record_.is_fenced || record_.node(record_.primary).has_standby_signal || is_busy(-1))
-        return has_passed(step_.begun + catch_up_limit) &&
-               call_off(
+        return has_passed(step_.begun + catch_up_timeout) &&
+               cancel_plan(
                    "servers are still being reconfigured after the previous change of primary");
-    if (const auto why = objection_to_switchover(); !why.empty()) return call_off(why);
+    if (const auto why = objection_to_switchover(); !why.empty()) return cancel_plan(why);
     if (step_.target_lsn == 0) step_.target_lsn = primary()->facts.lsn;
-    if (!has_replayed_target()) return call_off_if_late();
+    if (!has_replayed_target()) return cancel_on_timeout();
     if (!step_.result && rules().moves_standbys()) {
         // A startup process that waits for a query does not act on a new primary_conninfo.
         for (const auto* each : standbys_to_move()) {
             if (each->facts.replay != replay_activity::busy || each->facts.lsn >= step_.target_lsn)
                 continue;
             poll(*each, step_.begun);
-            return has_passed(step_.begun + catch_up_limit) &&
-                   call_off(fmt::format(
+            return has_passed(step_.begun + catch_up_timeout) &&
+                   cancel_plan(fmt::format(
                        "cannot repoint node {} while its WAL replay lags or is blocked by a query",
                        each->id()));
         }
@@ -152,7 +152,8 @@ bool switchover_steps::check()
         await(std::move(order));
         return false;
     }
-    if (step_.result && !step_.result->is_done) return call_off(std::string{step_.result->cause});
+    if (step_.result && !step_.result->is_done)
+        return cancel_plan(std::string{step_.result->cause});
     if (record_.plan.restarts && step_.attempt_count++ == 0) {
         await({.what = failover_order::kind::check_demotion,
                .node = record_.primary,
@@ -163,14 +164,14 @@ bool switchover_steps::check()
     enter(plan_step::leaving);
     await({.what = failover_order::kind::leave,
            .node = record_.primary,
-           .limit = own_.named->asked.until_left});
+           .limit = state_.named->request.drain_timeout});
     return true;
 }
 
 bool switchover_steps::leave()
 {
     if (!step_.result) return false;
-    if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
+    if (!step_.result->is_done) return cancel_plan(std::string{step_.result->cause});
     enter(rules().asks_patroni ? plan_step::delegating : plan_step::closing);
     return true;
 }
@@ -183,9 +184,9 @@ bool switchover_steps::delegate()
         await({.what = failover_order::kind::delegate, .node = record_.plan.candidate});
         return false;
     }
-    if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
-    return has_passed(step_.ended + delegation_limit) &&
-           call_off("Patroni has not changed its leader");
+    if (!step_.result->is_done) return cancel_plan(std::string{step_.result->cause});
+    return has_passed(step_.ended + delegation_timeout) &&
+           cancel_plan("Patroni has not changed its leader");
 }
 
 bool switchover_steps::catch_up()
@@ -195,18 +196,18 @@ bool switchover_steps::catch_up()
         await({.what = failover_order::kind::position, .node = record_.primary});
         return false;
     }
-    if (!step_.result->is_done) return call_off(std::string{step_.result->cause});
+    if (!step_.result->is_done) return cancel_plan(std::string{step_.result->cause});
     step_.target_lsn = step_.result->lsn;
-    if (!has_replayed_target()) return call_off_if_late();
+    if (!has_replayed_target()) return cancel_on_timeout();
     record_.plan.end_lsn = step_.target_lsn;
     enter(plan_step::gathering);
     if (!rules().moves_standbys()) return true;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (each.answers || record_.node(each.id()).history != node_history::current) continue;
-        say(config::message_level::warning,
-            fmt::format("cannot repoint node {} because it is down", each.id()),
-            "It diverges if it streams from the old primary again.",
-            fmt::format("Stop node {} before you start it.", record_.primary));
+        add_log(config::message_level::warning,
+                fmt::format("cannot repoint node {} because it is down", each.id()),
+                "It diverges if it streams from the old primary again.",
+                fmt::format("Stop node {} before you start it.", record_.primary));
     }
     for (const auto* each : standbys_to_move()) {
         record_.moved.push_back({.node = each->id(),
@@ -227,7 +228,8 @@ bool switchover_steps::catch_up()
 bool switchover_steps::gather()
 {
     if (!step_.awaited.empty()) return false;
-    if (step_.result && !step_.result->is_done) return call_off(std::string{step_.result->cause});
+    if (step_.result && !step_.result->is_done)
+        return cancel_plan(std::string{step_.result->cause});
     return record_.plan.restarts ? begin_demotion() : take_candidate(*planned());
 }
 

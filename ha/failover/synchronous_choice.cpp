@@ -11,16 +11,16 @@ namespace {
 
 /// A listed standby may show no progress for this long. This covers the time between two probes and
 /// between two attempts to connect (wal_retrieve_retry_interval).
-constexpr std::chrono::seconds stall_limit{8};
+constexpr std::chrono::seconds standby_stall_timeout{8};
 
 }  // namespace
 
-std::string objection_to_listing(const cluster_record& record, const cluster_evidence& seen,
-                                 const server_evidence& standby)
+std::string why_not_listed(const cluster_record& record, const cluster_evidence& observed,
+                           const server_evidence& standby)
 {
     const int id = standby.id();
     const auto name = normalized_name(standby.config.application_name);
-    const auto namesake_count = std::ranges::count_if(seen.servers, [&](const auto& each) {
+    const auto namesake_count = std::ranges::count_if(observed.servers, [&](const auto& each) {
         return normalized_name(each.config.application_name) == name;
     });
     if (name.empty() || name == "*" || namesake_count > 1)
@@ -50,7 +50,7 @@ bool synchronous_choice::is_connected(const server_evidence& standby) const
 bool synchronous_choice::is_healthy(const server_evidence& standby)
 {
     auto& own =
-        own_.try_emplace(standby.id(), standby_progress{.healthy_at = when_.now}).first->second;
+        state_.try_emplace(standby.id(), standby_progress{.healthy_at = when_.now}).first->second;
     const auto answered_at = standby.progress.answered_at;
     if (std::exchange(own.answered_at, answered_at) != answered_at) {
         own.keeps_up =
@@ -58,17 +58,17 @@ bool synchronous_choice::is_healthy(const server_evidence& standby)
         own.primary_lsn = primary()->facts.lsn;
     }
     const bool streams = own.keeps_up && is_current_standby(record_, standby) &&
-                         streams_from(record_, seen_, standby, *primary());
+                         streams_from(record_, observed_, standby, *primary());
     // A standby that has run out of connection slots still confirms commits.
     if (is_connected(standby) && (streams || standby.is_refusing))
-        own.healthy_at = std::max(own.healthy_at, standby.looked_at);
+        own.healthy_at = std::max(own.healthy_at, standby.probed_at);
     return streams && is_connected(standby);
 }
 
 synchronous_choice::standby_list synchronous_choice::for_primary()
 {
     standby_list chosen;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (!each.config.is_configured || &each == primary()) continue;
         const auto& node = record_.node(each.id());
         const bool may_join = is_healthy(each) && node.state == node_state::serving;
@@ -76,9 +76,9 @@ synchronous_choice::standby_list synchronous_choice::for_primary()
         const bool is_gone = each.is_writable() || (each.is_absent && !is_connected(each));
         const bool may_stay = node.sync == sync_role::member && !is_gone;
         const bool is_stalled =
-            primary()->progress.answered_at > own_[each.id()].healthy_at + stall_limit;
+            primary()->progress.answered_at > state_[each.id()].healthy_at + standby_stall_timeout;
         if ((may_join || may_stay) && !is_stalled &&
-            objection_to_listing(record_, seen_, each).empty())
+            why_not_listed(record_, observed_, each).empty())
             chosen.push_back(&each);
     }
     return chosen;
@@ -88,13 +88,14 @@ synchronous_choice::standby_list
 synchronous_choice::for_candidate(const server_evidence& next) const
 {
     standby_list chosen;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         const bool is_waiting = is_current_standby(record_, each) && !each.facts.seal.empty() &&
                                 each.facts.received_lsn <= next.facts.received_lsn;
         const bool was_moved =
             std::ranges::count(record_.moved, each.id(), &moved_standby::node) > 0;
-        const bool follows = is_waiting || was_moved || sender_of(record_, seen_, each) == &next;
-        if (&each != &next && follows && objection_to_listing(record_, seen_, each).empty())
+        const bool follows =
+            is_waiting || was_moved || sender_of(record_, observed_, each) == &next;
+        if (&each != &next && follows && why_not_listed(record_, observed_, each).empty())
             chosen.push_back(&each);
     }
     return chosen;
@@ -103,9 +104,9 @@ synchronous_choice::for_candidate(const server_evidence& next) const
 std::string synchronous_choice::explain() const
 {
     std::string text;
-    for (const auto& each : seen_.servers) {
+    for (const auto& each : observed_.servers) {
         if (!each.config.is_configured || &each == primary()) continue;
-        auto reason = objection_to_listing(record_, seen_, each);
+        auto reason = why_not_listed(record_, observed_, each);
         if (reason.empty() && record_.node(each.id()).state == node_state::down)
             reason = fmt::format("Node {} waits for pcp_attach_node.", each.id());
         if (reason.empty() && is_connected(each))

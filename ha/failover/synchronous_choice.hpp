@@ -17,7 +17,7 @@ public:
     };
     using memory = std::map<int, standby_progress>;
 
-    synchronous_choice(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+    synchronous_choice(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     /// Returns the standbys to list on the primary, which must have answered its probe.
     standby_list for_primary();
@@ -30,11 +30,11 @@ private:
     bool is_connected(const server_evidence& standby) const;
     bool is_healthy(const server_evidence& standby);
 
-    memory& own_;
+    memory& state_;
 };
 
 /// Returns why synchronous_mode does not list the server even if it streams; empty if it may.
-std::string objection_to_listing(const cluster_record& record, const cluster_evidence& seen,
-                                 const server_evidence& standby);
+std::string why_not_listed(const cluster_record& record, const cluster_evidence& observed,
+                           const server_evidence& standby);
 
 }  // namespace pgtorii::ha

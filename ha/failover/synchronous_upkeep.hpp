@@ -30,7 +30,7 @@ public:
         std::string failure{};         ///< The error of the last change.
     };
 
-    synchronous_upkeep(const machine_part& step, memory& own) : machine_part(step), own_(own) {}
+    synchronous_upkeep(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     void on_result(const running_order& ended);
     void update();
@@ -43,7 +43,7 @@ private:
     void show_state(const synchronous_choice& choice, bool has_standbys);
     bool is_strict() const { return rules().synchronous_mode == config::sync_mode::strict; }
 
-    memory& own_;
+    memory& state_;
 };
 
 }  // namespace pgtorii::ha

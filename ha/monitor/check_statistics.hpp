@@ -48,7 +48,7 @@ private:
 };
 
 /// Counts the checks of one server from their attempts.
-class check_tally {
+class check_counter {
 public:
     enum class outcome : std::uint8_t {
         success,
@@ -57,15 +57,15 @@ public:
     };
 
     /// Records an attempt that has ended.
-    void on_attempt(outcome how, clock::time_point begun, clock::time_point ended,
+    void on_attempt(outcome result, clock::time_point begun, clock::time_point ended,
                     check_statistics::wall_time wall);
     /// Records a skipped check.
     void on_skip(check_statistics::wall_time wall);
 
-    const check_statistics& figures() const { return figures_; }
+    const check_statistics& statistics() const { return statistics_; }
 
 private:
-    check_statistics figures_;
+    check_statistics statistics_;
     std::optional<clock::time_point> begun_;  // start of the current check, if it was retried
     std::uint64_t retry_count_ = 0;           // retries of the current check
 };
@@ -74,12 +74,12 @@ private:
 /// period, so one mutex is enough.
 class check_board {
 public:
-    void put(int node, const check_statistics& figures)
+    void put(int node, const check_statistics& statistics)
     {
         const std::lock_guard guard{mutex_};
         const auto id = static_cast<std::size_t>(node);
         if (id >= nodes_.size()) nodes_.resize(id + 1);
-        nodes_[id] = figures;
+        nodes_[id] = statistics;
     }
     /// The index is the node id; servers without a health check may be missing at the end.
     std::vector<check_statistics> all() const

@@ -148,7 +148,7 @@ cluster_evidence cluster_state::evidence() const
             continue;
         }
         server_evidence out{.config = node.config, .facts = node.facts, .progress = node.progress};
-        out.looked_at = node.look.begun;
+        out.probed_at = node.look.begun;
         out.has_facts = node.has_facts;
         out.answers = node.look.found == verdict::answered;
         out.is_absent = node.look.number > 0 && node.look.found == verdict::absent;

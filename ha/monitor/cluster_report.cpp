@@ -34,9 +34,9 @@ void cluster_state::tell(cluster_event::kind what, const record& node, std::stri
 void cluster_state::tell_returns()
 {
     for (auto& node : records_) {
-        const bool is_news = std::exchange(node.has_returned, false);
+        const bool has_returned = std::exchange(node.has_returned, false);
         // For a node that may not be used, the reason is logged instead.
-        if (is_news && unfitness_of(node) == down_reason::none)
+        if (has_returned && unfitness_of(node) == down_reason::none)
             tell(cluster_event::kind::node_up, node);
     }
 }

@@ -173,23 +173,23 @@ cluster_view_ptr cluster_state::on_check(observation seen, clock::time_point beg
     }
     const auto before = std::exchange(
         node.check, sight{++look_count_, seen.verdict, seen.sqlstate, begun, rejection_in(seen)});
-    auto how = check_tally::outcome::success;
+    auto how = check_counter::outcome::success;
     now_ = when.now;
     if (is_unavailable(seen) && !seen.has_write_failed) expect_successor(node);
     const int failure_count = node.failure_count;
     switch (counts_as_failure(seen) ? verdict::absent : seen.verdict) {
     case verdict::absent:
         note_absent(node, seen);
-        how = is_tolerated(node) ? check_tally::outcome::retry : check_tally::outcome::failure;
+        how = is_tolerated(node) ? check_counter::outcome::retry : check_counter::outcome::failure;
         break;
     case verdict::refused:
         note_refused(node, before, seen, true);
         // The node stays up, but a check that cannot log in is no success.
-        if (!protocol::speaks_of_server(seen.sqlstate)) how = check_tally::outcome::failure;
+        if (!protocol::is_server_unavailable(seen.sqlstate)) how = check_counter::outcome::failure;
         break;
     case verdict::answered: node.failure_count = 0; break;
     }
-    if (how != check_tally::outcome::retry || node.failure_count != failure_count)
+    if (how != check_counter::outcome::retry || node.failure_count != failure_count)
         node.tally.on_attempt(how, begun, when.now, when.wall);
     bring_back(node);
     settle(when);
@@ -215,7 +215,7 @@ void cluster_state::on_check_skipped(int node, moment when)
 check_statistics cluster_state::statistics(int node) const
 {
     const auto* const at = find(node);
-    return at ? at->tally.figures() : check_statistics{};
+    return at ? at->tally.statistics() : check_statistics{};
 }
 
 cluster_view_ptr cluster_state::on_delays(const std::vector<int>& nodes,
@@ -308,7 +308,7 @@ std::optional<clock::duration> cluster_state::pause_until_next_look(int node) co
     // The server lives but doesn't know our user, password or database: time alone will not change
     // that.
     const bool is_refused = at.look.found == verdict::refused;
-    const bool is_denied = is_refused && !protocol::speaks_of_server(at.look.sqlstate);
+    const bool is_denied = is_refused && !protocol::is_server_unavailable(at.look.sqlstate);
     if (at.config.look_period > 0ms) at_most(at.config.look_period);
     if (is_searching()) at_most(is_denied ? pause_while_denied : pause_while_searching);
     if ((is_refused && !is_denied) || lets_nobody_in(at)) at_most(pause_while_starting);
@@ -463,7 +463,7 @@ void cluster_state::note_refused(record& node, const sight& before, const observ
     if (is_judge) {
         tell(cluster_event::kind::check_refused, node, node.cause);
         events_.back().is_closed = is_closed(seen.verdict, seen.sqlstate);
-    } else if (!protocol::speaks_of_server(seen.sqlstate)) {
+    } else if (!protocol::is_server_unavailable(seen.sqlstate)) {
         tell(cluster_event::kind::role_untold, node, node.cause);
     }
 }

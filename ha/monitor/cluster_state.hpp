@@ -158,7 +158,7 @@ private:
         bool missed_role_told = false;
         local_restriction restriction = local_restriction::none;
         down_reason told = down_reason::none;  // what the log knows of its fitness
-        check_tally tally{};
+        check_counter tally{};
         write_health writes{};
         discovered_state discovered{};
     };

@@ -18,7 +18,7 @@ std::string_view next_word(std::string_view& line)
 
 }  // namespace
 
-bool calls_down(std::string_view text, int node)
+bool is_marked_down(std::string_view text, int node)
 {
     while (!text.empty()) {
         const auto end = std::min(text.find('\n'), text.size());

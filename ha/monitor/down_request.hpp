@@ -6,6 +6,6 @@ namespace pgtorii::ha {
 
 /// Returns true if the file backend_down_request (see health_check_test) marks the node as down.
 /// `text` has lines of a node ID, a tab and "down"; other lines are ignored.
-bool calls_down(std::string_view text, int node);
+bool is_marked_down(std::string_view text, int node);
 
 }  // namespace pgtorii::ha

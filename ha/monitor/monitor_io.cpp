@@ -281,7 +281,7 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
     if (outcome.connection) disconnect(*outcome.connection);
     if (at.what == look_for::space) return state_.on_disk_test(seen);
     const bool is_test = !down_requests_.empty() && seen.verdict == verdict::answered;
-    if (is_test && calls_down(read_work_file(down_requests_), seen.node)) {
+    if (is_test && is_marked_down(read_work_file(down_requests_), seen.node)) {
         seen.verdict = verdict::absent;
         seen.failure = errc::called_down;
     }

@@ -10,7 +10,7 @@ using runtime::awaitable;
 
 /// The suffix of a seal that must be removed with ALTER SYSTEM RESET.
 constexpr std::string_view override_mark = "-override";
-constexpr clock::duration seal_limit = 2s;
+constexpr clock::duration seal_timeout = 2s;
 
 /// Queries the configuration files, because they may not have been reloaded yet.
 std::string conninfo_in_files(std::string_view condition)
@@ -78,7 +78,7 @@ awaitable<void> conninfo_edit::seal(std::string token)
         applies += "^@ " + quote_literal(prefix);
     }
     // The seal protects nothing until the server has reloaded it.
-    if (!co_await standby_.wait_for(applies, seal_limit))
+    if (!co_await standby_.wait_for(applies, seal_timeout))
         standby_.fail("it does not reload its configuration; its server log gives the cause");
     co_await stop_receiver();
     if (before.empty() && !standby_.has_failed()) had_no_effect_ = true;
@@ -96,7 +96,7 @@ awaitable<void> conninfo_edit::stop_receiver()
     if (pid > 1)
         co_await standby_.run(
             fmt::format("COPY (SELECT WHERE false) TO PROGRAM 'kill {} || true'", pid));
-    if (!co_await standby_.wait_for(has_stopped, seal_limit))
+    if (!co_await standby_.wait_for(has_stopped, seal_timeout))
         standby_.fail("its WAL receiver does not stop");
 }
 

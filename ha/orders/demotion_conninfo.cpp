@@ -57,14 +57,14 @@ std::string service_file_of(std::string_view conninfo)
 /// the connection. It reads the options from a pipe, where no other user sees a password. Its error
 /// also goes to the server log.
 std::string replication_test_of(const std::string& directory, std::string_view service_file,
-                                std::string_view verdict)
+                                std::string_view exit_test)
 {
     const auto program =
         fmt::format("error=$(LC_ALL=C PGSERVICEFILE=/dev/stdin {} -Xw"
                     " -d 'service=pgtorii replication=true dbname=replication connect_timeout=4'"
                     " -c IDENTIFY_SYSTEM 2>&1 >/dev/null); status=$?; cat >/dev/null;"
                     " test -z \"$error\" || echo \"$error\" >&2; {}",
-                    shell_word(directory + "/psql"), verdict);
+                    shell_word(directory + "/psql"), exit_test);
     return fmt::format("COPY (SELECT unnest(string_to_array({}, chr(10)))) TO PROGRAM {}"
                        " (FORMAT csv, QUOTE E'\\x01', DELIMITER E'\\x02')",
                        quote_literal(service_file), quote_literal(program));

@@ -20,8 +20,8 @@ std::vector<std::string> conninfos_for_demotion(std::string_view own, std::strin
 std::string service_file_of(std::string_view conninfo);
 
 /// Returns a statement with which the psql in a server's `directory` opens a replication connection
-/// to that service. The shell command `verdict` turns $status and $error into the exit status.
+/// to that service. The shell command `exit_test` turns $status and $error into the exit status.
 std::string replication_test_of(const std::string& directory, std::string_view service_file,
-                                std::string_view verdict);
+                                std::string_view exit_test);
 
 }  // namespace pgtorii::ha

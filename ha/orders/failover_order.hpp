@@ -97,7 +97,7 @@ struct admin_request {
     enum class kind : std::uint8_t { detach, attach, promote, pause, resume, adopt_slot };
     kind what;
     int node = -1;
-    std::chrono::milliseconds until_left{};  ///< `promote`: how long open transactions may take.
+    std::chrono::milliseconds drain_timeout{};  ///< `promote`: how long open transactions may take.
     std::uint64_t id = 0;
 };
 

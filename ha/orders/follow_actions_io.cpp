@@ -10,7 +10,7 @@ using namespace std::chrono_literals;
 using runtime::awaitable;
 
 /// A standby retries every wal_retrieve_retry_interval, 5 s by default.
-constexpr clock::duration stream_limit = 7s;
+constexpr clock::duration stream_timeout = 7s;
 
 /// An SQL condition: the standby streams from this server, on this timeline or a later one.
 std::string streams_from_server(const node_config& sender, std::uint32_t timeline)
@@ -32,13 +32,13 @@ awaitable<void> await_candidate(const order_target& target, sql_action& standby,
         " OR NOT EXISTS (SELECT FROM pg_stat_wal_receiver) AND EXISTS (SELECT FROM "
         "pg_stat_activity WHERE backend_type = 'startup' AND"
         " wait_event ~ '^(RecoveryApplyDelay|RecoveryPause)')";
-    if (!co_await standby.wait_for(condition, stream_limit))
+    if (!co_await standby.wait_for(condition, stream_timeout))
         standby.fail(fmt::format("it does not stream from node {}; its server log gives the cause",
                                  target.other.id));
     const auto end = co_await standby.ask("SELECT pg_last_wal_receive_lsn()");
     if (standby.has_failed()) co_return;
     if (!co_await candidate.wait_for("pg_last_wal_receive_lsn() >= " + quote_literal(end),
-                                     stream_limit))
+                                     stream_timeout))
         candidate.fail(fmt::format("it lacks WAL that node {} has", target.node.id));
 }
 
@@ -46,7 +46,7 @@ awaitable<void> await_candidate(const order_target& target, sql_action& standby,
 awaitable<bool> await_stream(sql_action& standby, std::string condition,
                              const failover_order& order)
 {
-    for (const auto until = clock::now() + stream_limit;
+    for (const auto until = clock::now() + stream_timeout;
          clock::now() < until && !standby.has_failed();) {
         if (co_await standby.wait_for(condition, 1s)) co_return true;
         if (order.ends_conflicts) co_await end_recovery_conflict(standby, order.node);
@@ -136,7 +136,7 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
             "FROM pg_replication_slots WHERE slot_type = 'physical' AND slot_name = " +
             quote_literal(slot);
         static_cast<void>(co_await candidate.wait_for("NOT EXISTS (SELECT " + rows + " AND active)",
-                                                      stream_limit));
+                                                      stream_timeout));
         co_await candidate.run("SELECT pg_drop_replication_slot(slot_name) " + rows +
                                " AND pg_is_in_recovery()");
     }

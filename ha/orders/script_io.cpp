@@ -16,7 +16,7 @@ using config::message_level;
 /// How often to log that a script is still running.
 constexpr clock::duration report_period = 60s;
 /// Practically unlimited, because a script may be taking a base backup.
-constexpr std::chrono::milliseconds script_limit = 24h * 365;
+constexpr std::chrono::milliseconds script_timeout = 24h * 365;
 
 void log(message_level level, const std::string& message, const std::string& detail = {},
          const std::string& hint = {})
@@ -34,16 +34,16 @@ void log_output(const std::string& output)
 }
 
 /// Periodically logs that a script is still running, until this object is destroyed.
-class long_run {
+class progress_logger {
 public:
-    long_run(runtime::executor home, std::string command)
+    progress_logger(runtime::executor home, std::string command)
         : timer_(std::make_shared<runtime::timer>(home))
     {
         arm(timer_, std::move(command), clock::now());
     }
-    ~long_run() { timer_->cancel(); }
-    long_run(const long_run&) = delete;
-    long_run& operator=(const long_run&) = delete;
+    ~progress_logger() { timer_->cancel(); }
+    progress_logger(const progress_logger&) = delete;
+    progress_logger& operator=(const progress_logger&) = delete;
 
 private:
     static void arm(const std::shared_ptr<runtime::timer>& timer, std::string command,
@@ -69,14 +69,14 @@ runtime::awaitable<order_result> run_script(runtime::executor home, std::string 
                                             std::function<void()>* kill)
 {
     log(message_level::log, fmt::format("execute command: {}", command));
-    const long_run reports{home, command};
-    const auto how = co_await runtime::run_shell(
-        home, {.text = command, .time_limit = script_limit, .kill = kill});
-    log_output(how.output);
-    if (how.succeeded()) co_return order_result{.is_done = true};
-    log(message_level::warning, "script failed", how.text_of_failure(),
+    const progress_logger reports{home, command};
+    const auto exit_status = co_await runtime::run_shell(
+        home, {.text = command, .time_limit = script_timeout, .kill = kill});
+    log_output(exit_status.output);
+    if (exit_status.succeeded()) co_return order_result{.is_done = true};
+    log(message_level::warning, "script failed", exit_status.text_of_failure(),
         "See its standard error output earlier in this log.");
-    co_return order_result{.is_done = false, .cause = how.text_of_failure()};
+    co_return order_result{.is_done = false, .cause = exit_status.text_of_failure()};
 }
 
 }  // namespace pgtorii::ha

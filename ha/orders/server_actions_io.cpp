@@ -15,9 +15,9 @@ namespace {
 using namespace std::chrono_literals;
 using runtime::awaitable;
 
-constexpr clock::duration promotion_limit = 7s;
+constexpr clock::duration pg_promote_timeout = 7s;
 /// Transactions of direct clients get this long to end on an old primary.
-constexpr clock::duration transaction_limit = 1s;
+constexpr clock::duration open_transaction_timeout = 1s;
 
 awaitable<order_result> promote_server(const order_target& target)
 {
@@ -27,7 +27,7 @@ awaitable<order_result> promote_server(const order_target& target)
     // pg_promote(true) would poll only every 100 ms.
     if (is_sent) co_await standby.run("SELECT pg_promote(false)");
     const bool had_no_effect = standby.has_failed() && (!is_sent || !standby.is_broken());
-    static_cast<void>(co_await standby.wait_for("NOT pg_is_in_recovery()", promotion_limit));
+    static_cast<void>(co_await standby.wait_for("NOT pg_is_in_recovery()", pg_promote_timeout));
     auto result = standby.result();
     result.had_no_effect = had_no_effect;
     co_return result;
@@ -76,13 +76,13 @@ awaitable<order_result> fence_server(const order_target& target, int timeline)
         co_await primary.run("ALTER SYSTEM SET default_transaction_read_only = on");
         const auto loaded = co_await primary.ask("SELECT pg_conf_load_time(), pg_reload_conf()");
         static_cast<void>(co_await primary.wait_for(
-            "pg_conf_load_time() <> " + quote_literal(loaded), transaction_limit));
+            "pg_conf_load_time() <> " + quote_literal(loaded), open_transaction_timeout));
     }
     // A transaction that began before the reload could still commit.
     const std::string older = "FROM pg_stat_activity WHERE backend_type = 'client backend' AND"
                               " pid <> pg_backend_pid() AND (backend_xid IS NOT NULL OR xact_start "
                               "< pg_conf_load_time())";
-    if (!co_await primary.wait_for("NOT EXISTS (SELECT " + older + ")", transaction_limit))
+    if (!co_await primary.wait_for("NOT EXISTS (SELECT " + older + ")", open_transaction_timeout))
         co_await primary.run("SELECT pg_terminate_backend(pid) " + older);
     co_return primary.result();
 }
@@ -100,7 +100,7 @@ awaitable<order_result> unfence_server(const order_target& target)
     }
     co_await server.run("SELECT pg_reload_conf()");
     if (!co_await server.wait_for("COALESCE(current_setting('pgtorii.fenced', true), '') = ''",
-                                  transaction_limit))
+                                  open_transaction_timeout))
         server.fail("pgtorii.fenced is still set");
     co_return server.result();
 }

@@ -33,11 +33,11 @@ public:
           pause_(target.home)
     {
         auto found = idle_ ? std::move((*idle_)[address_]) : idle_connection{};
-        is_prepared_ = found.server && clock::now() < found.since + idle_limit;
+        is_prepared_ = found.server && clock::now() < found.since + idle_timeout;
         server_ = is_prepared_ ? std::move(found.server)
                                : std::make_unique<sql_connection>(target.home, node, target.tls,
-                                                                  action_limit);
-        if (is_prepared_) server_->renew(action_limit);
+                                                                  action_timeout);
+        if (is_prepared_) server_->renew(action_timeout);
     }
     ~sql_action()
     {
@@ -102,7 +102,7 @@ public:
             " FROM pg_locks WHERE (locktype, classid, objid, objsubid) = ('advisory', {0}, {1}, 2)"
             " AND pid <> pg_backend_pid()",
             lock_class, static_cast<int>(setting));
-        if (!co_await wait_for(is_taken, lock_limit))
+        if (!co_await wait_for(is_taken, lock_timeout))
             fail("an earlier session of pgtorii does not end");
     }
     /// Commits locally, which flushes all earlier WAL, and returns the position; 0 after a failure.
@@ -115,7 +115,7 @@ public:
         co_return lsn.value_or(0);
     }
     /// Gives the following statements a new time limit.
-    void renew(std::chrono::seconds limit = action_limit) { server_->renew(limit); }
+    void renew(std::chrono::seconds limit = action_timeout) { server_->renew(limit); }
 
     void fail(std::string why)
     {
@@ -131,11 +131,11 @@ public:
     }
 
 private:
-    static constexpr std::chrono::seconds action_limit{10};
-    static constexpr std::chrono::seconds lock_limit{3};
+    static constexpr std::chrono::seconds action_timeout{10};
+    static constexpr std::chrono::seconds lock_timeout{3};
     static constexpr int lock_class = 0x746f7269;  // "tori"
     /// A connection that was idle for longer may have been closed by its server.
-    static constexpr std::chrono::seconds idle_limit{1};
+    static constexpr std::chrono::seconds idle_timeout{1};
 
     int id_;
     idle_connections::key_type address_;

@@ -9,10 +9,10 @@ namespace {
 using namespace std::chrono_literals;
 using runtime::awaitable;
 
-constexpr clock::duration reload_limit = 2s;
-constexpr std::chrono::seconds checkpoint_limit = 300s;
+constexpr clock::duration reload_timeout = 2s;
+constexpr std::chrono::seconds checkpoint_timeout = 300s;
 /// This is short because clients are waiting for the promotion.
-constexpr std::chrono::seconds restartpoint_limit = 1s;
+constexpr std::chrono::seconds restartpoint_timeout = 1s;
 
 /// Each WAL sender releases waiting commits according to its own copy of the setting, so those with
 /// a stale copy are terminated.
@@ -33,7 +33,7 @@ awaitable<void> verify_senders(sql_action& server, standby_names listed, int rec
     const auto are_gone = "NOT EXISTS (SELECT " + stale + ")";
     if (!needs_more && co_await server.wait_for(are_gone, 500ms)) co_return;
     co_await server.run("SELECT pg_terminate_backend(pid) " + stale);
-    if (!co_await server.wait_for(are_gone, reload_limit))
+    if (!co_await server.wait_for(are_gone, reload_timeout))
         server.fail("a WAL sender keeps the previous setting");
 }
 
@@ -58,9 +58,9 @@ awaitable<void> end_abandoned_senders(sql_action& server, std::uint64_t barrier)
                     "a.backend_start AND b.flush_lsn >= a.flush_lsn)",
                     barrier);
     const auto are_gone = "NOT EXISTS (SELECT " + rows + ")";
-    if (co_await server.wait_for(are_gone, reload_limit)) co_return;
+    if (co_await server.wait_for(are_gone, reload_timeout)) co_return;
     co_await server.run("SELECT pg_terminate_backend(pid) " + rows);
-    static_cast<void>(co_await server.wait_for(are_gone, reload_limit));
+    static_cast<void>(co_await server.wait_for(are_gone, reload_timeout));
 }
 
 }  // namespace
@@ -88,27 +88,27 @@ awaitable<order_result> change_standby_names(order_target target, const failover
     session.renew();
     co_await session.run("ALTER SYSTEM SET synchronous_standby_names = " + value);
     co_await session.run("SELECT pg_reload_conf()");
-    static_cast<void>(co_await session.wait_for(applies, reload_limit));
+    static_cast<void>(co_await session.wait_for(applies, reload_timeout));
     if (session.has_failed()) co_return session.result();
     {
         // The postmaster accepts a connection only after it has signaled all processes.
-        sql_action witness{target, target.node};
-        if (co_await witness.ask("SELECT " + applies) != "t")
-            witness.fail("the new value does not take effect; check pg_file_settings and the "
-                         "server's command line");
-        if (witness.has_failed()) co_return witness.result();
+        sql_action new_session{target, target.node};
+        if (co_await new_session.ask("SELECT " + applies) != "t")
+            new_session.fail("the new value does not take effect; check pg_file_settings and the "
+                             "server's command line");
+        if (new_session.has_failed()) co_return new_session.result();
     }
     if (listed.count == 0) co_return order_result{.is_done = true, .is_verified = true};
 
     if (order.node != order.other) {  // a candidate
         co_await reach_checkpointer(session,
-                                    order.is_strict ? checkpoint_limit : restartpoint_limit);
+                                    order.is_strict ? checkpoint_timeout : restartpoint_timeout);
         const bool is_in_time = co_await session.ask("SELECT pg_is_in_recovery()") == "t";
         if (order.is_strict && session.has_failed()) co_return session.result();
         co_return order_result{.is_done = true, .is_verified = is_in_time};
     }
     co_await verify_senders(session, listed, order.recorded_count);
-    if (order.recorded_count == 0) co_await reach_checkpointer(session, checkpoint_limit);
+    if (order.recorded_count == 0) co_await reach_checkpointer(session, checkpoint_timeout);
     const auto barrier = co_await session.flush_wal("synchronous_mode");
     co_await end_abandoned_senders(session, barrier);
     auto result = session.result();

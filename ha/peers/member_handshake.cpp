@@ -20,7 +20,7 @@ enum class member_handshake::kind : char {
     hello = 'h',
     challenge = 'c',
     proof = 'p',
-    welcome = 'w',
+    acceptance = 'w',
     refusal = 'r',
 };
 
@@ -55,16 +55,16 @@ constexpr std::size_t handshake_ids_bytes = 2;
 constexpr auto other_key_text = "wd_authkey does not match";
 constexpr auto other_tls_text = "wd_ssl differs: remote node has {}, this node has {}";
 
-std::string other_version_text(int its_version)
+std::string other_version_text(int peer_version)
 {
     return fmt::format("watchdog protocol version is {} on the remote node, but {} on this node",
-                       its_version, member_handshake::version);
+                       peer_version, member_handshake::version);
 }
 static_assert(member_count_max <= 256, "an id is one byte");
 
 // The header of a signed message has its length and its sequence number.
-constexpr std::size_t seal_head_bytes = 12;
-constexpr std::size_t seal_length_bytes = 4;
+constexpr std::size_t signed_header_bytes = 12;
+constexpr std::size_t signed_length_bytes = 4;
 
 /// HMAC fails only if SHA-256 is unavailable, which member_key_of() has ruled out.
 scram_key mac_of(const scram_key& key, std::string_view text)
@@ -99,7 +99,7 @@ scram_key member_key_of(const config::secret& authkey)
     return *made;
 }
 
-void message_sealer::seal(std::span<const std::byte> message, std::string& out)
+void message_signer::sign(std::span<const std::byte> message, std::string& out)
 {
     always_assert(message.size() <= member_message::bytes_max);
     const auto begin = out.size();
@@ -113,7 +113,7 @@ void message_sealer::seal(std::span<const std::byte> message, std::string& out)
 }
 
 boost::system::result<std::optional<std::vector<std::byte>>, unreadable>
-message_opener::open(std::string& input)
+message_verifier::open(std::string& input)
 {
     using found = std::optional<std::vector<std::byte>>;
     std::uint32_t length = 0;
@@ -121,16 +121,16 @@ message_opener::open(std::string& input)
     if (input.size() < sizeof length) return found{};
     std::memcpy(&length, input.data(), sizeof length);
     if (length > member_message::bytes_max) return unreadable{"message is too long"};
-    const auto protected_bytes = seal_head_bytes + length;
+    const auto protected_bytes = signed_header_bytes + length;
     if (input.size() < protected_bytes + scram_key::size) return found{};
     const std::string_view all{input};
     if (!is_same_mac(mac_of(key_, all.substr(0, protected_bytes)),
                      all.substr(protected_bytes, scram_key::size)))
         return unreadable{"message was altered in transit, or belongs to another connection"};
-    std::memcpy(&number, input.data() + seal_length_bytes, sizeof number);
+    std::memcpy(&number, input.data() + signed_length_bytes, sizeof number);
     if (number != count_) return unreadable{"message is out of sequence"};
     ++count_;
-    const auto body = std::as_bytes(std::span{input}).subspan(seal_head_bytes, length);
+    const auto body = std::as_bytes(std::span{input}).subspan(signed_header_bytes, length);
     found message{std::in_place, body.begin(), body.end()};
     input.erase(0, protected_bytes + scram_key::size);
     return message;
@@ -154,18 +154,18 @@ member_handshake member_handshake::of_caller(const scram_key& key, int self, int
     member_handshake made{key, self, random, uses_tls};
     made.is_caller_ = true;
     made.peer_ = peer;
-    made.agreed_ = {static_cast<char>(self), static_cast<char>(peer)};
+    made.transcript_ = {static_cast<char>(self), static_cast<char>(peer)};
     if (uses_tls)
-        made.say(kind::tls, made.agreed_);
+        made.send(kind::tls, made.transcript_);
     else
-        made.say_hello();
+        made.send_hello();
     return made;
 }
 
-void member_handshake::say_hello()
+void member_handshake::send_hello()
 {
-    agreed_.append(nonce_.begin(), nonce_.end());
-    say(kind::hello, agreed_);
+    transcript_.append(nonce_.begin(), nonce_.end());
+    send(kind::hello, transcript_);
     awaited_ = kind::challenge;
 }
 
@@ -180,7 +180,7 @@ member_handshake member_handshake::of_listener(const scram_key& key, int self,
 
 void member_handshake::take(std::string& input)
 {
-    while (state_ == state::talks && take_message(input)) {
+    while (state_ == state::in_progress && take_message(input)) {
     }
 }
 
@@ -189,18 +189,18 @@ bool member_handshake::take_message(std::string& input)
 {
     const auto marked = std::min(input.size(), handshake_mark.size());
     if (input.compare(0, marked, handshake_mark, 0, marked) != 0) {
-        give_up("remote host does not use pgtorii's watchdog protocol");
+        fail("remote host does not use pgtorii's watchdog protocol");
         return false;
     }
     if (input.size() < handshake_head_bytes) return false;
-    const auto its_version = static_cast<std::uint8_t>(input[handshake_mark.size()]);
+    const auto peer_version = static_cast<std::uint8_t>(input[handshake_mark.size()]);
     const auto what = static_cast<kind>(input[handshake_mark.size() + 1]);
     const bool is_refusal = is_caller_ && what == kind::refusal;
-    if (!is_refusal && (its_version != version || what != awaited_)) {
+    if (!is_refusal && (peer_version != version || what != awaited_)) {
         // Read the caller's ID first, so that the log can name it.
-        if (!reads_caller(input, what)) return false;
-        if (its_version != version)
-            on_other_version(its_version);
+        if (!read_caller_id(input, what)) return false;
+        if (peer_version != version)
+            on_other_version(peer_version);
         else
             on_other_kind(what);
         return false;
@@ -219,14 +219,14 @@ bool member_handshake::take_message(std::string& input)
     case kind::hello: on_hello(body); break;
     case kind::challenge: on_challenge(body); break;
     case kind::proof: on_proof(body); break;
-    case kind::welcome: on_welcome(body); break;
-    case kind::refusal: on_refusal(static_cast<refusal>(body.front()), its_version); break;
+    case kind::acceptance: on_acceptance(body); break;
+    case kind::refusal: on_refusal(static_cast<refusal>(body.front()), peer_version); break;
     }
     return true;
 }
 
 /// Reads the caller's ID from its first message. Returns false if more input is needed.
-bool member_handshake::reads_caller(std::string_view input, kind what)
+bool member_handshake::read_caller_id(std::string_view input, kind what)
 {
     if (is_caller_ || peer_ >= 0 || (what != kind::hello && what != kind::tls)) return true;
     if (input.size() < handshake_head_bytes + handshake_ids_bytes) return false;
@@ -234,9 +234,9 @@ bool member_handshake::reads_caller(std::string_view input, kind what)
     return true;
 }
 
-void member_handshake::on_other_version(std::uint8_t its_version)
+void member_handshake::on_other_version(std::uint8_t peer_version)
 {
-    refuse(refusal::other_version, other_version_text(its_version));
+    refuse(refusal::other_version, other_version_text(peer_version));
 }
 
 void member_handshake::on_other_kind(kind what)
@@ -245,7 +245,7 @@ void member_handshake::on_other_kind(kind what)
         return refuse(refusal::no_plain, fmt::format(other_tls_text, "off", "on"));
     if (!is_caller_ && !uses_tls_ && what == kind::tls)
         return refuse(refusal::no_tls, fmt::format(other_tls_text, "on", "off"));
-    give_up(fmt::format(
+    fail(fmt::format(
         "unexpected message in watchdog handshake: got type 0x{:02x}, expected 0x{:02x}",
         static_cast<std::uint8_t>(what), static_cast<std::uint8_t>(awaited_)));
 }
@@ -269,87 +269,87 @@ bool member_handshake::accepts_ids(std::string_view ids)
             fmt::format("remote node has pgpool_node_id {}, which is not configured on this node",
                         peer_));
     }
-    return state_ == state::talks;
+    return state_ == state::in_progress;
 }
 
 void member_handshake::on_tls(std::string_view ids)
 {
     if (!is_caller_) {
         if (!accepts_ids(ids)) return;
-        say(kind::tls, ids);
+        send(kind::tls, ids);
     }
-    state_ = state::encrypts;
+    state_ = state::starting_tls;
 }
 
-void member_handshake::on_encrypted(std::function<std::string(int member)> doubt_of)
+void member_handshake::on_encrypted(std::function<std::string(int member)> check_certificate)
 {
-    always_assert(state_ == state::encrypts);
-    state_ = state::talks;
+    always_assert(state_ == state::starting_tls);
+    state_ = state::in_progress;
     if (!is_caller_) {
-        doubt_of_ = std::move(doubt_of);
+        check_certificate_ = std::move(check_certificate);
         awaited_ = kind::hello;
         return;
     }
-    auto doubt = doubt_of(peer_);
-    if (!doubt.empty()) return give_up(std::move(doubt));
-    say_hello();
+    auto mismatch = check_certificate(peer_);
+    if (!mismatch.empty()) return fail(std::move(mismatch));
+    send_hello();
 }
 
 void member_handshake::on_hello(std::string_view body)
 {
     if (!accepts_ids(body)) return;
-    if (auto doubt = doubt_of_ ? doubt_of_(peer_) : std::string{}; !doubt.empty())
-        return refuse(refusal::other_name, std::move(doubt));
-    agreed_ = body;
-    agreed_.append(nonce_.begin(), nonce_.end());
-    say(kind::challenge, {nonce_.data(), nonce_.size()});
+    if (auto mismatch = check_certificate_ ? check_certificate_(peer_) : std::string{};
+        !mismatch.empty())
+        return refuse(refusal::other_name, std::move(mismatch));
+    transcript_ = body;
+    transcript_.append(nonce_.begin(), nonce_.end());
+    send(kind::challenge, {nonce_.data(), nonce_.size()});
     awaited_ = kind::proof;
 }
 
 void member_handshake::on_challenge(std::string_view body)
 {
-    agreed_ += body;
-    say(kind::proof, chars_of(derive(purpose::proof_of_caller)));
-    awaited_ = kind::welcome;
+    transcript_ += body;
+    send(kind::proof, chars_of(derive(purpose::proof_of_caller)));
+    awaited_ = kind::acceptance;
 }
 
 void member_handshake::on_proof(std::string_view body)
 {
     if (!is_same_mac(derive(purpose::proof_of_caller), body))
         return refuse(refusal::wrong_key, other_key_text);
-    say(kind::welcome, chars_of(derive(purpose::proof_of_listener)));
-    state_ = state::proven;
+    send(kind::acceptance, chars_of(derive(purpose::proof_of_listener)));
+    state_ = state::authenticated;
 }
 
-void member_handshake::on_welcome(std::string_view body)
+void member_handshake::on_acceptance(std::string_view body)
 {
-    if (!is_same_mac(derive(purpose::proof_of_listener), body)) return give_up(other_key_text);
-    state_ = state::proven;
+    if (!is_same_mac(derive(purpose::proof_of_listener), body)) return fail(other_key_text);
+    state_ = state::authenticated;
 }
 
 /// A refusal is not authenticated, so it only selects the message for the log.
-void member_handshake::on_refusal(refusal why, int its_version)
+void member_handshake::on_refusal(refusal why, int peer_version)
 {
     switch (why) {
-    case refusal::other_version: return give_up(other_version_text(its_version));
+    case refusal::other_version: return fail(other_version_text(peer_version));
     case refusal::other_member:
-        return give_up(fmt::format("remote node is not watchdog node {}", peer_));
+        return fail(fmt::format("remote node is not watchdog node {}", peer_));
     case refusal::same_member:
-        return give_up(
-            fmt::format("remote node has the same pgpool_node_id {} as this node", self_));
+        return fail(fmt::format("remote node has the same pgpool_node_id {} as this node", self_));
     case refusal::unknown_member:
-        return give_up(fmt::format("watchdog node {} is not configured on the remote node", self_));
-    case refusal::wrong_key: return give_up(other_key_text);
-    case refusal::no_tls: return give_up(fmt::format(other_tls_text, "off", "on"));
-    case refusal::no_plain: return give_up(fmt::format(other_tls_text, "on", "off"));
+        return fail(fmt::format("watchdog node {} is not configured on the remote node", self_));
+    case refusal::wrong_key: return fail(other_key_text);
+    case refusal::no_tls: return fail(fmt::format(other_tls_text, "off", "on"));
+    case refusal::no_plain: return fail(fmt::format(other_tls_text, "on", "off"));
     case refusal::other_name:
-        return give_up(
+        return fail(
             "remote node reports that this node's certificate does not match its host name");
     }
-    give_up("remote node rejected the connection");
+    fail("remote node rejected the connection");
 }
 
-void member_handshake::say(kind what, std::string_view body)
+void member_handshake::send(kind what, std::string_view body)
 {
     output_ += handshake_mark;
     output_ += static_cast<char>(version);
@@ -361,11 +361,11 @@ void member_handshake::refuse(refusal why, std::string cause)
 {
     // Only the listener sends a refusal, because only the caller expects one.
     const char code = static_cast<char>(why);
-    if (!is_caller_) say(kind::refusal, {&code, 1});
-    give_up(std::move(cause));
+    if (!is_caller_) send(kind::refusal, {&code, 1});
+    fail(std::move(cause));
 }
 
-void member_handshake::give_up(std::string cause)
+void member_handshake::fail(std::string cause)
 {
     state_ = state::refused;
     cause_ = std::move(cause);
@@ -376,21 +376,21 @@ scram_key member_handshake::derive(purpose what) const
     std::string text{handshake_mark};
     text += static_cast<char>(version);
     text += static_cast<char>(what);
-    text += agreed_;
+    text += transcript_;
     return mac_of(key_, text);
 }
 
-message_sealer member_handshake::sealer() const
+message_signer member_handshake::signer() const
 {
-    always_assert(state_ == state::proven);
-    return message_sealer{
+    always_assert(state_ == state::authenticated);
+    return message_signer{
         derive(is_caller_ ? purpose::messages_of_caller : purpose::messages_of_listener)};
 }
 
-message_opener member_handshake::opener() const
+message_verifier member_handshake::verifier() const
 {
-    always_assert(state_ == state::proven);
-    return message_opener{
+    always_assert(state_ == state::authenticated);
+    return message_verifier{
         derive(is_caller_ ? purpose::messages_of_listener : purpose::messages_of_caller)};
 }
 

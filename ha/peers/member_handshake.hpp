@@ -39,23 +39,23 @@ protocol::scram_key member_key_of(const config::secret& authkey);
 
 /// Signs the messages of one direction of a connection. A signed message consists of the length (4
 /// bytes), a sequence number (8 bytes), the payload, and an HMAC-SHA-256 over all of these.
-class message_sealer {
+class message_signer {
 public:
-    explicit message_sealer(const protocol::scram_key& key) : key_(key) {}
+    explicit message_signer(const protocol::scram_key& key) : key_(key) {}
 
     /// Appends a signed message to `out`. The payload has at most member_message::bytes_max bytes;
     /// an empty one is a keepalive.
-    void seal(std::span<const std::byte> message, std::string& out);
+    void sign(std::span<const std::byte> message, std::string& out);
 
 private:
     protocol::scram_key key_;
     std::uint64_t count_ = 0;
 };
 
-/// Verifies the output of a message_sealer that has the same key.
-class message_opener {
+/// Verifies the output of a message_signer that has the same key.
+class message_verifier {
 public:
-    explicit message_opener(const protocol::scram_key& key) : key_(key) {}
+    explicit message_verifier(const protocol::scram_key& key) : key_(key) {}
 
     /// Consumes the next message from `input`. Returns nullopt if it is incomplete. After an error
     /// the connection must be closed.
@@ -90,15 +90,15 @@ public:
     std::string take_output() { return std::exchange(output_, {}); }
 
     enum class state : std::uint8_t {
-        talks,     ///< It waits for the other end.
-        encrypts,  ///< Send take_output(), start TLS, and then call on_encrypted().
-        proven,    ///< peer() is authenticated, and our own proof is sent or pending.
-        refused,   ///< One end has rejected the other; see cause().
+        in_progress,    ///< It waits for the other end.
+        starting_tls,   ///< Send take_output(), start TLS, and then call on_encrypted().
+        authenticated,  ///< peer() is authenticated, and our own proof is sent or pending.
+        refused,        ///< One end has rejected the other; see cause().
     };
-    state present() const { return state_; }
-    /// Continues the handshake inside TLS. `doubt_of` returns why the peer's certificate does not
-    /// belong to the given node, or an empty string if it does.
-    void on_encrypted(std::function<std::string(int member)> doubt_of);
+    state current_state() const { return state_; }
+    /// Continues the handshake inside TLS. `check_certificate` returns why the peer's certificate
+    /// does not belong to the given node, or an empty string if it does.
+    void on_encrypted(std::function<std::string(int member)> check_certificate);
     bool is_caller() const { return is_caller_; }
     /// Returns the peer's ID, or -1 if it has sent none. The ID is unverified until the handshake
     /// has succeeded.
@@ -108,8 +108,8 @@ public:
     const std::string& cause() const { return cause_; }
 
     /// These protect the later messages. Call them only after a successful handshake.
-    message_sealer sealer() const;
-    message_opener opener() const;
+    message_signer signer() const;
+    message_verifier verifier() const;
 
 private:
     enum class kind : char;
@@ -118,22 +118,22 @@ private:
 
     member_handshake(const protocol::scram_key& key, int self, const nonce& random, bool uses_tls);
 
-    void say_hello();
+    void send_hello();
 
     bool take_message(std::string& input);
-    bool reads_caller(std::string_view input, kind what);
-    void on_other_version(std::uint8_t its_version);
+    bool read_caller_id(std::string_view input, kind what);
+    void on_other_version(std::uint8_t peer_version);
     void on_other_kind(kind what);
     bool accepts_ids(std::string_view ids);
     void on_tls(std::string_view ids);
     void on_hello(std::string_view body);
     void on_challenge(std::string_view body);
     void on_proof(std::string_view body);
-    void on_welcome(std::string_view body);
-    void on_refusal(refusal why, int its_version);
-    void say(kind what, std::string_view body);
+    void on_acceptance(std::string_view body);
+    void on_refusal(refusal why, int peer_version);
+    void send(kind what, std::string_view body);
     void refuse(refusal why, std::string cause);
-    void give_up(std::string cause);
+    void fail(std::string cause);
     protocol::scram_key derive(purpose what) const;
 
     protocol::scram_key key_;
@@ -141,12 +141,12 @@ private:
     int peer_ = -1;
     bool is_caller_ = false;
     bool uses_tls_;
-    std::function<std::string(int)> doubt_of_;  // with TLS only
+    std::function<std::string(int)> check_certificate_;  // with TLS only
     std::vector<int> members_;
     nonce nonce_;
-    std::string agreed_;  // both ids and both nonces, the caller's first
+    std::string transcript_;  // both ids and both nonces, the caller's first
     kind awaited_;
-    state state_ = state::talks;
+    state state_ = state::in_progress;
     std::string output_;
     std::string cause_;
 };

@@ -24,11 +24,11 @@ namespace {
 using namespace std::chrono_literals;
 
 /// The delay between rounds of connection attempts to a peer doubles within these bounds.
-constexpr std::chrono::milliseconds redial_pause_min{100};
-constexpr std::chrono::milliseconds redial_pause_max{2000};
+constexpr std::chrono::milliseconds reconnect_delay_min{100};
+constexpr std::chrono::milliseconds reconnect_delay_max{2000};
 /// A connection that has lasted this long resets the delay.
-constexpr std::chrono::seconds good_line_age{10};
-constexpr std::chrono::seconds member_lookup_limit{5};
+constexpr std::chrono::seconds stable_connection_age{10};
+constexpr std::chrono::seconds member_lookup_timeout{5};
 
 void log_member(config::message_level level, std::string_view message, std::string_view hint = {})
 {
@@ -46,7 +46,7 @@ member_handshake::nonce fresh_nonce()
 
 // The first byte of payloads that are not consensus messages, which begin with a different byte.
 constexpr char settings_mark = 's';
-constexpr char words_mark = 'w';
+constexpr char text_mark = 'w';
 
 struct remote_end {
     std::string host;  // numeric; empty if the peer has already disconnected
@@ -69,7 +69,7 @@ remote_end remote_end_of(const runtime::descriptor& socket)
 
 /// The connections to another watchdog node.
 struct member_network::peer {
-    peer(runtime::executor home, const member_place& where)
+    peer(runtime::executor home, const member_address& where)
         : id(where.id),
           port(where.port),
           wake(home)
@@ -83,19 +83,19 @@ struct member_network::peer {
     int port;
     std::vector<std::string> hosts;
     std::vector<std::unique_ptr<address_source>> addresses;  // one for each host
-    runtime::timer wake;  // ends the delay before the next connection attempt
-    line_ptr called;      // opened by this node; null until authenticated
-    line_ptr calls;       // opened by the peer; null until authenticated
-    std::string calls_from;
+    runtime::timer wake;      // ends the delay before the next connection attempt
+    connection_ptr outgoing;  // opened by this node; null until authenticated
+    connection_ptr incoming;  // opened by the peer; null until authenticated
+    std::string incoming_address;
     bool reads_extensions = false;  // as announced on its newest connection
     bool reads_availability = false;
-    std::string trouble = "not connected yet";
+    std::string last_error = "not connected yet";
 };
 
 /// The result of one attempt to connect to a peer.
-struct member_network::call_outcome {
-    bool was_there = false;  ///< The peer authenticated, and its settings are compatible.
-    std::string cause;       ///< Why the connection failed or ended.
+struct member_network::connect_result {
+    bool was_connected = false;  ///< The peer authenticated, and its settings are compatible.
+    std::string cause;           ///< Why the connection failed or ended.
 };
 
 member_network::member_network(boost::asio::io_context& control, member_network_config config,
@@ -141,7 +141,7 @@ void member_network::connect_to_peers()
     }
     for (const auto& each : peers_) {
         if (each->hosts.empty()) continue;  // wait for the peer to connect
-        tasks_.spawn([this, at = each.get()] { return reach(at); });
+        tasks_.spawn([this, target = each.get()] { return keep_connected(target); });
     }
 }
 
@@ -149,26 +149,28 @@ void member_network::stop()
 {
     tasks_.stop();
     for (const auto& each : peers_) {
-        for (auto* const line : {&each->called, &each->calls}) {
-            if (const auto ended = std::exchange(*line, nullptr))
+        for (auto* const connection : {&each->outgoing, &each->incoming}) {
+            if (const auto ended = std::exchange(*connection, nullptr))
                 ended->end("this node is shutting down");
         }
     }
-    strangers_.clear();
+    unauthenticated_.clear();
 }
 
-void member_network::take_in(runtime::descriptor socket)
+void member_network::accept_connection(runtime::descriptor socket)
 {
     const auto from = remote_end_of(socket);
     // Evicted connections stay in the list until their tasks end, so the hard limit is higher.
-    if (tasks_.is_stopped() || from.host.empty() || strangers_.size() >= 2 * stranger_count_max)
+    if (tasks_.is_stopped() || from.host.empty() ||
+        unauthenticated_.size() >= 2 * unauthenticated_count_max)
         return;
-    if (strangers_.size() >= stranger_count_max) {
-        const auto oldest =
-            std::ranges::find_if(strangers_, [](const auto& each) { return !each->has_ended(); });
-        if (oldest != strangers_.end())
-            (*oldest)->refuse(fmt::format(
-                "too many unauthenticated watchdog connections (limit {})", stranger_count_max));
+    if (unauthenticated_.size() >= unauthenticated_count_max) {
+        const auto oldest = std::ranges::find_if(
+            unauthenticated_, [](const auto& each) { return !each->has_ended(); });
+        if (oldest != unauthenticated_.end())
+            (*oldest)->refuse(
+                fmt::format("too many unauthenticated watchdog connections (limit {})",
+                            unauthenticated_count_max));
     }
     std::vector<int> members;
     for (const auto& each : peers_) members.push_back(each->id);
@@ -177,16 +179,17 @@ void member_network::take_in(runtime::descriptor socket)
         const boost::asio::generic::stream_protocol protocol{from.family, 0};
         stream.assign(protocol, socket.get());
         static_cast<void>(socket.release());
-        auto talk = member_handshake::of_listener(key_, self_, std::move(members), fresh_nonce(),
-                                                  tls_ != nullptr);
-        const auto line =
-            std::make_shared<peer_connection>(std::move(stream), std::move(talk), line_tls());
-        strangers_.push_back(line);
-        tasks_.spawn([this, line, host = from.host] { return serve_stranger(line, host); });
-    } catch (const std::runtime_error& wrong) {
-        tell(told_of_strangers_, config::message_level::warning,
-             fmt::format("could not accept watchdog connection from {}: {}", from.host,
-                         wrong.what()));
+        auto handshake = member_handshake::of_listener(key_, self_, std::move(members),
+                                                       fresh_nonce(), tls_ != nullptr);
+        const auto connection = std::make_shared<peer_connection>(
+            std::move(stream), std::move(handshake), connection_tls());
+        unauthenticated_.push_back(connection);
+        tasks_.spawn(
+            [this, connection, host = from.host] { return serve_incoming(connection, host); });
+    } catch (const std::runtime_error& exception) {
+        log_throttled(unauthenticated_log_, config::message_level::warning,
+                      fmt::format("could not accept watchdog connection from {}: {}", from.host,
+                                  exception.what()));
     }
 }
 
@@ -196,27 +199,28 @@ void member_network::send(const member_message& message)
     always_assert(to != nullptr && message.from == self_);
     cluster_ = message.cluster;
     if (is_extension(message) && !to->reads_extensions) return;
-    for (const auto& line : {to->called, to->calls}) {
-        if (!line || line->has_ended()) continue;
-        return to->reads_availability ? line->send(message)
-                                      : line->send(without_availability(message));
+    for (const auto& connection : {to->outgoing, to->incoming}) {
+        if (!connection || connection->has_ended()) continue;
+        return to->reads_availability ? connection->send(message)
+                                      : connection->send(without_availability(message));
     }
 }
 
-void member_network::say(int member, std::string_view words)
+void member_network::send_text(int member, std::string_view text)
 {
     const auto* const to = find(member);
     always_assert(to != nullptr);
-    for (const auto& line : {to->called, to->calls}) {
-        if (line && !line->has_ended()) return line->say(words_mark + std::string{words});
+    for (const auto& connection : {to->outgoing, to->incoming}) {
+        if (connection && !connection->has_ended())
+            return connection->send_text(text_mark + std::string{text});
     }
 }
 
-std::string member_network::trouble_with(int member) const
+std::string member_network::connection_error(int member) const
 {
     const auto* const found = find(member);
     if (!found) return "it is not configured";
-    return found->called || found->calls ? "" : found->trouble;
+    return found->outgoing || found->incoming ? "" : found->last_error;
 }
 
 member_network::peer* member_network::find(int member) const
@@ -227,29 +231,29 @@ member_network::peer* member_network::find(int member) const
 }
 
 /// Logs the same text at most once a minute.
-void member_network::tell(complaint_list& told, config::message_level level,
-                          const std::string& text)
+void member_network::log_throttled(log_throttle& limiter, config::message_level level,
+                                   const std::string& text)
 {
-    if (told.lets_pass(text, clock::now())) log_member(level, text);
+    if (limiter.should_log(text, clock::now())) log_member(level, text);
 }
 
-void member_network::complain(const std::string& text)
+void member_network::warn(const std::string& text)
 {
-    tell(told_, config::message_level::warning, text);
+    log_throttled(peer_log_, config::message_level::warning, text);
 }
 
 /// Logs a cause once for each peer, although incompatible nodes find it in both directions.
 /// Unauthenticated clients have their own `limiter`, so that they cannot suppress other messages.
-void member_network::complain_of(int member, const std::string& cause, complaint_list& told,
-                                 const std::string& text)
+void member_network::warn_about_peer(int member, const std::string& cause, log_throttle& limiter,
+                                     const std::string& text)
 {
     const auto now = clock::now();
     const auto what = fmt::format("{}: {}", member, cause);
-    if (told_.has(what, now) || told_of_strangers_.has(what, now)) return;
-    if (told.lets_pass(what, now)) log_member(config::message_level::warning, text);
+    if (peer_log_.has(what, now) || unauthenticated_log_.has(what, now)) return;
+    if (limiter.should_log(what, now)) log_member(config::message_level::warning, text);
 }
 
-peer_connection_tls member_network::line_tls() const
+peer_connection_tls member_network::connection_tls() const
 {
     if (!tls_) return {};
     return {.context = tls_, .name_of = [this](int member) {
@@ -259,161 +263,171 @@ peer_connection_tls member_network::line_tls() const
 }
 
 /// Exchanges the settings, as the first signed message. Returns false if the connection has ended.
-runtime::awaitable<bool> member_network::compare_settings_with(peer& other, line_ptr line)
+runtime::awaitable<bool> member_network::compare_settings_with(peer& other,
+                                                               connection_ptr connection)
 {
-    line->say(settings_mark + settings_);
-    const auto first = co_await line->receive();
+    connection->send_text(settings_mark + settings_);
+    const auto first = co_await connection->receive();
     if (!first) co_return false;
-    const auto its = protocol::as_text(*first);
-    if (!its.starts_with(settings_mark)) {
-        line->refuse("remote node did not send its settings first");
+    const auto remote = protocol::as_text(*first);
+    if (!remote.starts_with(settings_mark)) {
+        connection->refuse("remote node did not send its settings first");
         co_return false;
     }
-    const auto found = compare_settings(settings_, its.substr(1));
+    const auto found = compare_settings(settings_, remote.substr(1));
     if (!found.refusal.empty()) {
-        line->refuse(found.refusal);
+        connection->refuse(found.refusal);
         co_return false;
     }
-    other.reads_extensions = reads_extensions(its.substr(1));
-    other.reads_availability = reads_availability(its.substr(1));
-    if (!found.remark.empty()) {
-        complain_of(
-            other.id, found.remark, told_,
+    other.reads_extensions = reads_extensions(remote.substr(1));
+    other.reads_availability = reads_availability(remote.substr(1));
+    if (!found.notice.empty()) {
+        warn_about_peer(
+            other.id, found.notice, peer_log_,
             fmt::format("watchdog node {} has different settings, and the leader's apply: {}",
-                        other.id, found.remark));
+                        other.id, found.notice));
     }
     co_return true;
 }
 
 /// Keeps reconnecting to a peer, until set_key() starts a new task for that.
-runtime::awaitable<void> member_network::reach(peer* at)
+runtime::awaitable<void> member_network::keep_connected(peer* target)
 {
-    clock::duration pause = redial_pause_min;
+    clock::duration pause = reconnect_delay_min;
     const auto key_number = key_change_count_;
     while (!tasks_.is_stopped() && key_number == key_change_count_) {
         const auto begun = clock::now();
-        std::string trouble;
-        bool was_there = false;
-        for (std::size_t host = 0; host < at->hosts.size() && !was_there; ++host) {
-            const auto outcome = co_await call(*at, host);
+        std::string last_error;
+        bool was_connected = false;
+        for (std::size_t host = 0; host < target->hosts.size() && !was_connected; ++host) {
+            const auto outcome = co_await connect_to(*target, host);
             if (key_number != key_change_count_) co_return;
-            was_there = outcome.was_there;
-            if (was_there) trouble.clear();
-            if (!trouble.empty()) trouble += "; ";
-            trouble += outcome.cause;
+            was_connected = outcome.was_connected;
+            if (was_connected) last_error.clear();
+            if (!last_error.empty()) last_error += "; ";
+            last_error += outcome.cause;
         }
-        at->trouble = std::move(trouble);
-        if (was_there && clock::now() - begun >= good_line_age) pause = redial_pause_min;
+        target->last_error = std::move(last_error);
+        if (was_connected && clock::now() - begun >= stable_connection_age)
+            pause = reconnect_delay_min;
         // Jitter keeps nodes that were started together from retrying in lockstep.
-        std::uniform_real_distribution<> share{0.5, 1};
-        at->wake.expires_after(std::chrono::duration_cast<clock::duration>(pause * share(random_)));
-        pause = std::min<clock::duration>(2 * pause, redial_pause_max);
-        const auto woken = co_await at->wake.async_wait(runtime::tuple_token);
+        std::uniform_real_distribution<> jitter{0.5, 1};
+        target->wake.expires_after(
+            std::chrono::duration_cast<clock::duration>(pause * jitter(random_)));
+        pause = std::min<clock::duration>(2 * pause, reconnect_delay_max);
+        const auto woken = co_await target->wake.async_wait(runtime::tuple_token);
         static_cast<void>(woken);
     }
 }
 
 /// Connects to one host name of a peer, and receives messages until the connection ends.
-runtime::awaitable<member_network::call_outcome> member_network::call(peer& at, std::size_t host)
+runtime::awaitable<member_network::connect_result> member_network::connect_to(peer& target,
+                                                                              std::size_t host)
 {
-    const auto name = fmt::format("watchdog node {} at {}:{}", at.id, at.hosts[host], at.port);
+    const auto name =
+        fmt::format("watchdog node {} at {}:{}", target.id, target.hosts[host], target.port);
     const auto key_number = key_change_count_;
-    const auto found = co_await at.addresses[host]->resolve(clock::now() + member_lookup_limit);
-    call_outcome outcome;
+    const auto found =
+        co_await target.addresses[host]->resolve(clock::now() + member_lookup_timeout);
+    connect_result outcome;
     if (!found) outcome.cause = found.error().message();
     const auto addresses = found ? *found : std::vector<socket_address>();
     bool has_answered = false;
     for (const auto& address : addresses) {
-        auto talk = member_handshake::of_caller(key_, self_, at.id, fresh_nonce(), tls_ != nullptr);
-        const auto line = std::make_shared<peer_connection>(peer_connection::socket(home_),
-                                                            std::move(talk), line_tls());
-        const bool answers = co_await line->connect(address);
-        if (answers) outcome.was_there = co_await line->shake_hands();
-        if (outcome.was_there) outcome.was_there = co_await compare_settings_with(at, line);
-        if (outcome.was_there) {
-            tell(told_, config::message_level::log, "connected to " + name);
-            if (const auto older = std::exchange(at.called, line))
+        auto handshake =
+            member_handshake::of_caller(key_, self_, target.id, fresh_nonce(), tls_ != nullptr);
+        const auto connection = std::make_shared<peer_connection>(
+            peer_connection::socket(home_), std::move(handshake), connection_tls());
+        const bool answers = co_await connection->connect(address);
+        if (answers) outcome.was_connected = co_await connection->shake_hands();
+        if (outcome.was_connected)
+            outcome.was_connected = co_await compare_settings_with(target, connection);
+        if (outcome.was_connected) {
+            log_throttled(peer_log_, config::message_level::log, "connected to " + name);
+            if (const auto older = std::exchange(target.outgoing, connection))
                 older->end("replaced by a newer connection");
-            co_await listen_to(at, line);
-            if (at.called == line) at.called = nullptr;
+            co_await receive_from(target, connection);
+            if (target.outgoing == connection) target.outgoing = nullptr;
         }
         // An error from the peer itself is more useful than a failure to reach its other addresses.
-        if (answers || !has_answered) outcome.cause = line->cause();
+        if (answers || !has_answered) outcome.cause = connection->cause();
         has_answered = has_answered || answers;
-        if (outcome.was_there) break;
+        if (outcome.was_connected) break;
     }
     if (tasks_.is_stopped() || key_number != key_change_count_) co_return outcome;
-    const auto* const what = outcome.was_there ? "lost connection to" : "could not connect to";
-    complain_of(at.id, outcome.cause, told_, fmt::format("{} {}: {}", what, name, outcome.cause));
+    const auto* const what = outcome.was_connected ? "lost connection to" : "could not connect to";
+    warn_about_peer(target.id, outcome.cause, peer_log_,
+                    fmt::format("{} {}: {}", what, name, outcome.cause));
     co_return outcome;
 }
 
 /// Authenticates an incoming connection, and then receives its messages until it ends.
-runtime::awaitable<void> member_network::serve_stranger(line_ptr line, std::string address)
+runtime::awaitable<void> member_network::serve_incoming(connection_ptr connection,
+                                                        std::string address)
 {
-    const bool is_proven = co_await line->shake_hands();
-    strangers_.remove(line);
-    auto* const from = find(line->peer());
-    always_assert(!is_proven || from != nullptr);
-    const bool fits = is_proven && co_await compare_settings_with(*from, line);
-    if (!fits) {
-        if (!line->has_refused()) co_return;
+    const bool is_authenticated = co_await connection->shake_hands();
+    unauthenticated_.remove(connection);
+    auto* const from = find(connection->peer());
+    always_assert(!is_authenticated || from != nullptr);
+    const bool is_accepted = is_authenticated && co_await compare_settings_with(*from, connection);
+    if (!is_accepted) {
+        if (!connection->has_refused()) co_return;
         const auto name = from ? fmt::format("{} (watchdog node {})", address, from->id) : address;
-        const auto text = fmt::format("rejected connection from {}: {}", name, line->cause());
+        const auto text = fmt::format("rejected connection from {}: {}", name, connection->cause());
         if (from)
-            complain_of(from->id, line->cause(), told_of_strangers_, text);
+            warn_about_peer(from->id, connection->cause(), unauthenticated_log_, text);
         else
-            tell(told_of_strangers_, config::message_level::warning, text);
+            log_throttled(unauthenticated_log_, config::message_level::warning, text);
         co_return;
     }
-    if (from->calls) {
-        if (from->calls_from != address) {
-            complain(fmt::format("watchdog node {} connects from both {} and {}: two hosts may "
-                                 "have the same pgpool_node_id",
-                                 from->id, from->calls_from, address));
+    if (from->incoming) {
+        if (from->incoming_address != address) {
+            warn(fmt::format("watchdog node {} connects from both {} and {}: two hosts may "
+                             "have the same pgpool_node_id",
+                             from->id, from->incoming_address, address));
         }
-        from->calls->end("replaced by a newer connection");
+        from->incoming->end("replaced by a newer connection");
     }
-    from->calls = line;
-    from->calls_from = address;
+    from->incoming = connection;
+    from->incoming_address = address;
     from->wake.cancel();  // the peer is up, so connect to it now
-    co_await listen_to(*from, line);
-    if (from->calls == line) from->calls = nullptr;
-    if (line->has_refused()) {
-        complain(fmt::format("closed connection of watchdog node {} from {}: {}", from->id, address,
-                             line->cause()));
+    co_await receive_from(*from, connection);
+    if (from->incoming == connection) from->incoming = nullptr;
+    if (connection->has_refused()) {
+        warn(fmt::format("closed connection of watchdog node {} from {}: {}", from->id, address,
+                         connection->cause()));
     }
 }
 
-runtime::awaitable<void> member_network::listen_to(const peer& from, line_ptr line)
+runtime::awaitable<void> member_network::receive_from(const peer& from, connection_ptr connection)
 {
     for (;;) {
-        const auto bytes = co_await line->receive();
+        const auto bytes = co_await connection->receive();
         if (!bytes) co_return;
-        take(from, *bytes);
+        dispatch(from, *bytes);
     }
 }
 
 /// Dispatches a payload that is verified to come from this peer.
-void member_network::take(const peer& from, std::span<const std::byte> bytes)
+void member_network::dispatch(const peer& from, std::span<const std::byte> bytes)
 {
-    if (protocol::as_text(bytes).starts_with(words_mark)) {
+    if (protocol::as_text(bytes).starts_with(text_mark)) {
         for (const auto& each : listeners_) each(from.id, protocol::as_text(bytes).substr(1));
         return;
     }
     auto message = decode_member_message(bytes);
     if (message.has_error()) {
-        complain(fmt::format("ignoring message from watchdog node {}: {}", from.id,
-                             message.error().cause));
+        warn(fmt::format("ignoring message from watchdog node {}: {}", from.id,
+                         message.error().cause));
     } else if (message->from != from.id || message->to != self_) {
-        complain(fmt::format(
+        warn(fmt::format(
             "ignoring message from watchdog node {}: it is addressed from node {} to node {}",
             from.id, message->from, message->to));
     } else {
         if (cluster_ != 0 && message->cluster != 0 && message->cluster != cluster_) {
-            complain(fmt::format("watchdog node {} belongs to another cluster: its state file "
-                                 "pgtorii_ha has a different cluster identifier",
-                                 from.id));
+            warn(fmt::format("watchdog node {} belongs to another cluster: its state file "
+                             "pgtorii_ha has a different cluster identifier",
+                             from.id));
         }
         receive_(std::move(*message));
     }
@@ -423,12 +437,12 @@ runtime::awaitable<void> member_network::keep_alive()
 {
     runtime::timer beat{home_};
     for (;;) {
-        beat.expires_after(peer_connection::alive_interval);
+        beat.expires_after(peer_connection::keepalive_interval);
         const auto woken = co_await beat.async_wait(runtime::tuple_token);
         static_cast<void>(woken);
         for (const auto& each : peers_) {
-            if (each->called) each->called->keep_alive();
-            if (each->calls) each->calls->keep_alive();
+            if (each->outgoing) each->outgoing->keep_alive();
+            if (each->incoming) each->incoming->keep_alive();
         }
     }
 }

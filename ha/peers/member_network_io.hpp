@@ -7,7 +7,7 @@
 #include "core/runtime/task_group.hpp"
 #include "core/runtime/tls_context.hpp"
 #include "ha/consensus/member_message.hpp"
-#include "ha/peers/complaint_list.hpp"
+#include "ha/peers/log_throttle.hpp"
 #include "protocol/scram_keys.hpp"
 
 #include <boost/asio/io_context.hpp>
@@ -30,7 +30,7 @@ class peer_connection;
 struct peer_connection_tls;
 
 /// The network addresses of a watchdog node.
-struct member_place {
+struct member_address {
     int id = 0;                      ///< The N of hostnameN.
     std::vector<std::string> hosts;  ///< Tried in order: hostnameN, then heartbeat_hostnameN.
     std::uint16_t port = 0;          ///< wd_portN.
@@ -38,9 +38,9 @@ struct member_place {
 
 struct member_network_config {
     int self = 0;
-    std::vector<member_place> members;  ///< May name `self`, too.
-    config::secret key;                 ///< wd_authkey; if it is empty, any host can authenticate.
-    std::string settings{};             ///< See shared_settings_of().
+    std::vector<member_address> members;  ///< May name `self`, too.
+    config::secret key;      ///< wd_authkey; if it is empty, any host can authenticate.
+    std::string settings{};  ///< See shared_settings_of().
 };
 
 /// Carries messages between watchdog nodes. Messages may be lost, and only the newest heartbeat is
@@ -52,7 +52,7 @@ struct member_network_config {
 class member_network {
 public:
     /// The limit on unauthenticated connections. A further one evicts the oldest.
-    static constexpr std::size_t stranger_count_max = 32;
+    static constexpr std::size_t unauthenticated_count_max = 32;
 
     /// `receive` gets messages whose sender has authenticated as message.from. It may call send()
     /// and stop(). Throws std::runtime_error if the cryptographic library has no SHA-256.
@@ -73,20 +73,20 @@ public:
     /// Starts connecting to the peers, and retries indefinitely.
     void start();
     /// Takes over a connection that core::accept_from() has accepted on wd_port.
-    void take_in(runtime::descriptor socket);
+    void accept_connection(runtime::descriptor socket);
 
     /// Sends to message.to without blocking. The message is dropped if there is no connection.
     void send(const member_message& message);
     /// Sends a text to the peer's listeners, outside the consensus. The text is also dropped if the
     /// connection is busy.
-    void say(int member, std::string_view words);
+    void send_text(int member, std::string_view text);
     /// Adds a listener for the texts that peers send.
-    void listen(std::function<void(int member, std::string_view words)> hear)
+    void listen(std::function<void(int member, std::string_view text)> listener)
     {
-        listeners_.push_back(std::move(hear));
+        listeners_.push_back(std::move(listener));
     }
     /// Returns why a peer is not connected, or an empty string. SHOW, REST and the log display it.
-    std::string trouble_with(int member) const;
+    std::string connection_error(int member) const;
 
     /// Closes all connections. Earlier messages, such as a shutdown notice, are still delivered
     /// unless the peer is slow. Call join() before destroying this object.
@@ -94,23 +94,23 @@ public:
     runtime::awaitable<void> join() { return tasks_.join(); }
 
 private:
-    using line_ptr = std::shared_ptr<peer_connection>;
+    using connection_ptr = std::shared_ptr<peer_connection>;
     struct peer;
-    struct call_outcome;
+    struct connect_result;
 
     void connect_to_peers();
-    runtime::awaitable<void> reach(peer* at);
-    runtime::awaitable<call_outcome> call(peer& at, std::size_t host);
-    runtime::awaitable<void> serve_stranger(line_ptr line, std::string address);
-    runtime::awaitable<void> listen_to(const peer& from, line_ptr line);
+    runtime::awaitable<void> keep_connected(peer* target);
+    runtime::awaitable<connect_result> connect_to(peer& target, std::size_t host);
+    runtime::awaitable<void> serve_incoming(connection_ptr connection, std::string address);
+    runtime::awaitable<void> receive_from(const peer& from, connection_ptr connection);
     runtime::awaitable<void> keep_alive();
-    void take(const peer& from, std::span<const std::byte> bytes);
-    runtime::awaitable<bool> compare_settings_with(peer& other, line_ptr line);
-    peer_connection_tls line_tls() const;
-    void tell(complaint_list& told, config::message_level level, const std::string& text);
-    void complain(const std::string& text);
-    void complain_of(int member, const std::string& cause, complaint_list& told,
-                     const std::string& text);
+    void dispatch(const peer& from, std::span<const std::byte> bytes);
+    runtime::awaitable<bool> compare_settings_with(peer& other, connection_ptr connection);
+    peer_connection_tls connection_tls() const;
+    void log_throttled(log_throttle& limiter, config::message_level level, const std::string& text);
+    void warn(const std::string& text);
+    void warn_about_peer(int member, const std::string& cause, log_throttle& limiter,
+                         const std::string& text);
     peer* find(int member) const;
 
     runtime::executor home_;
@@ -124,9 +124,9 @@ private:
     std::vector<std::unique_ptr<peer>> peers_;
     std::function<void(member_message)> receive_;
     std::vector<std::function<void(int, std::string_view)>> listeners_;
-    std::list<line_ptr> strangers_;     // the oldest first
-    complaint_list told_;               // for messages about peers
-    complaint_list told_of_strangers_;  // separate, so that it cannot crowd out those about peers
+    std::list<connection_ptr> unauthenticated_;  // the oldest first
+    log_throttle peer_log_;                      // for messages about peers
+    log_throttle unauthenticated_log_;  // separate, so that it cannot crowd out those about peers
     std::minstd_rand random_{std::random_device{}()};
     runtime::task_group tasks_;
 };

@@ -15,7 +15,7 @@ namespace pgtorii::ha {
 namespace {
 
 /// Prefixes a setting that must be equal on all nodes, because a difference risks a split brain.
-constexpr char vital_mark = '!';
+constexpr char must_match_mark = '!';
 constexpr std::string_view node_name = "node ";
 /// A capability, not a setting: a node that doesn't know the name ignores it.
 constexpr std::string_view extensions_name = "reads status and succession";
@@ -34,7 +34,7 @@ constexpr std::string_view leaders_parameters[] = {
 constexpr std::size_t shared_value_bytes_max = 200;
 constexpr std::size_t shared_count_max = 300;
 /// The log lists at most this many differences.
-constexpr std::size_t told_difference_count_max = 3;
+constexpr std::size_t logged_difference_count_max = 3;
 
 using shared_values = std::map<std::string, std::string, std::less<>>;
 
@@ -61,12 +61,12 @@ shared_values values_from(std::string_view text)
 
 /// Describes a server that has different node IDs on the two nodes, if there is one. Decisions
 /// would then be applied to the wrong server.
-std::string misplaced_server(const shared_values& own, const shared_values& its)
+std::string misplaced_server(const shared_values& own, const shared_values& remote)
 {
-    for (const auto& [name, address] : its) {
+    for (const auto& [name, address] : remote) {
         if (!name.starts_with(node_name) || is_local_address(address)) continue;
-        const auto here = own.find(name);
-        if (here != own.end() && here->second == address) continue;
+        const auto local = own.find(name);
+        if (local != own.end() && local->second == address) continue;
         const auto moved = std::ranges::find_if(own, [&](const auto& each) {
             return each.first.starts_with(node_name) && each.second == address;
         });
@@ -108,38 +108,38 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
     return text;
 }
 
-bool reads_extensions(std::string_view its)
+bool reads_extensions(std::string_view remote)
 {
-    return values_from(its).contains(extensions_name);
+    return values_from(remote).contains(extensions_name);
 }
 
-bool reads_availability(std::string_view its)
+bool reads_availability(std::string_view remote)
 {
-    return values_from(its).contains(availability_name);
+    return values_from(remote).contains(availability_name);
 }
 
-settings_difference compare_settings(std::string_view own, std::string_view its)
+settings_difference compare_settings(std::string_view own, std::string_view remote)
 {
-    const auto here = values_from(own);
-    const auto there = values_from(its);
-    settings_difference found{.refusal = misplaced_server(here, there)};
+    const auto local = values_from(own);
+    const auto remote_values = values_from(remote);
+    settings_difference found{.refusal = misplaced_server(local, remote_values)};
     std::size_t count = 0;
-    for (const auto& [name, value] : there) {
-        const auto known = here.find(name);
-        if (known == here.end() || known->second == value) continue;
-        const bool is_vital = name.starts_with(vital_mark);
+    for (const auto& [name, value] : remote_values) {
+        const auto known = local.find(name);
+        if (known == local.end() || known->second == value) continue;
+        const bool must_match = name.starts_with(must_match_mark);
         auto text = fmt::format("{} differs: remote node has {}, this node has {}",
-                                name.substr(is_vital ? 1 : 0), value.empty() ? "no value" : value,
+                                name.substr(must_match ? 1 : 0), value.empty() ? "no value" : value,
                                 known->second.empty() ? "no value" : known->second);
-        if (is_vital) {
+        if (must_match) {
             if (found.refusal.empty()) found.refusal = std::move(text);
-        } else if (count++ < told_difference_count_max) {
-            if (!found.remark.empty()) found.remark += "; ";
-            found.remark += text;
+        } else if (count++ < logged_difference_count_max) {
+            if (!found.notice.empty()) found.notice += "; ";
+            found.notice += text;
         }
     }
-    if (count > told_difference_count_max)
-        found.remark += fmt::format("; and {} more", count - told_difference_count_max);
+    if (count > logged_difference_count_max)
+        found.notice += fmt::format("; and {} more", count - logged_difference_count_max);
     return found;
 }
 

@@ -13,19 +13,19 @@ namespace pgtorii::ha {
 std::string shared_settings_of(const config::settings& settings, clock::duration election);
 
 /// Whether the node with these shared settings reads the messages that is_extension() names.
-bool reads_extensions(std::string_view its);
+bool reads_extensions(std::string_view remote);
 /// Whether that node reads the availability in a status message.
-bool reads_availability(std::string_view its);
+bool reads_availability(std::string_view remote);
 
 /// Describes for the log how a peer's settings differ.
 struct settings_difference {
     std::string refusal{};  ///< A difference that forbids the connection, if any.
-    std::string remark{};   ///< Harmless differences, for which the leader's value applies.
+    std::string notice{};   ///< Harmless differences, for which the leader's value applies.
     friend bool operator==(const settings_difference&, const settings_difference&) = default;
 };
 
-/// `its` is untrusted. A setting that only one node lists is ignored, because their versions may
+/// `remote` is untrusted. A setting that only one node lists is ignored, because their versions may
 /// differ.
-settings_difference compare_settings(std::string_view own, std::string_view its);
+settings_difference compare_settings(std::string_view own, std::string_view remote);
 
 }  // namespace pgtorii::ha

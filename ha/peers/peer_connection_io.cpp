@@ -20,15 +20,15 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr std::size_t line_read_bytes = 16 * 1024;
-constexpr auto silence_text = "no data received for 4 seconds";
-static_assert(peer_connection::silence_limit == std::chrono::seconds{4});
+constexpr std::size_t peer_read_bytes = 16 * 1024;
+constexpr auto idle_timeout_text = "no data received for 4 seconds";
+static_assert(peer_connection::idle_timeout == std::chrono::seconds{4});
 
 }  // namespace
 
-peer_connection::peer_connection(socket stream, member_handshake talk, peer_connection_tls tls)
+peer_connection::peer_connection(socket stream, member_handshake handshake, peer_connection_tls tls)
     : stream_(std::move(stream)),
-      talk_(std::move(talk)),
+      handshake_(std::move(handshake)),
       with_tls_(std::move(tls)),
       timer_(stream_.get_executor())
 {
@@ -36,7 +36,7 @@ peer_connection::peer_connection(socket stream, member_handshake talk, peer_conn
 
 runtime::awaitable<bool> peer_connection::connect(socket_address to)
 {
-    limit(connect_limit, "connection attempt timed out");
+    set_deadline(connect_timeout, "connection attempt timed out");
     const socket::endpoint_type endpoint{to.storage.data(), to.length};
     const auto outcome = co_await stream_.async_connect(endpoint, runtime::tuple_token);
     const auto failure = std::get<0>(outcome);
@@ -48,50 +48,50 @@ runtime::awaitable<bool> peer_connection::shake_hands()
 {
     const int on = 1;
     ::setsockopt(stream_.native_handle(), IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
-    limit(proof_limit, "remote node did not authenticate within 3 seconds");
-    static_assert(proof_limit == std::chrono::seconds{3});
+    set_deadline(handshake_timeout, "remote node did not authenticate within 3 seconds");
+    static_assert(handshake_timeout == std::chrono::seconds{3});
     for (;;) {
-        talk_.take(input_);
-        output_ += talk_.take_output();
+        handshake_.take(input_);
+        output_ += handshake_.take_output();
         flush();
-        if (talk_.present() == member_handshake::state::encrypts) {
+        if (handshake_.current_state() == member_handshake::state::starting_tls) {
             if (!co_await encrypt()) co_return false;
             continue;
         }
-        if (talk_.present() != member_handshake::state::talks) break;
+        if (handshake_.current_state() != member_handshake::state::in_progress) break;
         // The remaining input is an incomplete message, so it is shorter than the maximum.
         if (!co_await read(member_handshake::message_bytes_max - input_.size())) co_return false;
     }
-    if (talk_.present() == member_handshake::state::refused) {
-        refuse(talk_.cause());
+    if (handshake_.current_state() == member_handshake::state::refused) {
+        refuse(handshake_.cause());
         co_return false;
     }
-    sealer_ = talk_.sealer();
-    opener_ = talk_.opener();
-    limit(silence_limit, silence_text);
+    signer_ = handshake_.signer();
+    verifier_ = handshake_.verifier();
+    set_deadline(idle_timeout, idle_timeout_text);
     co_return !has_ended_;
 }
 
 /// Runs the TLS handshake that both ends have agreed on. Returns false if the connection has ended.
 runtime::awaitable<bool> peer_connection::encrypt()
 {
-    const bool is_unasked = !input_.empty();
-    if (is_unasked || sent_bytes_ < output_.size()) {
-        refuse(is_unasked ? "received unencrypted data before TLS handshake"
-                          : "remote node does not accept data");
+    const bool has_plain_input = !input_.empty();
+    if (has_plain_input || sent_bytes_ < output_.size()) {
+        refuse(has_plain_input ? "received unencrypted data before TLS handshake"
+                               : "remote node does not accept data");
         co_return false;
     }
     tls_ = std::make_unique<runtime::tls_stream>(stream_.native_handle());
-    auto failure = talk_.is_caller()
-                       ? tls_->connect(*with_tls_.context, with_tls_.name_of(talk_.peer()))
+    auto failure = handshake_.is_caller()
+                       ? tls_->connect(*with_tls_.context, with_tls_.name_of(handshake_.peer()))
                        : tls_->accept(*with_tls_.context, {});
     while (!failure && !has_ended_) {
         const auto reached = tls_->shake_hands();
         if (reached.has_error()) {
             failure = reached.error();
         } else if (*reached == runtime::handshake::done) {
-            holds_more_ = true;
-            talk_.on_encrypted([this](int member) {
+            tls_has_input_ = true;
+            handshake_.on_encrypted([this](int member) {
                 const auto name = with_tls_.name_of(member);
                 if (tls_->names_peer(name)) return std::string{};
                 return fmt::format("certificate of the remote node does not match host name \"{}\"",
@@ -110,14 +110,14 @@ runtime::awaitable<bool> peer_connection::encrypt()
 
 runtime::awaitable<std::optional<std::vector<std::byte>>> peer_connection::receive()
 {
-    always_assert(opener_.has_value());
+    always_assert(verifier_.has_value());
     while (!has_ended_) {
-        auto found = opener_->open(input_);
+        auto found = verifier_->open(input_);
         if (found.has_error()) {
             refuse(std::string{found.error().cause});
         } else if (!*found) {
-            const bool goes_on = co_await read(line_read_bytes);
-            if (goes_on) limit(silence_limit, silence_text);
+            const bool is_open = co_await read(peer_read_bytes);
+            if (is_open) set_deadline(idle_timeout, idle_timeout_text);
         } else if (!(*found)->empty()) {
             co_return std::move(*found);
         }
@@ -129,7 +129,7 @@ runtime::awaitable<std::optional<std::vector<std::byte>>> peer_connection::recei
 runtime::awaitable<bool> peer_connection::read(std::size_t bytes_max)
 {
     while (!has_ended_) {
-        if (holds_more_) {
+        if (tls_has_input_) {
             co_await boost::asio::post(stream_.get_executor(), boost::asio::deferred);
         } else {
             const auto woken = co_await stream_.async_wait(socket::wait_read, runtime::tuple_token);
@@ -141,7 +141,7 @@ runtime::awaitable<bool> peer_connection::read(std::size_t bytes_max)
         const auto room = std::as_writable_bytes(std::span{input_}).subspan(before);
         const auto got =
             tls_ ? tls_->read(room) : runtime::receive_some(stream_.native_handle(), room);
-        holds_more_ = tls_ && tls_->may_have_more();
+        tls_has_input_ = tls_ && tls_->may_have_more();
         input_.resize(before + (got ? *got : 0));
         if (got && *got > 0) co_return true;
         if (got.has_error()) fail(got.error());
@@ -170,29 +170,29 @@ void peer_connection::fail(const error_code& why)
 
 void peer_connection::send(const member_message& message)
 {
-    always_assert(sealer_.has_value());
+    always_assert(signer_.has_value());
     if (has_ended_) return;
     queue_.push(message);
     flush();
 }
 
-void peer_connection::say(std::string_view words)
+void peer_connection::send_text(std::string_view text)
 {
-    if (has_ended_ || !sealer_ || !output_.empty()) return;
-    sealer_->seal(std::as_bytes(std::span{words}), output_);
+    if (has_ended_ || !signer_ || !output_.empty()) return;
+    signer_->sign(std::as_bytes(std::span{text}), output_);
     flush();
 }
 
 /// A message is signed only when it is sent, because a newer one may replace it in the queue.
 void peer_connection::flush()
 {
-    while (!has_ended_ && !waits_for_room_) {
+    while (!has_ended_ && !is_write_blocked_) {
         if (sent_bytes_ == output_.size()) {
             output_.clear();
             sent_bytes_ = 0;
             const auto next = queue_.pop();
             if (!next) return;
-            sealer_->seal(*next, output_);
+            signer_->sign(*next, output_);
         }
         const auto rest = std::as_bytes(std::span{output_}).subspan(sent_bytes_);
         const auto sent =
@@ -200,33 +200,33 @@ void peer_connection::flush()
         if (sent.has_error()) return end(sent.error().message());
         sent_bytes_ += *sent;
         if (*sent > 0) continue;
-        waits_for_room_ = true;
+        is_write_blocked_ = true;
         stream_.async_wait(socket::wait_write, [self = shared_from_this()](error_code failure) {
-            self->waits_for_room_ = false;
+            self->is_write_blocked_ = false;
             if (!failure) self->flush();
         });
     }
 }
 
 /// Sets the deadline of the connection to `length` from now, replacing any earlier deadline.
-void peer_connection::limit(clock::duration length, const char* cause)
+void peer_connection::set_deadline(clock::duration length, const char* cause)
 {
     if (has_ended_) return;
-    const bool is_watched = until_ != clock::time_point::max();
-    until_ = clock::now() + length;
-    late_cause_ = cause;
+    const bool is_watched = deadline_ != clock::time_point::max();
+    deadline_ = clock::now() + length;
+    timeout_cause_ = cause;
     // A running timer rearms itself when it finds that the deadline has moved.
-    if (!is_watched) watch();
+    if (!is_watched) arm_timer();
 }
 
-void peer_connection::watch()
+void peer_connection::arm_timer()
 {
-    timer_.expires_at(until_);
+    timer_.expires_at(deadline_);
     timer_.async_wait([weak = weak_from_this()](error_code failure) {
         const auto self = weak.lock();
         if (failure || !self || self->has_ended_) return;
-        if (clock::now() < self->until_) return self->watch();
-        self->refuse(self->late_cause_);
+        if (clock::now() < self->deadline_) return self->arm_timer();
+        self->refuse(self->timeout_cause_);
     });
 }
 

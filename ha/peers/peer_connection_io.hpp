@@ -37,15 +37,15 @@ public:
         boost::asio::basic_stream_socket<boost::asio::generic::stream_protocol, runtime::executor>;
 
     /// The timeout for establishing the TCP connection.
-    static constexpr std::chrono::seconds connect_limit{2};
+    static constexpr std::chrono::seconds connect_timeout{2};
     /// The timeout for the whole handshake.
-    static constexpr std::chrono::seconds proof_limit{3};
+    static constexpr std::chrono::seconds handshake_timeout{3};
     /// Each node sends at least a keepalive at this interval: see keep_alive().
-    static constexpr std::chrono::seconds alive_interval{1};
-    static constexpr std::chrono::seconds silence_limit{4};
+    static constexpr std::chrono::seconds keepalive_interval{1};
+    static constexpr std::chrono::seconds idle_timeout{4};
 
-    /// `talk` must expect TLS if and only if `tls` has a context.
-    peer_connection(socket stream, member_handshake talk, peer_connection_tls tls = {});
+    /// `handshake` must expect TLS if and only if `tls` has a context.
+    peer_connection(socket stream, member_handshake handshake, peer_connection_tls tls = {});
     peer_connection(const peer_connection&) = delete;
     peer_connection& operator=(const peer_connection&) = delete;
 
@@ -60,9 +60,9 @@ public:
     /// shake_hands().
     void send(const member_message& message);
     /// Sends a keepalive, unless other output is pending.
-    void keep_alive() { say({}); }
+    void keep_alive() { send_text({}); }
     /// Sends a text, or drops it if other output is pending.
-    void say(std::string_view words);
+    void send_text(std::string_view text);
 
     /// Closes the connection with this cause, unless it is already closed. Data that the socket has
     /// accepted is still delivered.
@@ -73,31 +73,31 @@ public:
     bool has_refused() const { return has_refused_; }
     const std::string& cause() const { return cause_; }
     /// Returns -1 if the peer has not sent its ID yet.
-    int peer() const { return talk_.peer(); }
+    int peer() const { return handshake_.peer(); }
 
 private:
     runtime::awaitable<bool> encrypt();
     runtime::awaitable<bool> read(std::size_t bytes_max);
     void fail(const error_code& why);
     void flush();
-    void limit(clock::duration length, const char* cause);
-    void watch();
+    void set_deadline(clock::duration length, const char* cause);
+    void arm_timer();
 
     socket stream_;
-    member_handshake talk_;
+    member_handshake handshake_;
     peer_connection_tls with_tls_;
     std::unique_ptr<runtime::tls_stream> tls_;  // null until TLS starts
-    bool holds_more_ = false;               // TLS may have buffered input, which raises no event
-    std::optional<message_sealer> sealer_;  // these two are set after authentication
-    std::optional<message_opener> opener_;
+    bool tls_has_input_ = false;            // TLS may have buffered input, which raises no event
+    std::optional<message_signer> signer_;  // these two are set after authentication
+    std::optional<message_verifier> verifier_;
     std::string input_;
     std::string output_;
     std::size_t sent_bytes_ = 0;  // the part of output_ that has been sent
     member_queue queue_;
-    bool waits_for_room_ = false;
+    bool is_write_blocked_ = false;
     runtime::timer timer_;
-    clock::time_point until_ = clock::time_point::max();
-    const char* late_cause_ = "";
+    clock::time_point deadline_ = clock::time_point::max();
+    const char* timeout_cause_ = "";
     bool has_ended_ = false;
     bool has_refused_ = false;
     std::string cause_;

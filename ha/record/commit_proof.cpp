@@ -26,25 +26,25 @@ bool ends_before(const cluster_record& record, const server_evidence* member,
     return has_position(record, member) && member->facts.received_lsn <= position;
 }
 
-bool has_stopped_receiving(const cluster_record& record, const cluster_evidence& seen,
+bool has_stopped_receiving(const cluster_record& record, const cluster_evidence& observed,
                            const server_evidence& member)
 {
     const auto& facts = member.facts;
     if (member.is_writable()) return true;
     if (record.sync.is_owned && facts.seal.empty()) return false;
     if (!facts.is_receiving && facts.receiver_pid == 0) return true;
-    const auto* const sender = sender_of(record, seen, member);
+    const auto* const sender = sender_of(record, observed, member);
     return sender && sender->id() != record.primary;
 }
 
-std::string why_set_is_open(const cluster_record& record, const cluster_evidence& seen)
+std::string why_set_is_open(const cluster_record& record, const cluster_evidence& observed)
 {
     if (record.sync.is_owned) return {};
     const auto listed = parse_standby_names(record.sync.setting);
     if (listed.matches("*"))
         return "With \"*\" in synchronous_standby_names, an unknown standby may have confirmed a "
                "commit.";
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (record.node(each.id()).sync == sync_role::member &&
             standby_name_of(record, each).empty())
             return fmt::format("The name of node {} as a standby is not known.", each.id());
@@ -54,7 +54,7 @@ std::string why_set_is_open(const cluster_record& record, const cluster_evidence
 
 }  // namespace
 
-commit_proof prove_commits(const cluster_record& record, const cluster_evidence& seen, int node,
+commit_proof prove_commits(const cluster_record& record, const cluster_evidence& observed, int node,
                            std::uint64_t position)
 {
     const auto& sync = record.sync;
@@ -73,7 +73,7 @@ commit_proof prove_commits(const cluster_record& record, const cluster_evidence&
     std::vector<std::string> receiving;
     bool is_any_replaying = false;
     // An administrator may have set the failed primary's backend_application_name only afterwards.
-    const auto* const old = seen.find(record.primary);
+    const auto* const old = observed.find(record.primary);
     const auto own_name = old ? normalized_name(old->config.application_name) : "";
     const bool is_used_twice =
         old && std::ranges::any_of(old->facts.receivers, [&](const auto& row) {
@@ -85,9 +85,9 @@ commit_proof prove_commits(const cluster_record& record, const cluster_evidence&
     }
     for (int id = 0; id < std::ssize(record.nodes); ++id) {
         if (record.node(id).sync == sync_role::none || id == node || id == record.primary) continue;
-        const auto* const member = seen.find(id);
+        const auto* const member = observed.find(id);
         if (ends_before(record, member, position)) {
-            if (!has_stopped_receiving(record, seen, *member))
+            if (!has_stopped_receiving(record, observed, *member))
                 receiving.push_back(fmt::format("node {}", id));
         } else if (has_position(record, member) && is_current_standby(record, *member)) {
             return lacks(fmt::format("Node {} lacks WAL that the synchronous standby node {} has.",
@@ -97,7 +97,7 @@ commit_proof prove_commits(const cluster_record& record, const cluster_evidence&
             is_any_replaying = is_any_replaying || (member && is_current_standby(record, *member));
         }
     }
-    commit_proof proof{.open_set = why_set_is_open(record, seen)};
+    commit_proof proof{.open_set = why_set_is_open(record, observed)};
     if (std::ssize(missing) >= sync.count)
         proof.risk = fmt::format("Acknowledged commits may exist only on synchronous standbys that "
                                  "cannot be checked: {}.",

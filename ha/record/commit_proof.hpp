@@ -25,7 +25,7 @@ struct commit_proof {
 };
 
 /// `position` is the end of the WAL of `node` on the recorded timeline.
-commit_proof prove_commits(const cluster_record& record, const cluster_evidence& seen, int node,
+commit_proof prove_commits(const cluster_record& record, const cluster_evidence& observed, int node,
                            std::uint64_t position);
 
 }  // namespace pgtorii::ha

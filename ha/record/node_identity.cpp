@@ -8,7 +8,7 @@ namespace pgtorii::ha {
 namespace {
 
 /// Returns the current ID of each recorded node, or -1 if no ID is free for it.
-std::vector<int> present_ids(const cluster_record& record, const cluster_config& config)
+std::vector<int> current_ids(const cluster_record& record, const cluster_config& config)
 {
     std::vector<int> ids(record.nodes.size(), -1);
     const auto is_free = [&ids](int id) { return std::ranges::count(ids, id) == 0; };
@@ -66,7 +66,7 @@ bool renumber_nodes(cluster_record& record, const cluster_config& config)
         return node.identity.empty() || record.node(node.id).identity == node.identity;
     };
     if (std::ranges::all_of(config.nodes, is_recorded)) return false;
-    const auto ids = present_ids(record, config);
+    const auto ids = current_ids(record, config);
     std::vector<int> same(ids.size());
     std::iota(same.begin(), same.end(), 0);
     move_nodes(record, ids);

@@ -36,15 +36,16 @@ std::string setting_for(const std::vector<const server_evidence*>& standbys,
                        fmt::join(names, ", "));
 }
 
-void weaken_record(cluster_record& record, const cluster_evidence& seen, const std::string& setting)
+void weaken_record(cluster_record& record, const cluster_evidence& observed,
+                   const std::string& setting)
 {
     const auto listed = parse_standby_names(setting);
-    const auto& receivers = seen.find(record.primary)->facts.receivers;
+    const auto& receivers = observed.find(record.primary)->facts.receivers;
     auto& sync = record.sync;
     sync.count = std::min(sync.count, listed.count);
     for (const auto& name : listed.names) {
         int owner_count = 0;
-        for (const auto& each : seen.servers) {
+        for (const auto& each : observed.servers) {
             const bool has_name = normalized_name(each.config.application_name) == name ||
                                   standby_name_of(record, each) == name;
             if (!has_name || !each.config.is_configured || each.id() == record.primary) continue;
@@ -60,22 +61,22 @@ void weaken_record(cluster_record& record, const cluster_evidence& seen, const s
     }
 }
 
-void strengthen_record(cluster_record& record, const cluster_evidence& seen,
-                       const std::string& setting, std::uint64_t floor)
+void strengthen_record(cluster_record& record, const cluster_evidence& observed,
+                       const std::string& setting, std::uint64_t minimum_lsn)
 {
-    if (record.nodes.size() > seen.servers.size()) record.nodes.resize(seen.servers.size());
+    if (record.nodes.size() > observed.servers.size()) record.nodes.resize(observed.servers.size());
     for (auto& node : record.nodes) node.sync = sync_role::none;
     record.sync.setting = setting;
     record.sync.count = parse_standby_names(setting).count;
     record.sync.is_changing = false;
-    raise_floor(record, floor);
-    weaken_record(record, seen, setting);
+    raise_minimum_lsn(record, minimum_lsn);
+    weaken_record(record, observed, setting);
 }
 
-bool is_record_exact(const cluster_record& record, const cluster_evidence& seen)
+bool is_record_exact(const cluster_record& record, const cluster_evidence& observed)
 {
     cluster_record exact{.primary = record.primary, .sync = record.sync, .nodes = record.nodes};
-    strengthen_record(exact, seen, record.sync.setting, 0);
+    strengthen_record(exact, observed, record.sync.setting, 0);
     return exact.sync == record.sync && exact.nodes == record.nodes;
 }
 

@@ -12,11 +12,12 @@ std::uint64_t retained_position(const cluster_record& record, const server_facts
     return has_forked ? primary.recovery_end : primary.lsn;
 }
 
-bool is_behind_standby(const cluster_record& record, const cluster_evidence& seen, bool needs_proof)
+bool is_behind_standby(const cluster_record& record, const cluster_evidence& observed,
+                       bool needs_proof)
 {
-    const auto& primary = *seen.find(record.primary);
+    const auto& primary = *observed.find(record.primary);
     const bool has_forked = primary.facts.timeline > record.timeline;
-    return std::ranges::any_of(seen.servers, [&](const server_evidence& each) {
+    return std::ranges::any_of(observed.servers, [&](const server_evidence& each) {
         const bool may_have_followed =
             has_forked && (each.facts.timeline > record.timeline ||
                            (each.facts.is_receiving && each.facts.is_timeline_minimum));
@@ -26,9 +27,9 @@ bool is_behind_standby(const cluster_record& record, const cluster_evidence& see
     });
 }
 
-const server_evidence* successor_of(const server_evidence& leader, const cluster_evidence& seen)
+const server_evidence* successor_of(const server_evidence& leader, const cluster_evidence& observed)
 {
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (each.is_writable() && each.facts.system_identifier == leader.facts.system_identifier &&
             each.facts.timeline > leader.facts.timeline)
             return &each;
@@ -36,35 +37,38 @@ const server_evidence* successor_of(const server_evidence& leader, const cluster
     return nullptr;
 }
 
-const server_evidence* rival_at_start(const cluster_record& record, const cluster_evidence& seen)
+const server_evidence* rival_at_start(const cluster_record& record,
+                                      const cluster_evidence& observed)
 {
-    const auto* const primary = seen.find(record.primary);
-    if (seen.had_primary || !primary || has_standbys(record, seen, *primary)) return nullptr;
-    for (const auto& each : seen.servers) {
+    const auto* const primary = observed.find(record.primary);
+    if (observed.had_primary || !primary || has_standbys(record, observed, *primary))
+        return nullptr;
+    for (const auto& each : observed.servers) {
         const bool is_newer = each.is_writable() && each.facts.timeline > primary->facts.timeline &&
                               !is_foreign(record, each.facts);
         if (is_newer && record.node(each.id()).history != node_history::diverged &&
-            (!each.facts.receivers.empty() || has_standbys(record, seen, each)))
+            (!each.facts.receivers.empty() || has_standbys(record, observed, each)))
             return &each;
     }
     return nullptr;
 }
 
-primary_condition condition_of_primary(const cluster_record& record, const cluster_evidence& seen)
+primary_condition condition_of_primary(const cluster_record& record,
+                                       const cluster_evidence& observed)
 {
     using enum primary_condition;
-    const auto* const primary = seen.find(record.primary);
+    const auto* const primary = observed.find(record.primary);
     if (!primary || !record.has_history) return unknown;
     if (record.node(record.primary).state == node_state::detached) return detached;
     if (primary->is_lost && primary->has_failed) return down;
-    const bool is_named = seen.manager && seen.manager->has_leader;
-    if (is_named && seen.manager->leader != record.primary) {
+    const bool is_named = observed.manager && observed.manager->has_leader;
+    if (is_named && observed.manager->leader != record.primary) {
         // A partitioned Patroni member may report a former leader.
-        const auto* const leader = seen.find(seen.manager->leader);
+        const auto* const leader = observed.find(observed.manager->leader);
         if (!leader || !leader->is_writable() || leader->facts.timeline >= record.timeline)
             return deposed;
     }
-    if (!primary->has_facts || !seen.is_complete) return unknown;
+    if (!primary->has_facts || !observed.is_complete) return unknown;
     const auto& facts = primary->facts;
     if (is_foreign(record, facts)) return other_history;
     if (facts.in_recovery) return in_recovery;
@@ -72,7 +76,7 @@ primary_condition condition_of_primary(const cluster_record& record, const clust
     if (facts.timeline != 0 && facts.timeline < record.timeline) return other_history;
     if (facts.timeline != 0 && facts.fenced_timeline == facts.timeline && !record.is_fenced)
         return fenced;
-    return !is_named && rival_at_start(record, seen) ? contested : fit;
+    return !is_named && rival_at_start(record, observed) ? contested : fit;
 }
 
 }  // namespace pgtorii::ha

@@ -9,30 +9,30 @@ namespace {
 
 constexpr std::uint64_t wal_page_bytes = 8192;
 /// Without pg_monitor, a promotion waits at most this long for replay that makes no progress.
-constexpr std::chrono::seconds standstill_time{1};
+constexpr std::chrono::seconds replay_stall_timeout{1};
 
-bool stands_still(const server_evidence& standby)
+bool is_replay_stalled(const server_evidence& standby)
 {
     return standby.facts.replay == replay_activity::unknown &&
-           standby.progress.answered_at >= standby.progress.replayed_at + standstill_time;
+           standby.progress.answered_at >= standby.progress.replayed_at + replay_stall_timeout;
 }
 
 /// Returns the writable server at the head of the standby's cascade; null if it is not known.
-const server_evidence* origin_of(const cluster_record& record, const cluster_evidence& seen,
+const server_evidence* origin_of(const cluster_record& record, const cluster_evidence& observed,
                                  const server_evidence& standby)
 {
     const auto* at = &standby;
-    for (std::size_t hops = 0; at && hops < seen.servers.size(); ++hops) {
+    for (std::size_t hops = 0; at && hops < observed.servers.size(); ++hops) {
         if (at->is_writable()) return at;
-        at = sender_of(record, seen, *at);
+        at = sender_of(record, observed, *at);
     }
     return nullptr;
 }
 
 /// Whether a writable server other than `origin` may be the one that sends the standby its WAL.
-bool has_other_source(const cluster_evidence& seen, const server_evidence& standby, int origin)
+bool has_other_source(const cluster_evidence& observed, const server_evidence& standby, int origin)
 {
-    return std::ranges::any_of(seen.servers, [&](const server_evidence& each) {
+    return std::ranges::any_of(observed.servers, [&](const server_evidence& each) {
         return each.id() != origin && each.is_writable() && !each.facts.receivers.empty() &&
                (standby.facts.is_timeline_minimum || each.facts.timeline == standby.facts.timeline);
     });
@@ -53,11 +53,11 @@ bool is_foreign(const cluster_record& record, const server_facts& facts)
            facts.system_identifier != record.system_identifier;
 }
 
-const server_evidence* sender_of(const cluster_record& record, const cluster_evidence& seen,
+const server_evidence* sender_of(const cluster_record& record, const cluster_evidence& observed,
                                  const server_evidence& standby)
 {
     if (!standby.is_standby() || !standby.facts.is_receiving) return nullptr;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (each.config.is_configured && each.config.hostname == standby.facts.sender_host &&
             each.config.port == standby.facts.sender_port)
             return &each;
@@ -65,7 +65,7 @@ const server_evidence* sender_of(const cluster_record& record, const cluster_evi
     // Replication may use other addresses than pgtorii does.
     const auto name = standby_name_of(record, standby);
     const server_evidence* found = nullptr;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         const bool lists_it = std::ranges::any_of(each.facts.receivers, [&](const auto& row) {
             return normalized_name(row.application_name) == name;
         });
@@ -76,25 +76,26 @@ const server_evidence* sender_of(const cluster_record& record, const cluster_evi
     return found;
 }
 
-bool streams_from(const cluster_record& record, const cluster_evidence& seen,
+bool streams_from(const cluster_record& record, const cluster_evidence& observed,
                   const server_evidence& standby, const server_evidence& origin)
 {
     const auto& facts = standby.facts;
     if (!standby.is_standby() || !facts.is_receiving || !origin.is_writable()) return false;
     if (facts.system_identifier != origin.facts.system_identifier) return false;
-    const auto* const head = origin_of(record, seen, standby);
+    const auto* const head = origin_of(record, observed, standby);
     if (head && head->id() != origin.id()) return false;
-    const auto* const sender = head ? nullptr : sender_of(record, seen, standby);
+    const auto* const sender = head ? nullptr : sender_of(record, observed, standby);
     if (sender && record.node(sender->id()).history == node_history::diverged) return false;
-    const bool is_level = facts.received_lsn == origin.facts.lsn && !origin.facts.receivers.empty();
-    if (!head && !is_level && has_other_source(seen, standby, origin.id())) return false;
+    const bool is_caught_up =
+        facts.received_lsn == origin.facts.lsn && !origin.facts.receivers.empty();
+    if (!head && !is_caught_up && has_other_source(observed, standby, origin.id())) return false;
     if (!facts.is_timeline_minimum) return facts.timeline == origin.facts.timeline;
     if (origin.facts.receivers.empty() || facts.timeline > origin.facts.timeline) return false;
     if (facts.timeline == origin.facts.timeline) return true;
     // A standby that is past the fork on an older timeline stays connected, and receives nothing.
     const auto fork = origin.id() == record.primary ? record.fork_lsn : origin.facts.fork_lsn;
     const bool advances = standby.progress.is_steady && standby.progress.has_received;
-    return facts.received_lsn > fork && (is_level || advances);
+    return facts.received_lsn > fork && (is_caught_up || advances);
 }
 
 bool catches_up(const server_evidence& standby, const server_evidence& primary)
@@ -103,15 +104,15 @@ bool catches_up(const server_evidence& standby, const server_evidence& primary)
            standby.facts.replay != replay_activity::busy && standby.facts.lsn >= primary.facts.lsn;
 }
 
-bool has_standbys(const cluster_record& record, const cluster_evidence& seen,
+bool has_standbys(const cluster_record& record, const cluster_evidence& observed,
                   const server_evidence& origin)
 {
-    return std::ranges::any_of(seen.servers, [&](const server_evidence& each) {
-        return streams_from(record, seen, each, origin);
+    return std::ranges::any_of(observed.servers, [&](const server_evidence& each) {
+        return streams_from(record, observed, each, origin);
     });
 }
 
-node_history history_of(const cluster_record& record, const cluster_evidence& seen,
+node_history history_of(const cluster_record& record, const cluster_evidence& observed,
                         const server_evidence& standby)
 {
     using enum node_history;
@@ -121,9 +122,9 @@ node_history history_of(const cluster_record& record, const cluster_evidence& se
     if (record.timeline == 0) return current;  // the servers have no WAL functions
     if (facts.timeline == 0) return before;
     if (facts.timeline > record.timeline) return diverged;
-    const auto* const primary = seen.find(record.primary);
+    const auto* const primary = observed.find(record.primary);
     if (primary && primary->facts.timeline == record.timeline &&
-        streams_from(record, seen, standby, *primary)) {
+        streams_from(record, observed, standby, *primary)) {
         // A server with other WAL under the same timeline number streams, but can't replay.
         const bool replays = standby.progress.replayed_at == standby.progress.answered_at ||
                              facts.lsn == primary->facts.lsn;
@@ -131,15 +132,16 @@ node_history history_of(const cluster_record& record, const cluster_evidence& se
         return !is_suspect || (standby.progress.is_steady && replays) ? current : before;
     }
     if (!facts.is_timeline_minimum && facts.timeline < record.timeline) return unknown;
-    if (const auto* const head = origin_of(record, seen, standby); head && head != primary)
+    if (const auto* const head = origin_of(record, observed, standby); head && head != primary)
         return head->facts.timeline < record.timeline ? unknown : diverged;
-    if (facts.is_receiving && has_other_source(seen, standby, record.primary) &&
-        !sender_of(record, seen, standby))
+    if (facts.is_receiving && has_other_source(observed, standby, record.primary) &&
+        !sender_of(record, observed, standby))
         return diverged;
     const bool is_number_unique =
         std::ranges::count(record.nodes, diverged, &node_record::history) == 0;
-    const bool is_fed = primary && primary->is_writable() && catches_up(standby, *primary);
-    const bool is_number_proof = is_number_unique && (before != unwatched || is_fed);
+    const bool is_restoring_archive =
+        primary && primary->is_writable() && catches_up(standby, *primary);
+    const bool is_number_proof = is_number_unique && (before != unwatched || is_restoring_archive);
     return facts.timeline == record.timeline && is_number_proof ? current : before;
 }
 
@@ -149,10 +151,10 @@ bool is_current_standby(const cluster_record& record, const server_evidence& ser
            record.node(server.id()).history == node_history::current;
 }
 
-std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evidence& seen)
+std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evidence& observed)
 {
     auto end = record.lsn;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         const auto& facts = each.facts;
         if (!each.has_facts || is_foreign(record, facts)) continue;
         if (each.id() == record.primary) {
@@ -180,7 +182,7 @@ bool has_replayed_all(const server_evidence& standby)
         return true;
     if (facts.is_receiving && standby.progress.keeps_up) return true;
     // WAL that ends within a record ends at a page boundary, and is never replayed to its end.
-    return facts.received_lsn % wal_page_bytes == 0 && stands_still(standby);
+    return facts.received_lsn % wal_page_bytes == 0 && is_replay_stalled(standby);
 }
 
 }  // namespace pgtorii::ha

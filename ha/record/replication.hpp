@@ -16,11 +16,11 @@ std::string standby_name_of(const cluster_record& record, const server_evidence&
 bool is_foreign(const cluster_record& record, const server_facts& facts);
 
 /// Returns the backend that a standby streams from; null if there is none or it is not known.
-const server_evidence* sender_of(const cluster_record& record, const cluster_evidence& seen,
+const server_evidence* sender_of(const cluster_record& record, const cluster_evidence& observed,
                                  const server_evidence& standby);
 
 /// Whether the standby streams the timeline of `origin` from it, directly or in a cascade.
-bool streams_from(const cluster_record& record, const cluster_evidence& seen,
+bool streams_from(const cluster_record& record, const cluster_evidence& observed,
                   const server_evidence& standby, const server_evidence& origin);
 
 /// Whether a standby without a WAL receiver is fed from an archive, and has reached the primary's
@@ -28,18 +28,18 @@ bool streams_from(const cluster_record& record, const cluster_evidence& seen,
 bool catches_up(const server_evidence& standby, const server_evidence& primary);
 
 /// Whether any backend streams_from() the server.
-bool has_standbys(const cluster_record& record, const cluster_evidence& seen,
+bool has_standbys(const cluster_record& record, const cluster_evidence& observed,
                   const server_evidence& origin);
 
 /// Derives a standby's node_record::history from the probe results.
-node_history history_of(const cluster_record& record, const cluster_evidence& seen,
+node_history history_of(const cluster_record& record, const cluster_evidence& observed,
                         const server_evidence& standby);
 
 /// Whether the server answers as a standby on the recorded timeline.
 bool is_current_standby(const cluster_record& record, const server_evidence& server);
 
 /// Returns the highest position on the recorded timeline that any server has reported.
-std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evidence& seen);
+std::uint64_t known_end_of_wal(const cluster_record& record, const cluster_evidence& observed);
 
 /// Whether facts.received_lsn is the end of the standby's WAL.
 bool is_position_known(const server_evidence& standby);

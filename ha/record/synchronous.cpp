@@ -39,19 +39,20 @@ struct unexplained_receivers {
     std::ptrdiff_t nameless_count = 0;
 };
 
-unexplained_receivers explain_receivers(const cluster_record& record, const cluster_evidence& seen,
+unexplained_receivers explain_receivers(const cluster_record& record,
+                                        const cluster_evidence& observed,
                                         const server_evidence& primary)
 {
     unexplained_receivers found{.names = receiver_names(primary.facts)};
     name_list cascaded;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (each.answers && each.id() != primary.id())
             std::ranges::move(receiver_names(each.facts), std::back_inserter(cascaded));
     }
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (!each.config.is_configured || each.id() == primary.id() || each.is_writable()) continue;
         const auto name = standby_name_of(record, each);
-        const auto* const sender = sender_of(record, seen, each);
+        const auto* const sender = sender_of(record, observed, each);
         const bool is_direct = sender && sender->id() == primary.id();
         if (name.empty())
             ++found.nameless_count;
@@ -63,12 +64,12 @@ unexplained_receivers explain_receivers(const cluster_record& record, const clus
 }
 
 /// The listed names that no backend is known to have.
-name_list unowned_names(const cluster_record& record, const cluster_evidence& seen,
+name_list unowned_names(const cluster_record& record, const cluster_evidence& observed,
                         const standby_names& listed)
 {
     auto unowned = listed.names;
     std::erase(unowned, "*");
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         std::erase(unowned, standby_name_of(record, each));
         std::erase(unowned, normalized_name(each.config.application_name));
     }
@@ -76,18 +77,18 @@ name_list unowned_names(const cluster_record& record, const cluster_evidence& se
 }
 
 /// Returns the standbys that are connected or listed by name, but are not configured backends.
-name_list external_names(const cluster_record& record, const cluster_evidence& seen,
+name_list external_names(const cluster_record& record, const cluster_evidence& observed,
                          const server_evidence& primary, const standby_names& listed)
 {
-    auto [names, nameless_count] = explain_receivers(record, seen, primary);
+    auto [names, nameless_count] = explain_receivers(record, observed, primary);
     const auto surplus = std::max<std::ptrdiff_t>(0, std::ssize(names) - nameless_count);
     std::erase_if(names, [&](const auto& name) { return !listed.matches(name); });
     names.resize(std::min(names.size(), static_cast<std::size_t>(surplus)));
 
     // A listed standby may connect and confirm a commit between two probes.
-    const auto unowned = unowned_names(record, seen, listed);
+    const auto unowned = unowned_names(record, observed, listed);
     std::size_t unknown_count = 0;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (each.config.is_configured && each.id() != primary.id() &&
             standby_name_of(record, each).empty())
             ++unknown_count;
@@ -100,11 +101,11 @@ name_list external_names(const cluster_record& record, const cluster_evidence& s
 }
 
 /// Returns the k-th highest LSN among the responding synchronous standbys, where k is sync.count.
-std::uint64_t quorum_position(const cluster_record& record, const cluster_evidence& seen,
+std::uint64_t quorum_position(const cluster_record& record, const cluster_evidence& observed,
                               std::uint64_t server_facts::* position)
 {
     std::vector<std::uint64_t> positions;
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         if (is_current_standby(record, each) && record.node(each.id()).sync == sync_role::member)
             positions.push_back(each.facts.*position);
     }
@@ -114,24 +115,24 @@ std::uint64_t quorum_position(const cluster_record& record, const cluster_eviden
     return positions[count - 1];
 }
 
-void track_members(cluster_record& record, const cluster_evidence& seen,
+void track_members(cluster_record& record, const cluster_evidence& observed,
                    const server_evidence& primary, const standby_names& listed)
 {
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         const auto name = standby_name_of(record, each);
         const bool matches =
             listed.count > 0 && each.config.is_configured && each.id() != primary.id() &&
             (name.empty() || listed.matches(name) || listed.matches(each.config.application_name));
         auto& role = record.edit(each.id()).sync;
-        if (role == sync_role::member && !matches) raise_floor(record, primary.facts.lsn);
+        if (role == sync_role::member && !matches) raise_minimum_lsn(record, primary.facts.lsn);
         role = matches ? sync_role::member : sync_role::none;
     }
 }
 
-void track_externals(cluster_record& record, const cluster_evidence& seen,
+void track_externals(cluster_record& record, const cluster_evidence& observed,
                      const server_evidence& primary, const standby_names& listed)
 {
-    auto present = external_names(record, seen, primary, listed);
+    auto present = external_names(record, observed, primary, listed);
     auto& externals = record.sync.externals;
     for (auto& each : externals) {
         if (erase_one(present, each.name))
@@ -139,7 +140,7 @@ void track_externals(cluster_record& record, const cluster_evidence& seen,
         else if (each.gone_lsn == 0)
             each.gone_lsn = primary.facts.lsn;
     }
-    const auto passed = quorum_position(record, seen, &server_facts::received_lsn);
+    const auto passed = quorum_position(record, observed, &server_facts::received_lsn);
     std::erase_if(externals,
                   [&](const auto& each) { return each.gone_lsn != 0 && passed >= each.gone_lsn; });
     for (auto& name : present) {
@@ -149,7 +150,7 @@ void track_externals(cluster_record& record, const cluster_evidence& seen,
 
 }  // namespace
 
-void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
+void track_synchronous_set(cluster_record& record, const cluster_evidence& observed,
                            const server_evidence& primary)
 {
     auto& sync = record.sync;
@@ -157,38 +158,38 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& seen,
     const auto listed = parse_standby_names(setting);
     if (setting != sync.setting || listed.count != sync.count) {
         // Earlier commits may be only on standbys that the new value does not list.
-        if (sync.count > 0) raise_floor(record, primary.facts.lsn);
+        if (sync.count > 0) raise_minimum_lsn(record, primary.facts.lsn);
         sync = {.setting = setting,
                 .count = listed.count,
                 .confirmed_lsn = sync.confirmed_lsn,
                 .since_lsn = primary.facts.lsn};
     }
-    if (record.nodes.size() > seen.servers.size()) {  // backends were removed
-        record.nodes.resize(seen.servers.size());
-        if (sync.count > 0) raise_floor(record, primary.facts.lsn);
+    if (record.nodes.size() > observed.servers.size()) {  // backends were removed
+        record.nodes.resize(observed.servers.size());
+        if (sync.count > 0) raise_minimum_lsn(record, primary.facts.lsn);
     }
     sync.is_optional = primary.facts.commits_locally;
-    track_members(record, seen, primary, listed);
-    track_externals(record, seen, primary, listed);
+    track_members(record, observed, primary, listed);
+    track_externals(record, observed, primary, listed);
 }
 
-void raise_floor(cluster_record& record, std::uint64_t lsn)
+void raise_minimum_lsn(cluster_record& record, std::uint64_t lsn)
 {
     record.sync.confirmed_lsn = std::max(record.sync.confirmed_lsn, lsn);
 }
 
-std::string unused_listed_name(const cluster_record& record, const cluster_evidence& seen,
+std::string unused_listed_name(const cluster_record& record, const cluster_evidence& observed,
                                const server_evidence& primary)
 {
-    auto names = unowned_names(record, seen, parse_standby_names(record.sync.setting));
+    auto names = unowned_names(record, observed, parse_standby_names(record.sync.setting));
     for (const auto& each : receiver_names(primary.facts)) std::erase(names, each);
     return names.size() == 1 ? names.front() : std::string{};
 }
 
-std::uint64_t confirmed_position(const cluster_record& record, const cluster_evidence& seen,
+std::uint64_t confirmed_position(const cluster_record& record, const cluster_evidence& observed,
                                  const server_evidence& primary)
 {
-    const auto replayed = quorum_position(record, seen, &server_facts::lsn);
+    const auto replayed = quorum_position(record, observed, &server_facts::lsn);
     return std::max(record.sync.confirmed_lsn, std::min(replayed, primary.facts.lsn));
 }
 

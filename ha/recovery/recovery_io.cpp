@@ -4,7 +4,7 @@
 #include "ha/client/address_source_io.hpp"
 #include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"
-#include "ha/recovery/recovery_talk.hpp"
+#include "ha/recovery/recovery_queries.hpp"
 #include "ha/view/error.hpp"
 
 #include <fmt/format.h>
@@ -18,9 +18,9 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr std::chrono::seconds login_limit{20};
-constexpr std::chrono::seconds look_limit{5};
-constexpr std::chrono::seconds start_look_pause{1};
+constexpr std::chrono::seconds recovery_login_timeout{20};
+constexpr std::chrono::seconds target_probe_timeout{5};
+constexpr std::chrono::seconds start_poll_period{1};
 
 /// Enables TCP keepalives, because a script may run for hours and a dead host would go unnoticed.
 /// Probes begin after 30 s of idle time and fail after another 30 s. Unix-domain sockets reject
@@ -39,36 +39,36 @@ void keep_alive(int socket)
 }  // namespace
 
 /// A running recovery, shared between its task and the caller that waits for it.
-struct recovery::errand {
-    errand(runtime::executor home, recovery_plan planned) : plan(std::move(planned)), ended(home) {}
+struct recovery::job {
+    job(runtime::executor home, recovery_plan planned) : plan(std::move(planned)), ended(home) {}
 
     const recovery_plan plan;
     runtime::timer ended;  // never expires: cancelled at the end
     bool is_over = false;
-    outcome how = recovery_is_cut_short();
+    outcome error = recovery_was_interrupted();
 };
 
 /// A connection to the primary.
-struct recovery::channel {
-    channel(runtime::executor home, const check_login& login)
+struct recovery::primary_connection {
+    primary_connection(runtime::executor home, const check_login& login)
         : connection(std::make_shared<runtime::control_connection>(home)),
-          talk(login)
+          queries(login)
     {
     }
-    ~channel() { disconnect(*connection); }
-    channel(const channel&) = delete;
-    channel& operator=(const channel&) = delete;
+    ~primary_connection() { disconnect(*connection); }
+    primary_connection(const primary_connection&) = delete;
+    primary_connection& operator=(const primary_connection&) = delete;
 
     /// Returns the error of the last query or login, or an empty string.
     std::string cause_of(error_code failure) const
     {
-        if (!talk.refusal().empty()) return talk.refusal();
-        if (!failure) failure = talk.failure();
+        if (!queries.refusal().empty()) return queries.refusal();
+        if (!failure) failure = queries.failure();
         return failure ? failure.message() : std::string{};
     }
 
     std::shared_ptr<runtime::control_connection> connection;
-    recovery_talk talk;
+    recovery_queries queries;
 };
 
 recovery::recovery(boost::asio::io_context& control, recovery_board& board, attacher attach)
@@ -85,49 +85,51 @@ runtime::awaitable<outcome> recovery::recover(cluster_view_ptr view, settings_pt
     auto planned = plan_recovery(*view, *settings, node);
     if (auto* const refused = std::get_if<refusal>(&planned)) co_return std::move(*refused);
     if (is_busy_) co_return recovery_is_busy();
-    if (tasks_.is_stopped()) co_return recovery_is_cut_short();
+    if (tasks_.is_stopped()) co_return recovery_was_interrupted();
     is_busy_ = true;
-    const auto begun = std::make_shared<errand>(home_, std::move(std::get<recovery_plan>(planned)));
-    tasks_.spawn([this, begun] { return carry_out(begun); });
-    while (!begun->is_over) {
-        begun->ended.expires_at(clock::time_point::max());
-        const auto woken = co_await begun->ended.async_wait(runtime::tuple_token);
+    const auto started_job =
+        std::make_shared<job>(home_, std::move(std::get<recovery_plan>(planned)));
+    tasks_.spawn([this, started_job] { return carry_out(started_job); });
+    while (!started_job->is_over) {
+        started_job->ended.expires_at(clock::time_point::max());
+        const auto woken = co_await started_job->ended.async_wait(runtime::tuple_token);
         static_cast<void>(woken);
     }
-    co_return begun->how;
+    co_return started_job->error;
 }
 
 /// stop() may end this task at any co_await, so a guard object notifies the waiting caller.
-runtime::awaitable<void> recovery::carry_out(errand_ptr task)
+runtime::awaitable<void> recovery::carry_out(job_ptr task)
 {
-    struct closing {
+    struct finish_guard {
         recovery& owner;
-        errand& of;
-        ~closing() { owner.finish(of); }
+        job& running;
+        ~finish_guard() { owner.finish(running); }
     };
-    const closing at_end(*this, *task);
-    auto how = co_await bring_back(task->plan);
-    if (!tasks_.is_stopped()) task->how = std::move(how);
+    const finish_guard at_end(*this, *task);
+    auto error = co_await run_steps(task->plan);
+    if (!tasks_.is_stopped()) task->error = std::move(error);
 }
 
-void recovery::finish(errand& task)
+void recovery::finish(job& task)
 {
-    const auto& how = task.how;
-    if (!how)
+    const auto& error = task.error;
+    if (!error)
         enter(recovery_step::done, task.plan);
-    else if (how->detail.empty())
-        enter(recovery_step::failed, task.plan, how->message);
+    else if (error->detail.empty())
+        enter(recovery_step::failed, task.plan, error->message);
     else
-        enter(recovery_step::failed, task.plan, fmt::format("{}: {}", how->message, how->detail));
+        enter(recovery_step::failed, task.plan,
+              fmt::format("{}: {}", error->message, error->detail));
     is_busy_ = false;
     task.is_over = true;
     task.ended.cancel();
 }
 
-runtime::awaitable<outcome> recovery::bring_back(const recovery_plan& plan)
+runtime::awaitable<outcome> recovery::run_steps(const recovery_plan& plan)
 {
     enter(recovery_step::checking, plan);
-    const auto seen = co_await look_at_target(plan);
+    const auto seen = co_await probe_target(plan);
     if (seen.verdict != verdict::absent) co_return target_is_alive(plan);
     auto failed = co_await run_scripts(plan);
     if (!failed) failed = co_await wait_for_target(plan);
@@ -138,42 +140,44 @@ runtime::awaitable<outcome> recovery::bring_back(const recovery_plan& plan)
 
 runtime::awaitable<outcome> recovery::run_scripts(const recovery_plan& plan)
 {
-    channel primary(home_, plan.login);
+    primary_connection primary(home_, plan.login);
     auto cause = co_await log_in(primary, plan);
     if (!cause.empty()) co_return source_is_unreachable(plan, cause);
     if (!plan.first_stage_command.empty()) {
         enter(recovery_step::first_stage, plan);
-        primary.talk.run_first_stage(plan);
-        const auto failure = co_await converse(*primary.connection, primary.talk);
+        primary.queries.run_first_stage(plan);
+        const auto failure = co_await converse(*primary.connection, primary.queries);
         cause = primary.cause_of(failure);
         if (!cause.empty()) co_return first_stage_failed(plan, cause);
     }
     enter(recovery_step::remote_start, plan);
-    primary.talk.start_target(plan);
-    const auto failure = co_await converse(*primary.connection, primary.talk);
+    primary.queries.start_target(plan);
+    const auto failure = co_await converse(*primary.connection, primary.queries);
     cause = primary.cause_of(failure);
     if (!cause.empty()) co_return remote_start_failed(cause);
     co_return std::nullopt;
 }
 
 /// Logs in to the primary and disables all timeouts. Returns the error, or an empty string.
-runtime::awaitable<std::string> recovery::log_in(channel& at, const recovery_plan& plan)
+runtime::awaitable<std::string> recovery::log_in(primary_connection& source_server,
+                                                 const recovery_plan& plan)
 {
-    const auto deadline = clock::now() + login_limit;
+    const auto deadline = clock::now() + recovery_login_timeout;
     address_source names(home_, plan.source.hostname, plan.source.port);
     const auto addresses = co_await names.resolve(deadline);
     if (!addresses) co_return addresses.error().message();
     const login_target target{*addresses, plan.source.hostname, plan.source.port, tls_,
                               plan.connect_timeout};
-    auto failure = co_await connect_and_log_in(*at.connection, at.talk, target, deadline);
-    if (!failure && !at.talk.failure()) {
-        at.talk.lift_limits();
-        failure = co_await converse(*at.connection, at.talk);
+    auto failure = co_await connect_and_log_in(*source_server.connection, source_server.queries,
+                                               target, deadline);
+    if (!failure && !source_server.queries.failure()) {
+        source_server.queries.lift_limits();
+        failure = co_await converse(*source_server.connection, source_server.queries);
     }
-    if (at.connection->is_late()) failure = errc::check_late;
-    at.connection->limit_to(clock::time_point::max());
-    if (!failure) keep_alive(at.connection->stream.native_handle());
-    co_return at.cause_of(failure);
+    if (source_server.connection->is_late()) failure = errc::check_late;
+    source_server.connection->set_deadline(clock::time_point::max());
+    if (!failure) keep_alive(source_server.connection->stream.native_handle());
+    co_return source_server.cause_of(failure);
 }
 
 runtime::awaitable<outcome> recovery::wait_for_target(const recovery_plan& plan)
@@ -182,7 +186,7 @@ runtime::awaitable<outcome> recovery::wait_for_target(const recovery_plan& plan)
     const auto deadline = clock::now() + plan.start_limit;
     runtime::timer pause(home_);
     for (;;) {
-        const auto seen = co_await look_at_target(plan);
+        const auto seen = co_await probe_target(plan);
         if (seen.verdict == verdict::answered) {
             if (seen.facts.in_recovery) co_return std::nullopt;
             co_return target_is_no_standby(plan);
@@ -191,13 +195,13 @@ runtime::awaitable<outcome> recovery::wait_for_target(const recovery_plan& plan)
             co_return target_did_not_start(plan, seen.message.empty() ? seen.failure.message()
                                                                       : seen.message);
         }
-        pause.expires_after(start_look_pause);
+        pause.expires_after(start_poll_period);
         const auto woken = co_await pause.async_wait(runtime::tuple_token);
         static_cast<void>(woken);
     }
 }
 
-runtime::awaitable<observation> recovery::look_at_target(const recovery_plan& plan)
+runtime::awaitable<observation> recovery::probe_target(const recovery_plan& plan)
 {
     node_config node;
     node.id = plan.target.node;
@@ -205,11 +209,11 @@ runtime::awaitable<observation> recovery::look_at_target(const recovery_plan& pl
     node.port = plan.target.port;
     node.login = plan.login;
     node.connect_timeout = plan.connect_timeout;
-    node.check_timeout = look_limit;
+    node.check_timeout = target_probe_timeout;
     address_source names(home_, node.hostname, node.port);
-    auto looked = co_await look_at(home_, node, look_for::role, names, tls_);
-    if (looked.connection) disconnect(*looked.connection);
-    co_return std::move(looked.seen);
+    auto probed = co_await look_at(home_, node, look_for::role, names, tls_);
+    if (probed.connection) disconnect(*probed.connection);
+    co_return std::move(probed.seen);
 }
 
 void recovery::enter(recovery_step step, const recovery_plan& plan, std::string failure)

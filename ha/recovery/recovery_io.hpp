@@ -43,17 +43,18 @@ public:
     runtime::awaitable<void> join() { return tasks_.join(); }
 
 private:
-    struct errand;
-    struct channel;
-    using errand_ptr = std::shared_ptr<errand>;
+    struct job;
+    struct primary_connection;
+    using job_ptr = std::shared_ptr<job>;
 
-    runtime::awaitable<void> carry_out(errand_ptr task);
-    runtime::awaitable<outcome> bring_back(const recovery_plan& plan);
+    runtime::awaitable<void> carry_out(job_ptr task);
+    runtime::awaitable<outcome> run_steps(const recovery_plan& plan);
     runtime::awaitable<outcome> run_scripts(const recovery_plan& plan);
-    runtime::awaitable<std::string> log_in(channel& at, const recovery_plan& plan);
+    runtime::awaitable<std::string> log_in(primary_connection& source_server,
+                                           const recovery_plan& plan);
     runtime::awaitable<outcome> wait_for_target(const recovery_plan& plan);
-    runtime::awaitable<observation> look_at_target(const recovery_plan& plan);
-    void finish(errand& task);
+    runtime::awaitable<observation> probe_target(const recovery_plan& plan);
+    void finish(job& task);
     void enter(recovery_step step, const recovery_plan& plan, std::string failure = {});
 
     runtime::executor home_;

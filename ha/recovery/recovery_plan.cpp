@@ -163,7 +163,7 @@ refusal target_is_no_standby(const recovery_plan& plan)
             .detail = "the scripts have started it without standby.signal"};
 }
 
-refusal recovery_is_cut_short()
+refusal recovery_was_interrupted()
 {
     return {.message = request_failed, .detail = "pgpool-II is shutting down"};
 }

@@ -74,6 +74,6 @@ refusal target_did_not_start(const recovery_plan& plan, std::string_view cause);
 /// The target has started as a writable server, so clients must not use it.
 refusal target_is_no_standby(const recovery_plan& plan);
 /// pgtorii is shutting down.
-refusal recovery_is_cut_short();
+refusal recovery_was_interrupted();
 
 }  // namespace pgtorii::ha

@@ -42,7 +42,7 @@ struct server_evidence {
     node_config config;
     server_facts facts{};  ///< From the last answer.
     server_progress progress{};
-    clock::time_point looked_at{};  ///< The last probe, answered or not.
+    clock::time_point probed_at{};  ///< The last probe, answered or not.
     bool has_facts = false;
     bool answers = false;        ///< The last probe was answered.
     bool is_absent = false;      ///< The last probe found no working PostgreSQL.
@@ -62,7 +62,7 @@ struct server_evidence {
     std::optional<login_rejection> health_rejection{};  ///< From the last health check.
 
     int id() const { return config.id; }
-    bool was_probed() const { return looked_at != clock::time_point{}; }
+    bool was_probed() const { return probed_at != clock::time_point{}; }
     bool is_standby() const { return answers && facts.in_recovery; }
     bool is_writable() const { return answers && !facts.in_recovery; }
 };

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/base/tally.hpp"
+#include "core/base/counters.hpp"
 
 #include <algorithm>
 #include <chrono>

@@ -1,8 +1,8 @@
 #include "ha/view/status_file_io.hpp"
 
 #include "config/text/secret_file.hpp"
+#include "core/runtime/background_job.hpp"
 #include "core/runtime/descriptor.hpp"
-#include "core/runtime/errand.hpp"
 #include "core/runtime/log.hpp"
 
 #include <fmt/format.h>
@@ -23,10 +23,10 @@ using config::message_level;
 
 constexpr std::chrono::seconds finish_limit{2};
 /// How often the wait for a hung write checks the shutdown deadline.
-constexpr std::chrono::seconds look_period{1};
+constexpr std::chrono::seconds write_poll_period{1};
 
-void log_of_status(message_level level, const std::string& message, const std::string& detail,
-                   const std::string& hint = {})
+void log_status_file(message_level level, const std::string& message, const std::string& detail,
+                     const std::string& hint = {})
 {
     runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
@@ -79,8 +79,8 @@ std::string read_work_file(const std::string& path, std::size_t bytes_max)
 {
     auto content = read_bytes(path, bytes_max);
     if (!content.problem.empty())
-        log_of_status(message_level::warning, fmt::format("ignoring file \"{}\"", path),
-                      content.problem);
+        log_status_file(message_level::warning, fmt::format("ignoring file \"{}\"", path),
+                        content.problem);
     return std::move(content.bytes);
 }
 
@@ -90,13 +90,13 @@ std::vector<remembered_status> load_status_file(const std::string& path)
     if (bytes.empty()) return {};
     auto read = read_status_file(bytes);
     if (read.unreadable_line > 0) {
-        log_of_status(message_level::warning, "invalid data in status file, ignoring...",
-                      fmt::format("Line {} of \"{}\" must be \"up\", \"down\" or \"unused\".",
-                                  read.unreadable_line, path));
+        log_status_file(message_level::warning, "invalid data in status file, ignoring...",
+                        fmt::format("Line {} of \"{}\" must be \"up\", \"down\" or \"unused\".",
+                                    read.unreadable_line, path));
     }
     if (read.is_useless) {
-        log_of_status(message_level::log, fmt::format("ignoring file \"{}\"", path),
-                      "It marks no server as up.");
+        log_status_file(message_level::log, fmt::format("ignoring file \"{}\"", path),
+                        "It marks no server as up.");
         return {};
     }
     return std::move(read.nodes);
@@ -105,12 +105,12 @@ std::vector<remembered_status> load_status_file(const std::string& path)
 void discard_status_file(const std::string& path)
 {
     if (::unlink(path.c_str()) == 0) {
-        log_of_status(message_level::log, fmt::format("Backend status file {} discarded", path),
-                      {});
+        log_status_file(message_level::log, fmt::format("Backend status file {} discarded", path),
+                        {});
     } else if (errno != ENOENT) {
-        log_of_status(message_level::warning,
-                      fmt::format("failed to discard backend status file: \"{}\"", path),
-                      std::strerror(errno));
+        log_status_file(message_level::warning,
+                        fmt::format("failed to discard backend status file: \"{}\"", path),
+                        std::strerror(errno));
     }
 }
 
@@ -136,7 +136,7 @@ void status_keeper::keep(std::string text)
 
 runtime::awaitable<void> status_keeper::finish()
 {
-    give_up_ = clock::now() + finish_limit;
+    shutdown_deadline_ = clock::now() + finish_limit;
     wake_.cancel();
     co_await tasks_.join();
 }
@@ -147,7 +147,7 @@ runtime::awaitable<void> status_keeper::write()
         if (written_ != wanted_) {
             written_ = wanted_;
             co_await write_now(written_);
-        } else if (give_up_ != clock::time_point::max()) {
+        } else if (shutdown_deadline_ != clock::time_point::max()) {
             co_return;
         } else {
             wake_.expires_at(clock::time_point::max());
@@ -161,17 +161,17 @@ runtime::awaitable<void> status_keeper::write()
 runtime::awaitable<void> status_keeper::write_now(std::string text)
 {
     using outcome = std::optional<config::problem>;
-    runtime::errand<outcome> writing{
+    runtime::background_job<outcome> writing{
         home_, [path = path_, text] { return config::replace_own_file(path, text); }};
-    while (!writing.is_over() && clock::now() < give_up_) {
-        co_await writing.wait(clock::now() + look_period);
+    while (!writing.is_over() && clock::now() < shutdown_deadline_) {
+        co_await writing.wait(clock::now() + write_poll_period);
     }
     const auto result = writing.take();
     const bool is_written = result && !*result;
     if (std::exchange(has_failed_, !is_written) || is_written) co_return;
-    log_of_status(message_level::warning, "could not write status file for the next start",
-                  result ? (*result)->message : "The disk does not respond.",
-                  "Set work_dir to a directory that this process may write to.");
+    log_status_file(message_level::warning, "could not write status file for the next start",
+                    result ? (*result)->message : "The disk does not respond.",
+                    "Set work_dir to a directory that this process may write to.");
 }
 
 }  // namespace pgtorii::ha

@@ -49,7 +49,7 @@ private:
     std::string wanted_;
     std::string written_;
     bool has_failed_ = false;  // the failure has been logged
-    clock::time_point give_up_ = clock::time_point::max();
+    clock::time_point shutdown_deadline_ = clock::time_point::max();
     runtime::timer wake_;
     runtime::task_group tasks_;
 };

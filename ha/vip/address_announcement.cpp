@@ -7,7 +7,7 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr mac_address everybody{0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
+constexpr mac_address broadcast_mac{0xff, 0xff, 0xff, 0xff, 0xff, 0xff};
 constexpr mac_address all_ipv6_nodes{0x33, 0x33, 0, 0, 0, 1};
 constexpr std::array<std::uint8_t, 16> all_nodes_address{0xff, 0x02, 0, 0, 0, 0, 0, 0,
                                                          0,    0,    0, 0, 0, 0, 0, 1};
@@ -27,7 +27,7 @@ octets arp_frame(const config::ip_address& address, const mac_address& owner,
                       0x08, 0x00,  // protocol type: IPv4
                       6,    4,     // address lengths
                       0,    operation};
-    return joined({everybody, owner, head, owner, address.bytes(), target, address.bytes()});
+    return joined({broadcast_mac, owner, head, owner, address.bytes(), target, address.bytes()});
 }
 
 /// Returns the Internet checksum: the ones' complement of the sum of all 16-bit words.

@@ -110,13 +110,13 @@ bool address_config::has_lifetime() const
     return up_command.find(lifetime_mark) != std::string::npos;
 }
 
-std::optional<interface_place> place_from(std::string_view command,
-                                          const config::ip_address& address)
+std::optional<interface_binding> binding_from(std::string_view command,
+                                              const config::ip_address& address)
 {
     const auto words = words_of(command);
     const auto operands = operands_of(words);
     if (!operands) return std::nullopt;
-    interface_place place;
+    interface_binding place;
     const auto prefix = prefix_from(operands->front(), address);
     if (!prefix) return std::nullopt;
     place.prefix_bits = *prefix;
@@ -134,10 +134,10 @@ std::optional<interface_place> place_from(std::string_view command,
                  !(is_one_of(name, {"valid_lft", "preferred_lft"}) && value == lifetime_mark))
             return std::nullopt;
     }
-    constexpr std::string_view never_in_names = "'\"\\$`;&|<>()/";
+    constexpr std::string_view forbidden_characters = "'\"\\$`;&|<>()/";
     for (const auto* const name : {&place.device, &place.label}) {
         if (name->size() > label_bytes_max ||
-            name->find_first_of(never_in_names) != std::string::npos)
+            name->find_first_of(forbidden_characters) != std::string::npos)
             return std::nullopt;
     }
     return place.device.empty() ? std::nullopt : std::optional{place};
@@ -166,9 +166,9 @@ address_config address_config_of(const config::settings& settings)
     const auto arping = without_sudo(announcing);
     found.is_arping = !arping.empty() && name_of_program(arping.front()) == "arping";
     if (!found.address) return found;
-    found.place = place_from(settings.if_up_cmd, *found.address);
+    found.place = binding_from(settings.if_up_cmd, *found.address);
     // A custom if_down_cmd may do more than remove the address, so the commands must be run.
-    const auto taken_from = place_from(settings.if_down_cmd, *found.address);
+    const auto taken_from = binding_from(settings.if_down_cmd, *found.address);
     if (!found.down_command.empty() &&
         (!taken_from || !found.place || taken_from->device != found.place->device))
         found.place.reset();

@@ -17,7 +17,7 @@ struct address_config {
     std::string text;  ///< delegate_ip; empty if there is no virtual IP.
     std::optional<config::ip_address> address{};
     /// The interface on which pgtorii itself adds the address; nullopt if up_command adds it.
-    std::optional<interface_place> place{};
+    std::optional<interface_binding> place{};
 
     std::string up_command{};  ///< May hold $_LFT_$: see with_lifetime().
     std::string down_command{};
@@ -39,8 +39,8 @@ address_config address_config_of(const config::settings& settings);
 /// Returns the interface that if_up_cmd or if_down_cmd names. Returns nullopt unless the command is
 /// a plain `ip addr add` or `ip addr del`, with or without sudo. The address may be written
 /// literally or as `$_IP_$`.
-std::optional<interface_place> place_from(std::string_view command,
-                                          const config::ip_address& address);
+std::optional<interface_binding> binding_from(std::string_view command,
+                                              const config::ip_address& address);
 
 /// Returns the command with the number of seconds in place of $_LFT_$.
 std::string with_lifetime(std::string_view command, std::chrono::seconds lifetime);

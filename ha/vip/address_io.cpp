@@ -16,11 +16,11 @@ using runtime::tuple_token;
 
 address_result result_from(error_code failure)
 {
-    address_result how{.is_done = !failure};
-    if (!failure) return how;
-    how.cause = failure.message();
-    how.is_forbidden = failure.value() == EPERM || failure.value() == EACCES;
-    return how;
+    address_result reply{.is_done = !failure};
+    if (!failure) return reply;
+    reply.cause = failure.message();
+    reply.is_forbidden = failure.value() == EPERM || failure.value() == EACCES;
+    return reply;
 }
 
 }  // namespace
@@ -32,7 +32,7 @@ virtual_address::virtual_address(boost::asio::io_context& control, const config:
       clear_cache_(std::move(clear_cache)),
       plan_(config_),
       wake_(home_),
-      rested_(home_),
+      released_(home_),
       tasks_(home_)
 {
 }
@@ -40,28 +40,28 @@ virtual_address::virtual_address(boost::asio::io_context& control, const config:
 void virtual_address::start()
 {
     plan_.start(clock::now());
-    obey();
+    execute_orders();
     tasks_.spawn([this] { return work(); });
 }
 
 void virtual_address::on_lease(clock::time_point until)
 {
     plan_.on_lease(until, clock::now());
-    obey();
+    execute_orders();
 }
 
 void virtual_address::give_up()
 {
     plan_.give_up(clock::now());
-    obey();
+    execute_orders();
 }
 
 awaitable<void> virtual_address::release(clock::time_point until)
 {
     give_up();
-    while (!plan_.is_at_rest() && !tasks_.is_stopped() && clock::now() < until) {
-        rested_.expires_at(until);
-        const auto woken = co_await rested_.async_wait(tuple_token);
+    while (!plan_.is_released() && !tasks_.is_stopped() && clock::now() < until) {
+        released_.expires_at(until);
+        const auto woken = co_await released_.async_wait(tuple_token);
         static_cast<void>(woken);
     }
 }
@@ -82,12 +82,12 @@ awaitable<void> virtual_address::work()
         const auto woken = co_await wake_.async_wait(tuple_token);
         static_cast<void>(woken);
         plan_.step(clock::now());
-        obey();
+        execute_orders();
     }
 }
 
 /// Executes pending orders. Kernel requests complete synchronously, and may produce further orders.
-void virtual_address::obey()
+void virtual_address::execute_orders()
 {
     for (auto orders = plan_.take_orders(); !orders.empty(); orders = plan_.take_orders())
         for (auto& each : orders) carry_out(std::move(each));
@@ -95,7 +95,7 @@ void virtual_address::obey()
         runtime::log::write(each.level, {},
                             {.message = each.message, .detail = each.detail, .hint = each.hint});
     }
-    if (plan_.is_at_rest()) rested_.cancel();
+    if (plan_.is_released()) released_.cancel();
     if (plan_.wake_at() != wake_.expiry()) wake_.cancel();
 }
 
@@ -115,7 +115,7 @@ awaitable<void> virtual_address::run_command(address_order order)
     address_result result{.is_done = exit_status.succeeded()};
     if (!result.is_done) result.cause = exit_status.text_of_failure();
     plan_.on_result(order.id, result, clock::now());
-    obey();
+    execute_orders();
 }
 
 address_result virtual_address::result_of(const address_order& order) const
@@ -123,34 +123,34 @@ address_result virtual_address::result_of(const address_order& order) const
     switch (order.what) {
     case address_order::kind::clear_cache: clear_cache_(); break;
     case address_order::kind::set: {
-        const bool was_there = look().is_there;
-        auto how = result_from(set_address(*config_.address, *config_.place, order.lifetime));
-        how.is_there = was_there;
-        return how;
+        const bool was_there = check().is_present;
+        auto reply = result_from(set_address(*config_.address, *config_.place, order.lifetime));
+        reply.is_present = was_there;
+        return reply;
     }
     case address_order::kind::remove:
         return result_from(remove_address(*config_.address, *config_.place));
     case address_order::kind::announce:
         return result_from(announce_address(*config_.address, config_.place->device));
-    case address_order::kind::look: return look();
+    case address_order::kind::check: return check();
     case address_order::kind::command: break;
     }
     return {.is_done = true};
 }
 
-address_result virtual_address::look() const
+address_result virtual_address::check() const
 {
     const auto held = list_addresses();
     if (!held) return result_from(held.error());
-    address_result how{.is_done = true};
-    const auto ours = std::ranges::find_if(*held, [this](const held_address& each) {
+    address_result reply{.is_done = true};
+    const auto ours = std::ranges::find_if(*held, [this](const assigned_address& each) {
         return each.address == config_.address && !each.is_unusable;
     });
-    if (ours == held->end()) return how;
-    how.is_there = true;
-    how.is_permanent = !ours->lifetime;
-    how.label = ours->label;
-    return how;
+    if (ours == held->end()) return reply;
+    reply.is_present = true;
+    reply.is_permanent = !ours->lifetime;
+    reply.label = ours->label;
+    return reply;
 }
 
 }  // namespace pgtorii::ha

@@ -53,17 +53,17 @@ public:
 private:
     runtime::awaitable<void> work();
     runtime::awaitable<void> run_command(address_order order);
-    void obey();
+    void execute_orders();
     void carry_out(address_order order);
     address_result result_of(const address_order& order) const;
-    address_result look() const;
+    address_result check() const;
 
     runtime::executor home_;
     const address_config config_;
     cache_clearer clear_cache_;
     address_plan plan_;
     runtime::timer wake_;
-    runtime::timer rested_;
+    runtime::timer released_;
     runtime::task_group tasks_;
 };
 

@@ -21,7 +21,7 @@ struct address_order {
         set,          ///< Add the address, or renew it, for `lifetime`.
         remove,       ///< Remove the address.
         announce,     ///< Send a gratuitous ARP or a neighbor advertisement.
-        look,         ///< Check whether an interface of this host has the address.
+        check,        ///< Check whether an interface of this host has the address.
     };
     kind what;
     std::uint64_t id = 0;
@@ -34,7 +34,7 @@ struct address_result {
     bool is_done = false;
     std::string cause{};        ///< The error, if the action failed.
     bool is_forbidden = false;  ///< pgtorii lacks the capability for it.
-    bool is_there = false;      ///< The address is present; for `set`, it was already present.
+    bool is_present = false;    ///< The address is present; for `set`, it was already present.
     bool is_permanent = false;  ///< For `check`: the address has no lifetime.
     std::string label{};        ///< For `check`: the label of the address.
 };
@@ -78,7 +78,7 @@ public:
     void on_lease(clock::time_point until, clock::time_point now);
     /// Ends the lease early.
     void give_up(clock::time_point now);
-    void on_result(std::uint64_t order, const address_result& how, clock::time_point now);
+    void on_result(std::uint64_t order, const address_result& reply, clock::time_point now);
     /// Runs the timers. Call it at wake_at().
     void step(clock::time_point now);
 
@@ -93,7 +93,7 @@ public:
         return step_ == address_step::raising || step_ == address_step::holding;
     }
     /// Returns true if the address is released and the de-escalation has finished.
-    bool is_at_rest() const { return step_ == address_step::resting && !may_be_up_; }
+    bool is_released() const { return step_ == address_step::resting && !may_be_up_; }
     /// Returns why the address is missing or does not respond, or an empty string.
     const std::string& failure() const { return failure_; }
     /// The last attempt to add or renew the address in this escalation has failed. An address that
@@ -101,20 +101,20 @@ public:
     bool has_failed_to_set() const { return is_escalated() && has_failed_to_set_; }
 
 private:
-    enum class errand : std::uint8_t {
-        first_look,
+    enum class job : std::uint8_t {
+        initial_check,
         escalation,
         raise,
         announce,
-        announce_aside,
+        custom_announce,
         test,
         ping,
-        look,
+        check,
         lower,
         de_escalation,
     };
 
-    bool leads() const { return has_lease_ && now_ < lease_until_ - margin(); }
+    bool holds_lease() const { return has_lease_ && now_ < lease_until_ - margin(); }
     bool is_active() const
     {
         return step_ == address_step::escalating || step_ == address_step::raising ||
@@ -140,23 +140,23 @@ private:
     void take_down();
     void order_address();
 
-    void on_raised(const address_result& how);
+    void on_raised(const address_result& reply);
     void on_up();
-    void on_lowered(const address_result& how);
-    void on_announced(const address_result& how);
+    void on_lowered(const address_result& reply);
+    void on_announced(const address_result& reply);
     void on_tested(bool answers, const std::string& cause);
-    void on_looked(const address_result& how);
-    void on_first_look(const address_result& how);
-    void on_escalation(std::string_view name, const address_result& how);
+    void on_checked(const address_result& reply);
+    void on_initial_check(const address_result& reply);
+    void on_escalation(std::string_view name, const address_result& reply);
 
     void enter(address_step next);
-    void order(errand why, address_order what);
-    void run(errand why, std::string command);
-    bool is_running(errand why) const;
+    void order(job purpose, address_order what);
+    void run(job purpose, std::string command);
+    bool is_running(job purpose) const;
     bool is_early(clock::time_point due);
-    void say(config::message_level level, std::string message, std::string detail = {},
-             std::string hint = {});
-    void say_once(std::string message, std::string detail = {}, std::string hint = {});
+    void add_log(config::message_level level, std::string message, std::string detail = {},
+                 std::string hint = {});
+    void warn_once(std::string message, std::string detail = {}, std::string hint = {});
 
     address_config config_;
     bool has_address_ = false;  // a virtual IP is configured
@@ -182,14 +182,14 @@ private:
     clock::time_point announce_at_{};
     int test_left_ = 0;
     clock::time_point test_at_{};
-    clock::time_point look_at_{};
+    clock::time_point check_at_{};
     bool was_seen_ = false;  // the last check found the address that if_up_cmd added
     bool has_failed_to_set_ = false;
     std::string failure_;
-    std::string said_;  // the last message of say_once()
+    std::string last_warning_;  // the last message of warn_once()
 
     std::uint64_t last_id_ = 0;
-    std::vector<std::pair<std::uint64_t, errand>> running_;
+    std::vector<std::pair<std::uint64_t, job>> running_;
     std::vector<address_order> orders_;
     std::vector<log_text> log_;
     clock::time_point wake_at_ = clock::time_point::max();

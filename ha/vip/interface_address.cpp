@@ -75,7 +75,7 @@ private:
     octets bytes_;
 };
 
-ifaddrmsg body_for(const config::ip_address& address, const interface_place& place,
+ifaddrmsg body_for(const config::ip_address& address, const interface_binding& place,
                    unsigned device_index)
 {
     ifaddrmsg body{};
@@ -135,7 +135,7 @@ std::optional<config::ip_address> address_from(std::span<const std::uint8_t> byt
 }
 
 /// Returns nullopt if the message is damaged.
-std::optional<held_address> read_address(std::span<const std::uint8_t> message)
+std::optional<assigned_address> read_address(std::span<const std::uint8_t> message)
 {
     ifaddrmsg body{};
     if (!netlink_reader::copy(message, body)) return std::nullopt;
@@ -161,18 +161,18 @@ std::optional<held_address> read_address(std::span<const std::uint8_t> message)
             valid_seconds = times.ifa_valid;
     }
     if (!address && !local) return std::nullopt;
-    held_address found{.address = local ? *local : *address,
-                       .device_index = body.ifa_index,
-                       .prefix_bits = body.ifa_prefixlen,
-                       .label = std::move(label),
-                       .is_unusable = (flags & (IFA_F_TENTATIVE | IFA_F_DADFAILED)) != 0};
+    assigned_address found{.address = local ? *local : *address,
+                           .device_index = body.ifa_index,
+                           .prefix_bits = body.ifa_prefixlen,
+                           .label = std::move(label),
+                           .is_unusable = (flags & (IFA_F_TENTATIVE | IFA_F_DADFAILED)) != 0};
     if (valid_seconds != forever) found.lifetime = std::chrono::seconds{valid_seconds};
     return found;
 }
 
 }  // namespace
 
-octets request_to_set(const config::ip_address& address, const interface_place& place,
+octets request_to_set(const config::ip_address& address, const interface_binding& place,
                       unsigned device_index, std::chrono::seconds lifetime, std::uint32_t sequence)
 {
     always_assert(lifetime.count() > 0 && lifetime.count() < forever);
@@ -196,7 +196,7 @@ octets request_to_set(const config::ip_address& address, const interface_place& 
     return message.take();
 }
 
-octets request_to_remove(const config::ip_address& address, const interface_place& place,
+octets request_to_remove(const config::ip_address& address, const interface_binding& place,
                          unsigned device_index, std::uint32_t sequence)
 {
     request message{RTM_DELADDR, NLM_F_ACK, sequence, body_for(address, place, device_index)};
@@ -210,9 +210,9 @@ octets request_to_list(std::uint32_t sequence)
     return request{RTM_GETADDR, NLM_F_DUMP, sequence, ifaddrmsg{}}.take();
 }
 
-kernel_answer read_answer(std::span<const std::uint8_t> datagram, std::uint32_t sequence)
+netlink_reply read_answer(std::span<const std::uint8_t> datagram, std::uint32_t sequence)
 {
-    kernel_answer answer;
+    netlink_reply answer;
     const auto fail = [&answer](int error) {
         answer.is_over = true;
         if (error != 0) answer.failure = {error, boost::system::system_category()};

@@ -28,13 +28,13 @@ constexpr std::size_t datagram_bytes_max = 32 * 1024;
 constexpr std::uint32_t sequence = 1;
 
 /// The kernel queues its reply before send() returns, so this never waits.
-result<std::vector<held_address>> ask_kernel(const octets& request)
+result<std::vector<assigned_address>> netlink_request(const octets& request)
 {
     const descriptor socket{
         ::socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, NETLINK_ROUTE)};
     if (!socket.is_open()) return last_error();
     if (::send(socket.get(), request.data(), request.size(), 0) < 0) return last_error();
-    std::vector<held_address> addresses;
+    std::vector<assigned_address> addresses;
     octets buffer(datagram_bytes_max);
     for (;;) {
         const auto size = ::recv(socket.get(), buffer.data(), buffer.size(), MSG_TRUNC);
@@ -51,7 +51,7 @@ result<std::vector<held_address>> ask_kernel(const octets& request)
 
 error_code failure_of(const octets& request)
 {
-    const auto answer = ask_kernel(request);
+    const auto answer = netlink_request(request);
     return answer ? error_code{} : answer.error();
 }
 
@@ -75,7 +75,7 @@ result<hardware> hardware_of(int socket, const std::string& device)
 
 }  // namespace
 
-error_code set_address(const config::ip_address& address, const interface_place& place,
+error_code set_address(const config::ip_address& address, const interface_binding& place,
                        std::chrono::seconds lifetime)
 {
     const auto index = ::if_nametoindex(place.device.c_str());
@@ -83,7 +83,7 @@ error_code set_address(const config::ip_address& address, const interface_place&
     return failure_of(request_to_set(address, place, index, lifetime, sequence));
 }
 
-error_code remove_address(const config::ip_address& address, const interface_place& place)
+error_code remove_address(const config::ip_address& address, const interface_binding& place)
 {
     const auto index = ::if_nametoindex(place.device.c_str());
     if (index == 0) return errno == ENODEV ? error_code{} : last_error();
@@ -91,9 +91,9 @@ error_code remove_address(const config::ip_address& address, const interface_pla
     return failure.value() == EADDRNOTAVAIL ? error_code{} : failure;
 }
 
-result<std::vector<held_address>> list_addresses()
+result<std::vector<assigned_address>> list_addresses()
 {
-    return ask_kernel(request_to_list(sequence));
+    return netlink_request(request_to_list(sequence));
 }
 
 error_code announce_address(const config::ip_address& address, const std::string& device)

@@ -7,7 +7,7 @@
 
 namespace pgtorii::ha {
 
-std::optional<bool> client_port_votes::verdict_on(int member) const
+std::optional<bool> client_port_votes::result_for(int member) const
 {
     const auto found = failures_.find(member);
     if (found == failures_.end()) return std::nullopt;
@@ -15,22 +15,22 @@ std::optional<bool> client_port_votes::verdict_on(int member) const
     return found->second >= failure_count_max_ ? std::optional{false} : std::nullopt;
 }
 
-void client_port_votes::on_verdict(int from, std::string cause, clock::time_point now)
+void client_port_votes::on_peer_result(int from, std::string cause, clock::time_point now)
 {
-    verdicts_[from] = {std::move(cause), now};
+    peer_results_[from] = {std::move(cause), now};
 }
 
-std::string client_port_votes::flaw(clock::time_point now) const
+std::string client_port_votes::ineligible_reason(clock::time_point now) const
 {
     const auto answers = [](const auto& each) { return each.second == 0; };
     if (std::ranges::none_of(failures_, answers)) return {};
     std::string found;
-    for (const auto& [member, said] : verdicts_) {
-        if (now - said.at >= memory_) continue;
-        if (said.cause.empty()) return {};
+    for (const auto& [member, reported] : peer_results_) {
+        if (now - reported.at >= result_lifetime_) continue;
+        if (reported.cause.empty()) return {};
         if (found.empty())
             found = fmt::format("its client port does not respond to watchdog node {}: {}", member,
-                                said.cause);
+                                reported.cause);
     }
     return found;
 }

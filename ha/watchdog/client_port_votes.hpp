@@ -18,34 +18,34 @@ namespace pgtorii::ha {
 class client_port_votes {
 public:
     /// A peer fails the check after `failure_count_max` consecutive failures. A result from a peer
-    /// expires after `memory`.
-    client_port_votes(int failure_count_max, clock::duration memory)
+    /// expires after `result_lifetime`.
+    client_port_votes(int failure_count_max, clock::duration result_lifetime)
         : failure_count_max_(failure_count_max),
-          memory_(memory)
+          result_lifetime_(result_lifetime)
     {
     }
 
     void on_answer(int member) { failures_[member] = 0; }
     /// Counts a failure. Call it only if this node's own port has answered the same query since.
-    void on_silence(int member) { ++failures_[member]; }
+    void on_failure(int member) { ++failures_[member]; }
     /// Returns whether the port of `member` responds, or nullopt if that is undecided.
-    std::optional<bool> verdict_on(int member) const;
+    std::optional<bool> result_for(int member) const;
 
     /// Records a peer's result for this node's port. `cause` is the error, or empty on success.
-    void on_verdict(int from, std::string cause, clock::time_point now);
+    void on_peer_result(int from, std::string cause, clock::time_point now);
     /// Returns why this node must not lead, or an empty string.
-    std::string flaw(clock::time_point now) const;
+    std::string ineligible_reason(clock::time_point now) const;
 
 private:
-    struct verdict {
+    struct peer_result {
         std::string cause;
         clock::time_point at;
     };
 
     int failure_count_max_;
-    clock::duration memory_;
+    clock::duration result_lifetime_;
     std::map<int, int> failures_;  // consecutive failures, by node ID
-    std::map<int, verdict> verdicts_;
+    std::map<int, peer_result> peer_results_;
 };
 
 }  // namespace pgtorii::ha

@@ -29,8 +29,8 @@ private:
     runtime::awaitable<bool> pause(clock::duration length, std::uint64_t term);
 
     runtime::executor home_;
-    consensus& members_;
-    std::function<void()> obey_;
+    consensus& consensus_;
+    std::function<void()> flush_;
 };
 
 }  // namespace pgtorii::ha

@@ -28,7 +28,7 @@ public:
 
     /// `config` and `network` must outlive this object.
     life_check(runtime::executor home, settings_ptr settings, const watchdog_config& config,
-               member_network& network, listener tell);
+               member_network& network, listener notify);
 
     void start();
     void stop() { tasks_.stop(); }
@@ -39,26 +39,26 @@ public:
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
 
 private:
-    runtime::awaitable<void> ask_ports();
-    runtime::awaitable<void> ask_each(std::vector<const watchdog_place*> places);
-    runtime::awaitable<void> ask(const watchdog_place* place);
+    runtime::awaitable<void> watch_ports();
+    runtime::awaitable<void> check_ports(std::vector<const watchdog_node_config*> nodes);
+    runtime::awaitable<void> ask(const watchdog_node_config* node);
     runtime::awaitable<void> watch_interfaces();
-    void tell_others();
-    void judge();
+    void send_results();
+    void update_eligibility();
 
     runtime::executor home_;
     settings_ptr settings_;
     const watchdog_config& config_;
     member_network& network_;
-    listener tell_;
+    listener notify_;
     runtime::tls_context_ptr tls_;
     client_port_votes votes_;
     std::map<int, std::string> causes_;  // this round's error by node ID; empty on success
-    std::size_t asked_count_ = 0;        // checks that are still running
+    std::size_t pending_count_ = 0;      // checks that are still running
     std::string own_cause_;              // the error of this node's own port
     std::map<int, bool> needs_proxy_header_;
-    std::string interface_flaw_;
-    std::string flaw_;  // as last passed to the listener
+    std::string interface_failure_;
+    std::string ineligible_reason_;  // as last passed to the listener
     runtime::timer wake_;
     runtime::task_group tasks_;
 };

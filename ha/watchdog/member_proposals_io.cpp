@@ -14,32 +14,32 @@ using runtime::awaitable;
 using runtime::tuple_token;
 
 /// How often to check whether a proposal has been answered.
-constexpr clock::duration answer_pause = 5ms;
+constexpr clock::duration proposal_poll_period = 5ms;
 
 }  // namespace
 
 member_proposals::member_proposals(runtime::executor home, consensus& members,
                                    std::function<void()> flush)
     : home_(std::move(home)),
-      members_(members),
-      obey_(std::move(flush))
+      consensus_(members),
+      flush_(std::move(flush))
 {
 }
 
 awaitable<outcome> member_proposals::propose(proposal wanted, clock::duration limit)
 {
-    const auto told = std::make_shared<std::optional<std::string>>();
+    const auto error = std::make_shared<std::optional<std::string>>();
     const auto now = boot_now();
-    waiting_[members_.propose(wanted, now + limit, now)] = told;
-    obey_();
+    waiting_[consensus_.propose(wanted, now + limit, now)] = error;
+    flush_();
     runtime::timer timer{home_};
-    while (!*told) {
-        timer.expires_after(answer_pause);
+    while (!*error) {
+        timer.expires_after(proposal_poll_period);
         const auto passed = co_await timer.async_wait(tuple_token);
         static_cast<void>(passed);
     }
-    if ((*told)->empty()) co_return std::nullopt;
-    co_return refusal{.message = "watchdog cluster did not confirm the request", .detail = **told};
+    if ((*error)->empty()) co_return std::nullopt;
+    co_return refusal{.message = "watchdog cluster did not confirm the request", .detail = **error};
 }
 
 void member_proposals::end(const consensus_event& event)
@@ -50,11 +50,11 @@ void member_proposals::end(const consensus_event& event)
 
 awaitable<void> member_proposals::answer(consensus_event event)
 {
-    const auto how = co_await decide_(event.wanted);
+    const auto failure = co_await decide_(event.wanted);
     std::string refused;
-    if (how) refused = how->detail.empty() ? how->message : how->detail;
-    members_.answer(event.member, event.number, refused, boot_now());
-    obey_();
+    if (failure) refused = failure->detail.empty() ? failure->message : failure->detail;
+    consensus_.answer(event.member, event.number, refused, boot_now());
+    flush_();
 }
 
 }  // namespace pgtorii::ha

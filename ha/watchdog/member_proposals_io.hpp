@@ -33,8 +33,8 @@ public:
 
 private:
     runtime::executor home_;
-    consensus& members_;
-    std::function<void()> obey_;
+    consensus& consensus_;
+    std::function<void()> flush_;
     decider decide_;
     /// The pending results by proposal number. The waiting task owns each of them.
     std::map<std::uint64_t, std::weak_ptr<std::optional<std::string>>> waiting_;

@@ -12,18 +12,18 @@ namespace pgtorii::ha {
 /// as failed only if it can be replaced, since it still serves the leader's clients. No I/O.
 class outvoted_leader {
 public:
-    /// The other nodes get `patience` to notice that a primary is back, and a blocked failover
+    /// The other nodes get `grace_period` to notice that a primary is back, and a blocked failover
     /// gets as long to continue.
-    explicit outvoted_leader(clock::duration patience) : patience_(patience) {}
+    explicit outvoted_leader(clock::duration grace_period) : grace_period_(grace_period) {}
 
     /// Called regularly, on any node. `may_fail_over` is what the configuration allows. Returns a
     /// message for the log when the decision changes.
-    std::optional<log_text> step(const cluster_evidence& seen, const consensus& self,
+    std::optional<log_text> step(const cluster_evidence& observed, const consensus& self,
                                  bool may_fail_over, clock::time_point now);
 
-    /// Marks the primary as failed if that is the decision. The standbys in `missed` are then
-    /// excluded as candidates.
-    void apply(cluster_evidence& seen, const server_set& missed) const;
+    /// Marks the primary as failed if that is the decision. The standbys in `unreachable_servers`
+    /// are then excluded as candidates.
+    void apply(cluster_evidence& observed, const server_set& unreachable_servers) const;
 
 private:
     struct dispute {
@@ -34,7 +34,7 @@ private:
         bool has_given_up = false;
     };
 
-    clock::duration patience_;
+    clock::duration grace_period_;
     dispute dispute_;
 };
 

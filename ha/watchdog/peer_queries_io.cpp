@@ -22,7 +22,7 @@ constexpr std::size_t peer_request_count_max = 16;
 
 peer_queries::peer_queries(const consensus& members, member_network& network,
                            runtime::task_group& tasks, topic about)
-    : members_(members),
+    : consensus_(members),
       network_(network),
       tasks_(tasks),
       topic_(about),
@@ -34,8 +34,8 @@ peer_queries::peer_queries(const consensus& members, member_network& network,
 std::vector<int> peer_queries::serving_peers() const
 {
     std::vector<int> found;
-    for (const auto& each : members_.peers()) {
-        if (!each.is_witness && members_.is_there(each, boot_now())) found.push_back(each.id);
+    for (const auto& each : consensus_.peers()) {
+        if (!each.is_witness && consensus_.is_alive(each, boot_now())) found.push_back(each.id);
     }
     return found;
 }
@@ -49,8 +49,8 @@ runtime::awaitable<std::optional<std::string>> peer_queries::ask(int peer, std::
     runtime::timer pause{tasks_.home()};
     for (clock::time_point send_at{}; !response && clock::now() < until;) {
         if (clock::now() >= send_at) {
-            network_.say(peer, fmt::format("{}{}{} {}", topic_.prefix, peer_request_prefix, number,
-                                           request));
+            network_.send_text(peer, fmt::format("{}{}{} {}", topic_.prefix, peer_request_prefix,
+                                                 number, request));
             send_at = topic_.is_idempotent ? clock::now() + peer_repeat_period : until;
         }
         pause.expires_after(peer_poll_period);
@@ -83,8 +83,8 @@ runtime::awaitable<> peer_queries::respond(int peer, std::uint64_t number, std::
 {
     const auto response = co_await respond_(std::move(request));
     --running_count_;
-    network_.say(peer,
-                 fmt::format("{}{}{} {}", topic_.prefix, peer_response_prefix, number, response));
+    network_.send_text(
+        peer, fmt::format("{}{}{} {}", topic_.prefix, peer_response_prefix, number, response));
 }
 
 }  // namespace pgtorii::ha

@@ -42,7 +42,7 @@ private:
     void receive(int peer, std::string_view text);
     runtime::awaitable<> respond(int peer, std::uint64_t number, std::string request);
 
-    const consensus& members_;
+    const consensus& consensus_;
     member_network& network_;
     runtime::task_group& tasks_;
     topic topic_;

@@ -10,26 +10,26 @@
 
 namespace pgtorii::ha {
 
-/// Builds this node's server reports for the leader. `now` uses the same clock as `seen`.
-std::vector<server_report> reports_of(const cluster_evidence& seen, clock::time_point now);
+/// Builds this node's server reports for the leader. `now` uses the same clock as `observed`.
+std::vector<server_report> reports_of(const cluster_evidence& observed, clock::time_point now);
 
 /// Returns the standbys that are down by vote. No node uses them, even if the leader reaches them.
 /// `now` uses the clock of the consensus.
-server_set missed_standbys(const cluster_evidence& seen, const consensus& leader, down_rules rules,
-                           clock::time_point now);
+server_set unreachable_standbys(const cluster_evidence& observed, const consensus& leader,
+                                down_rules rules, clock::time_point now);
 
 /// Combines the leader's probe results with the peers' votes. A server that the leader cannot reach
 /// counts as down only when enough peers confirm that.
-cluster_evidence judged_sight(cluster_evidence seen, const consensus& leader, down_rules rules,
-                              clock::time_point now);
+cluster_evidence apply_peer_votes(cluster_evidence observed, const consensus& leader,
+                                  down_rules rules, clock::time_point now);
 
 /// Returns true if enough peers reach the primary while this node does not, so it should step down.
-bool misses_primary_alone(const cluster_evidence& seen, int primary, const consensus& self,
-                          clock::time_point now);
+bool only_peers_reach_primary(const cluster_evidence& observed, int primary, const consensus& self,
+                              clock::time_point now);
 
 /// Returns true if more than half of the nodes have failed to reach the server, in probes that
 /// began after `since`.
-bool majority_misses(const server_evidence& server, const consensus& leader,
-                     clock::time_point since, clock::time_point now);
+bool majority_cannot_reach(const server_evidence& server, const consensus& leader,
+                           clock::time_point since, clock::time_point now);
 
 }  // namespace pgtorii::ha

@@ -11,7 +11,7 @@ std::uint32_t failures_of(int node, const std::vector<server_report>& reports,
                           clock::duration since_report, clock::duration age_max)
 {
     for (const auto& each : reports) {
-        if (each.node != node || each.found != server_report::finding::unreachable) continue;
+        if (each.node != node || each.found != server_report::reachability::unreachable) continue;
         if (each.age + since_report <= age_max) return std::max(each.failure_count, 1U);
     }
     return 0;
@@ -19,10 +19,10 @@ std::uint32_t failures_of(int node, const std::vector<server_report>& reports,
 
 }  // namespace
 
-down_verdict judge_server(int node, const consensus& leader, const down_rules& rules,
-                          clock::time_point now)
+down_vote_result count_down_votes(int node, const consensus& leader, const down_rules& rules,
+                                  clock::time_point now)
 {
-    down_verdict verdict;
+    down_vote_result verdict;
     const bool is_one_enough =
         !rules.failover_when_quorum_exists || !rules.failover_require_consensus;
     const auto add = [&](std::uint32_t failures) {
@@ -32,18 +32,18 @@ down_verdict judge_server(int node, const consensus& leader, const down_rules& r
     add(failures_of(node, leader.reports(), now - leader.reported_at(), rules.age_max));
     const bool do_others_count =
         rules.failover_require_consensus || !rules.failover_when_quorum_exists;
-    std::size_t seeing = 1;
-    std::size_t seeing_there = 1;
+    std::size_t checker_count = 1;
+    std::size_t live_checker_count = 1;
     for (const auto& each : leader.peers()) {
         if (each.is_witness) continue;
-        ++seeing;
-        if (!leader.is_there(each, now)) continue;
-        ++seeing_there;
+        ++checker_count;
+        if (!leader.is_alive(each, now)) continue;
+        ++live_checker_count;
         if (do_others_count)
             add(failures_of(node, each.reports, now - each.reported_at, rules.age_max));
     }
     // Witnesses check no servers. With two nodes and a witness, one surviving node must be enough.
-    verdict.needed = is_one_enough ? 1 : std::min(seeing / 2 + 1, seeing_there);
+    verdict.needed = is_one_enough ? 1 : std::min(checker_count / 2 + 1, live_checker_count);
     verdict.votes = std::min(verdict.votes, verdict.needed);
     verdict.is_down = verdict.votes == verdict.needed;
     return verdict;

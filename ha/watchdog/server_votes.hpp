@@ -17,7 +17,7 @@ struct down_rules {
     clock::duration age_max{};
 };
 
-struct down_verdict {
+struct down_vote_result {
     bool is_down = false;
     std::size_t votes = 0;
     std::size_t needed = 0;
@@ -27,7 +27,7 @@ struct down_verdict {
 /// cannot reach it; if fewer nodes are alive, all of them must agree. A server that rejects
 /// connections is alive. If only a minority cannot reach a server, those nodes merely stop using
 /// it.
-down_verdict judge_server(int node, const consensus& leader, const down_rules& rules,
-                          clock::time_point now);
+down_vote_result count_down_votes(int node, const consensus& leader, const down_rules& rules,
+                                  clock::time_point now);
 
 }  // namespace pgtorii::ha

@@ -13,7 +13,7 @@ using runtime::awaitable;
 using runtime::tuple_token;
 
 /// The usual command sends three packets, a second apart.
-constexpr std::chrono::milliseconds answer_patience = 10s;
+constexpr std::chrono::milliseconds trusted_command_timeout = 10s;
 
 }  // namespace
 
@@ -43,30 +43,32 @@ awaitable<void> trusted_servers::watch()
         const auto begun = clock::now();
         const auto hosts = settings_->trusted_servers.items;
         answer_count_ = 0;
-        asked_count_ = hosts.size();
+        pending_count_ = hosts.size();
         for (const auto& each : hosts) {
-            tasks_.spawn([this, text = trusted_server_command_for(settings_->trusted_server_command,
-                                                                  each)] { return ask(text); });
+            tasks_.spawn(
+                [this, text = trusted_server_command_for(settings_->trusted_server_command, each)] {
+                    return check_host(text);
+                });
         }
-        while (asked_count_ > 0) {
+        while (pending_count_ > 0) {
             wake_.expires_at(clock::time_point::max());
             const auto woken = co_await wake_.async_wait(tuple_token);
             static_cast<void>(woken);
         }
-        if (!hosts.empty()) tell_(answer_count_, hosts.size());
+        if (!hosts.empty()) notify_(answer_count_, hosts.size());
         wake_.expires_at(begun + std::max<clock::duration>(settings_->wd_interval, 1s));
         const auto woken = co_await wake_.async_wait(tuple_token);
         static_cast<void>(woken);
     }
 }
 
-awaitable<void> trusted_servers::ask(std::string command)
+awaitable<void> trusted_servers::check_host(std::string command)
 {
-    const runtime::shell_command asking{
-        .text = std::move(command), .time_limit = answer_patience, .output_bytes_max = 0};
-    const auto how = co_await runtime::run_shell(home_, asking);
-    if (how.succeeded()) ++answer_count_;
-    if (--asked_count_ == 0) wake_.cancel();
+    const runtime::shell_command shell{
+        .text = std::move(command), .time_limit = trusted_command_timeout, .output_bytes_max = 0};
+    const auto exit_status = co_await runtime::run_shell(home_, shell);
+    if (exit_status.succeeded()) ++answer_count_;
+    if (--pending_count_ == 0) wake_.cancel();
 }
 
 }  // namespace pgtorii::ha

@@ -21,10 +21,10 @@ public:
     /// Receives the number of hosts that responded, and the number checked, which is never zero.
     using listener = std::function<void(std::size_t answer_count, std::size_t count)>;
 
-    trusted_servers(runtime::executor home, settings_ptr settings, listener tell)
+    trusted_servers(runtime::executor home, settings_ptr settings, listener notify)
         : home_(home),
           settings_(std::move(settings)),
-          tell_(std::move(tell)),
+          notify_(std::move(notify)),
           wake_(home),
           tasks_(home)
     {
@@ -39,13 +39,13 @@ public:
 
 private:
     runtime::awaitable<void> watch();
-    runtime::awaitable<void> ask(std::string command);
+    runtime::awaitable<void> check_host(std::string command);
 
     runtime::executor home_;
     settings_ptr settings_;
-    listener tell_;
+    listener notify_;
     runtime::timer wake_;
-    std::size_t asked_count_ = 0;  // commands of this round that are still running
+    std::size_t pending_count_ = 0;  // commands of this round that are still running
     std::size_t answer_count_ = 0;
     runtime::task_group tasks_;
 };

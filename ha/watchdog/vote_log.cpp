@@ -13,12 +13,12 @@ server_opinion opinion_on(int node, const consensus& self, clock::time_point now
     using enum server_opinion;
     if (self.leader() < 0) return lacks_voters(self, now) ? no_quorum : undecided;
     const auto id = static_cast<std::size_t>(node);
-    if (self.missed()[id]) return down;
+    if (self.unreachable_servers()[id]) return down;
     // The leader's set never includes the primary, so count the peers' reports.
     std::size_t checking = 1;
     std::size_t missing = 1;
     for (const auto& each : self.peers()) {
-        if (each.is_witness || !self.is_there(each, now)) continue;
+        if (each.is_witness || !self.is_alive(each, now)) continue;
         ++checking;
         if (each.status && each.status->unreachable[id]) ++missing;
     }
@@ -43,7 +43,7 @@ std::vector<log_text> vote_log::on_own(int node, bool is_unreachable, server_opi
     }
     auto& own = found->second;
     using enum server_opinion;
-    if (opinion == down || opinion == undecided || now < own.since + patience_) return {};
+    if (opinion == down || opinion == undecided || now < own.since + grace_period_) return {};
     if (std::exchange(own.logged, opinion) == opinion) return {};
     if (opinion == no_quorum) {
         return {{message_level::warning,

@@ -25,8 +25,8 @@ server_opinion opinion_on(int node, const consensus& self, clock::time_point now
 /// because scripts search for it.
 class vote_log {
 public:
-    /// `patience` is the time that the peers get to notice the same failure.
-    explicit vote_log(clock::duration patience) : patience_(patience) {}
+    /// `grace_period` is the time that the peers get to notice the same failure.
+    explicit vote_log(clock::duration grace_period) : grace_period_(grace_period) {}
 
     /// Records whether this node cannot reach the server `node`.
     std::vector<log_text> on_own(int node, bool is_unreachable, server_opinion opinion,
@@ -40,7 +40,7 @@ private:
         server_opinion logged = server_opinion::undecided;
     };
 
-    clock::duration patience_;
+    clock::duration grace_period_;
     std::map<int, own_vote> own_;          // by node
     std::set<std::pair<int, int>> votes_;  // the (peer, server) pairs that were logged
 };

@@ -3,11 +3,11 @@
 #include "config/text/secret_file.hpp"
 #include "core/runtime/log.hpp"
 #include "ha/peers/member_settings.hpp"
+#include "ha/view/basic_record.hpp"
 #include "ha/view/boot_clock.hpp"
-#include "ha/view/failover_memory.hpp"
 #include "ha/view/status_file_io.hpp"
-#include "ha/watchdog/lone_service.hpp"
 #include "ha/watchdog/peer_reports.hpp"
+#include "ha/watchdog/serve_alone.hpp"
 
 #include <fmt/format.h>
 
@@ -30,55 +30,54 @@ constexpr std::size_t node_id_bytes_max = 100;
 /// time after a resume.
 constexpr clock::duration tick_period = 250ms;
 /// If a write of the state file takes longer, the node does not vote, and a leader steps down.
-constexpr std::chrono::seconds disk_patience = 5s;
+constexpr std::chrono::seconds state_write_timeout = 5s;
 /// The time allowed for sending the last messages at shutdown.
-constexpr clock::duration goodbye_pause = 50ms;
+constexpr clock::duration shutdown_send_delay = 50ms;
 /// A leader that steps down because it cannot reach the primary is ineligible for up to this long.
-constexpr clock::duration flaw_length = 60s;
+constexpr clock::duration isolation_period = 60s;
 
-void log_of_watchdog(message_level level, const std::string& message, const std::string& detail,
-                     const std::string& hint = {})
+void log_watchdog(message_level level, const std::string& message, const std::string& detail,
+                  const std::string& hint = {})
 {
     runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
 
 /// Loads the state file. An unreadable file is treated as corrupt, not as missing.
-consensus_memory load_memory(const std::string& path)
+persistent_state load_persistent_state(const std::string& path)
 {
     auto text = read_work_file(path, agreed_state::total_bytes_max * 2);
     std::error_code failure;
     if (text.empty() && std::filesystem::exists(path, failure)) text = "unusable";
-    auto memory = read_consensus_memory(text);
-    if (memory.memory == recall::lost) {
-        log_of_watchdog(
-            message_level::warning, fmt::format("ignoring state file \"{}\"", path),
-            "The file is corrupt, was written by a later version, or could not be read.",
-            "This node votes again after it has reached all other watchdog nodes.");
+    auto memory = read_persistent_state(text);
+    if (memory.memory == file_condition::lost) {
+        log_watchdog(message_level::warning, fmt::format("ignoring state file \"{}\"", path),
+                     "The file is corrupt, was written by a later version, or could not be read.",
+                     "This node votes again after it has reached all other watchdog nodes.");
     }
     return memory;
 }
 
-consensus_config with_seed(consensus_config made)
+consensus_config with_seed(consensus_config built)
 {
-    std::random_device chance;
-    made.seed = std::uint64_t{chance()} << 32U | chance();
-    return made;
+    std::random_device entropy;
+    built.seed = std::uint64_t{entropy()} << 32U | entropy();
+    return built;
 }
 
 member_network_config network_config_of(const watchdog_config& config,
                                         const config::settings& settings)
 {
-    member_network_config made{.self = config.consensus.self,
-                               .members = {},
-                               .key = config::secret{settings.wd_authkey},
-                               .settings =
-                                   shared_settings_of(settings, config.consensus.times.election)};
-    for (const auto& each : config.places) {
-        made.members.push_back({.id = each.id,
-                                .hosts = each.addresses,
-                                .port = static_cast<std::uint16_t>(each.wd_port)});
+    member_network_config built{.self = config.consensus.self,
+                                .members = {},
+                                .key = config::secret{settings.wd_authkey},
+                                .settings =
+                                    shared_settings_of(settings, config.consensus.times.election)};
+    for (const auto& each : config.nodes) {
+        built.members.push_back({.id = each.id,
+                                 .hosts = each.addresses,
+                                 .port = static_cast<std::uint16_t>(each.wd_port)});
     }
-    return made;
+    return built;
 }
 
 }  // namespace
@@ -99,20 +98,21 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
       path_(work_file(*settings, failover_file::name)),
       board_(board),
       delegate_ip_(settings->delegate_ip),
-      consensus_(with_seed(config_.consensus), load_memory(path_), boot_now()),
-      decisions_(home_, consensus_, [this] { react(); }),
-      proposals_(home_, consensus_, [this] { react(); }),
+      consensus_(with_seed(config_.consensus), load_persistent_state(path_), boot_now()),
+      decisions_(home_, consensus_, [this] { flush_and_wake(); }),
+      proposals_(home_, consensus_, [this] { flush_and_wake(); }),
       network_(control, network_config_of(config_, *settings),
                [this](const member_message& message) {
                    consensus_.on_message(message, boot_now());
                    orders_.on_message(message);
-                   react();
+                   flush_and_wake();
                }),
       orders_(
           home_, consensus_, config_,
-          [this](const member_message& message) { network_.send(message); }, [this] { react(); }),
+          [this](const member_message& message) { network_.send(message); },
+          [this] { flush_and_wake(); }),
       address_(control, *settings, std::move(clear_cache)),
-      talk_(config_.consensus.times.election / 2),
+      vote_log_(config_.consensus.times.election / 2),
       rules_{.failover_when_quorum_exists = settings->failover_when_quorum_exists,
              .failover_require_consensus = settings->failover_require_consensus,
              .allow_multiple_failover_requests_from_node =
@@ -121,11 +121,11 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
       trusted_(
           home_, settings,
           [this](std::size_t answer_count, std::size_t count) { on_trusted(answer_count, count); }),
-      life_(home_, settings, config_, network_,
-            [this](const std::string& reason) {
-                life_flaw_ = reason;
-                set_flaw();
-            }),
+      life_check_(home_, settings, config_, network_,
+                  [this](const std::string& reason) {
+                      life_check_failure_ = reason;
+                      update_eligibility();
+                  }),
       wake_(home_),
       write_wake_(home_),
       tasks_(home_)
@@ -133,11 +133,11 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
     report();
 }
 
-void watchdog::serve(household handlers)
+void watchdog::serve(callbacks handlers)
 {
-    household_ = std::move(handlers);
-    proposals_.serve(household_.decide);
-    orders_.serve(household_.obey);
+    callbacks_ = std::move(handlers);
+    proposals_.serve(callbacks_.decide);
+    orders_.serve(callbacks_.execute);
 }
 
 void watchdog::start()
@@ -145,7 +145,7 @@ void watchdog::start()
     network_.start();
     address_.start();
     trusted_.start();
-    life_.start();
+    life_check_.start();
     tasks_.spawn([this] { return write(); });
     tasks_.spawn([this] { return work(); });
 }
@@ -154,7 +154,7 @@ void watchdog::reconfigure(const settings_ptr& settings)
 {
     promotes_ = cluster_config_of(*settings).failover.promotes();
     trusted_.reconfigure(settings);
-    life_.reconfigure(settings);
+    life_check_.reconfigure(settings);
     address_.reconfigure(*settings);
     network_.set_settings(shared_settings_of(*settings, config_.consensus.times.election));
     network_.set_key(config::secret{settings->wd_authkey});
@@ -163,12 +163,12 @@ void watchdog::reconfigure(const settings_ptr& settings)
 void watchdog::use_tls(const runtime::tls_contexts& tls)
 {
     network_.use_tls(tls.members);
-    life_.use_tls(tls.servers);
+    life_check_.use_tls(tls.servers);
 }
 
 void watchdog::stop()
 {
-    life_.stop();
+    life_check_.stop();
     trusted_.stop();
     address_.stop();
     network_.stop();
@@ -177,7 +177,7 @@ void watchdog::stop()
 
 awaitable<void> watchdog::join()
 {
-    co_await life_.join();
+    co_await life_check_.join();
     co_await trusted_.join();
     co_await address_.join();
     co_await network_.join();
@@ -185,34 +185,35 @@ awaitable<void> watchdog::join()
 }
 
 /// Releases the virtual IP. A lease renewal in the meantime must not add it again.
-awaitable<void> watchdog::let_go()
+awaitable<void> watchdog::release_vip()
 {
-    lets_go_ = true;
+    is_vip_released_ = true;
     co_await address_.release(clock::now() + config_.consensus.times.election);
 }
 
 /// Releases the virtual IP and the leadership, so that the successor need not wait for a timeout.
 awaitable<void> watchdog::hand_over(std::string why)
 {
-    co_await let_go();
+    co_await release_vip();
     consensus_.leave(boot_now(), std::move(why), !is_stopping_);
-    react();
+    flush_and_wake();
     runtime::timer pause{home_};
     // The consensus limits the duration of the handover.
-    while (consensus_.leaves()) {
-        pause.expires_after(goodbye_pause / 5);
+    while (consensus_.is_handing_over()) {
+        pause.expires_after(shutdown_send_delay / 5);
         const auto passed = co_await pause.async_wait(tuple_token);
         static_cast<void>(passed);
     }
 }
 
-/// Like hand_over(), for a node that keeps running. It is ineligible while sight_flaw_ is set.
-awaitable<void> watchdog::give_way(std::string why)
+/// Like hand_over(), for a node that keeps running. It is ineligible while isolation_reason_ is
+/// set.
+awaitable<void> watchdog::step_down(std::string why)
 {
     co_await hand_over(std::move(why));
-    set_flaw();
-    gives_way_ = false;
-    lets_go_ = is_stopping_;  // this node may lead again later
+    update_eligibility();
+    is_stepping_down_ = false;
+    is_vip_released_ = is_stopping_;  // this node may lead again later
 }
 
 void watchdog::set_availability(availability state)
@@ -226,14 +227,14 @@ bool watchdog::has_successor() const
     return consensus_.has_successor(boot_now());
 }
 
-awaitable<bool> watchdog::step_aside(std::string why)
+awaitable<bool> watchdog::transfer_leadership(std::string why)
 {
     const auto term = consensus_.term();
-    if (!std::exchange(gives_way_, true)) co_await give_way(std::move(why));
+    if (!std::exchange(is_stepping_down_, true)) co_await step_down(std::move(why));
     // The successor may need this node's vote, and has its lease with its first agreed state.
     const auto limit = clock::now() + config_.consensus.times.election;
     while (!(has_leader() && agreed().id.term > term) && clock::now() < limit) {
-        runtime::timer pause{home_, goodbye_pause / 5};
+        runtime::timer pause{home_, shutdown_send_delay / 5};
         static_cast<void>(co_await pause.async_wait(tuple_token));
     }
     co_return is_following();
@@ -243,16 +244,17 @@ awaitable<bool> watchdog::step_aside(std::string why)
 /// leader is needed even if no node can set the address.
 void watchdog::watch_address()
 {
-    if (lets_go_ || !can_decide()) return;
+    if (is_vip_released_ || !can_decide()) return;
     const auto now = boot_now();
     const auto address = address_.report();
     if (address.has_failed_to_set || address.step == address_step::holding)
         consensus_.on_vip(address.has_failed_to_set, now);
     const bool is_busy = newest().is_closed || newest().plan.what != agreed_plan::kind::none;
-    if (is_busy || !consensus_.should_leave_for_vip(now) || std::exchange(gives_way_, true)) return;
+    if (is_busy || !consensus_.should_leave_for_vip(now) || std::exchange(is_stepping_down_, true))
+        return;
     const auto why =
         fmt::format("it could not set the virtual IP {}: {}", delegate_ip_, address.failure);
-    tasks_.spawn([this, why] { return give_way(why); });
+    tasks_.spawn([this, why] { return step_down(why); });
 }
 
 /// Logs once why the running nodes can't elect a leader, if that outlasts a normal start.
@@ -261,28 +263,28 @@ void watchdog::log_missing_quorum()
     const auto now = boot_now();
     const auto trouble = why_too_few_vote(consensus_, now);
     if (trouble.empty()) {
-        trouble_since_.reset();
-        told_trouble_.clear();
+        quorum_problem_since_.reset();
+        logged_quorum_problem_.clear();
         return;
     }
-    if (!trouble_since_) trouble_since_ = now;
-    if (now < *trouble_since_ + 3 * config_.consensus.times.election) return;
-    if (std::exchange(told_trouble_, trouble) != trouble)
-        log_of_watchdog(message_level::warning, "the watchdog cannot elect a leader", trouble);
+    if (!quorum_problem_since_) quorum_problem_since_ = now;
+    if (now < *quorum_problem_since_ + 3 * config_.consensus.times.election) return;
+    if (std::exchange(logged_quorum_problem_, trouble) != trouble)
+        log_watchdog(message_level::warning, "the watchdog cannot elect a leader", trouble);
 }
 
 awaitable<void> watchdog::leave()
 {
     is_stopping_ = true;
     // A cluster-wide shutdown needs no successor.
-    if (orders_.is_common_stop())
-        co_await let_go();
+    if (orders_.is_cluster_shutdown())
+        co_await release_vip();
     else
         co_await hand_over("it is shutting down");
-    consensus_.say_goodbye(boot_now());
+    consensus_.announce_shutdown(boot_now());
     flush();
     runtime::timer pause{home_};
-    pause.expires_after(goodbye_pause);
+    pause.expires_after(shutdown_send_delay);
     const auto passed = co_await pause.async_wait(tuple_token);
     static_cast<void>(passed);
 }
@@ -290,7 +292,7 @@ awaitable<void> watchdog::leave()
 awaitable<void> watchdog::work()
 {
     for (;;) {
-        look_around();
+        report_servers();
         watch_address();
         log_missing_quorum();
         orders_.repeat();
@@ -308,72 +310,75 @@ awaitable<void> watchdog::work()
 
 /// Passes this node's probe results to the consensus. A leader that cannot reach the primary while
 /// its peers can steps down for a while.
-void watchdog::look_around()
+void watchdog::report_servers()
 {
-    const auto seen = household_.look();
+    const auto observed = callbacks_.get_evidence();
     const auto now = boot_now();
-    consensus_.on_reports(reports_of(seen, clock::now()), now);
-    if (leading_term() > 0) consensus_.on_missed(missed_standbys(seen, consensus_, rules_, now));
-    tell_votes(now);
+    consensus_.on_reports(reports_of(observed, clock::now()), now);
+    if (leading_term() > 0)
+        consensus_.set_unreachable(unreachable_standbys(observed, consensus_, rules_, now));
+    log_votes(now);
     const bool do_others_count =
         rules_.failover_require_consensus || !rules_.failover_when_quorum_exists;
-    if (const auto text = outvoted_.step(seen, consensus_, promotes_ && do_others_count, now))
-        log_of_watchdog(text->level, text->message, text->detail, text->hint);
+    if (const auto text = outvoted_.step(observed, consensus_, promotes_ && do_others_count, now))
+        log_watchdog(text->level, text->message, text->detail, text->hint);
     if (lone_primary_ >= 0) {
-        const auto objection = objection_to_lone_service(lone_primary_, newest(), seen);
-        if (!objection.empty()) end_lone_service(objection);
+        const auto objection = why_cannot_serve_alone(lone_primary_, newest(), observed);
+        if (!objection.empty()) stop_serving_alone(objection);
     }
-    if (!sight_flaw_.empty() && (seen.primary >= 0 || now >= sight_flaw_until_)) {
-        sight_flaw_.clear();
-        set_flaw();
+    if (!isolation_reason_.empty() && (observed.primary >= 0 || now >= isolation_until_)) {
+        isolation_reason_.clear();
+        update_eligibility();
     }
     const int primary = consensus_.agreed().memory.primary;
-    const bool is_alone = can_decide() && !newest().is_closed && seen.primary < 0 &&
-                          misses_primary_alone(seen, primary, consensus_, now);
-    if (!is_alone) {
-        alone_since_.reset();
+    const bool is_isolated = can_decide() && !newest().is_closed && observed.primary < 0 &&
+                             only_peers_reach_primary(observed, primary, consensus_, now);
+    if (!is_isolated) {
+        isolated_since_.reset();
         return;
     }
     // Wait, because the peers may not have noticed the failure yet.
-    if (!alone_since_) alone_since_ = now;
-    if (now < *alone_since_ + 2 * config_.consensus.times.election) return;
-    sight_flaw_ =
+    if (!isolated_since_) isolated_since_ = now;
+    if (now < *isolated_since_ + 2 * config_.consensus.times.election) return;
+    isolation_reason_ =
         fmt::format("it cannot reach the primary (node {}), but other watchdog nodes can", primary);
-    sight_flaw_until_ = now + flaw_length;
-    if (!std::exchange(gives_way_, true)) tasks_.spawn([this] { return give_way(sight_flaw_); });
+    isolation_until_ = now + isolation_period;
+    if (!std::exchange(is_stepping_down_, true))
+        tasks_.spawn([this] { return step_down(isolation_reason_); });
 }
 
 /// Follows each event outside work(), because the consensus may have a new wake-up time.
-void watchdog::react()
+void watchdog::flush_and_wake()
 {
     flush();
     wake_.cancel();
 }
 
 /// Logs the votes on servers that some nodes cannot reach.
-void watchdog::tell_votes(clock::time_point now)
+void watchdog::log_votes(clock::time_point now)
 {
     std::vector<log_text> texts;
     const auto add = [&texts](const std::vector<log_text>& more) {
         texts.insert(texts.end(), more.begin(), more.end());
     };
     const auto is_down = [this](int node) -> bool {
-        return consensus_.missed()[static_cast<std::size_t>(node)];
+        return consensus_.unreachable_servers()[static_cast<std::size_t>(node)];
     };
-    using finding = server_report::finding;
+    using reachability = server_report::reachability;
     for (const auto& each : consensus_.reports()) {
-        const bool is_missed = each.found == finding::unreachable;
-        add(talk_.on_own(each.node, is_missed, opinion_on(each.node, consensus_, now), now));
+        const bool is_unreachable = each.found == reachability::unreachable;
+        add(vote_log_.on_own(each.node, is_unreachable, opinion_on(each.node, consensus_, now),
+                             now));
     }
     if (leading_term() > 0) {
         for (const auto& peer : consensus_.peers()) {
             for (const auto& each : peer.reports) {
-                const bool is_missed = each.found == finding::unreachable;
-                add(talk_.on_vote(peer.id, each.node, is_missed, is_down(each.node)));
+                const bool is_unreachable = each.found == reachability::unreachable;
+                add(vote_log_.on_vote(peer.id, each.node, is_unreachable, is_down(each.node)));
             }
         }
     }
-    for (const auto& each : texts) log_of_watchdog(each.level, each.message, each.detail);
+    for (const auto& each : texts) log_watchdog(each.level, each.message, each.detail);
 }
 
 /// Processes the pending events, writes and messages of the consensus.
@@ -384,16 +389,16 @@ void watchdog::flush()
     follow_quorum();
     // Apply the permission before any message reports that this node's clients have stopped
     // writing.
-    if (const auto now = present_permission(); now != permission_) {
+    if (const auto now = current_permission(); now != permission_) {
         permission_ = now;
-        household_.on_permission();
+        callbacks_.on_permission();
     }
     if (auto text = consensus_.take_write()) {
-        text_ = std::move(text);
+        pending_write_ = std::move(text);
         write_wake_.cancel();
     }
     for (const auto& each : consensus_.take_messages()) network_.send(each);
-    tell_state();
+    log_state_change();
     report();
 }
 
@@ -406,25 +411,25 @@ void watchdog::on_event(const consensus_event& event)
     using kind = consensus_event::kind;
     if ((event.what == kind::leads || event.what == kind::follows) &&
         !std::exchange(has_had_leader_, true)) {
-        log_of_watchdog(message_level::log, "watchdog: lifecheck started", {});
+        log_watchdog(message_level::log, "watchdog: lifecheck started", {});
     }
-    if (event.what == consensus_event::kind::agreed) household_.on_agreed(consensus_.agreed());
-    if (event.what == consensus_event::kind::asked)
+    if (event.what == consensus_event::kind::agreed) callbacks_.on_agreed(consensus_.agreed());
+    if (event.what == consensus_event::kind::proposal_received)
         tasks_.spawn([this, event] { return proposals_.answer(event); });
-    if (event.what == consensus_event::kind::answered) proposals_.end(event);
+    if (event.what == consensus_event::kind::proposal_ended) proposals_.end(event);
     for (const auto& each : text_of(event, config_))
-        log_of_watchdog(each.level, each.message, each.detail, each.hint);
+        log_watchdog(each.level, each.message, each.detail, each.hint);
 }
 
 void watchdog::follow_lease()
 {
     const auto now = boot_now();
     const auto until = consensus_.lease_until();
-    if (until <= now || lets_go_) return;
+    if (until <= now || is_vip_released_) return;
     if (!has_led_ && !accepts_clients(consensus_.own_availability())) return;
     if (!std::exchange(has_led_, true)) {
-        log_of_watchdog(message_level::log,
-                        "I am the cluster leader node. Starting escalation process", {});
+        log_watchdog(message_level::log,
+                     "I am the cluster leader node. Starting escalation process", {});
     }
     // The lease of a single-node watchdog never ends, so limit the lifetime of the address.
     const auto length = std::min(until - now, config_.consensus.times.election);
@@ -438,35 +443,35 @@ void watchdog::follow_quorum()
     else if (!no_quorum_since_)
         no_quorum_since_ = clock::now();
     // A leader relies on its grants to know which nodes write.
-    if (lone_primary_ >= 0 && has_leader()) end_lone_service("The watchdog has a leader again.");
+    if (lone_primary_ >= 0 && has_leader()) stop_serving_alone("The watchdog has a leader again.");
 }
 
 outcome watchdog::serve_alone()
 {
-    const auto seen = household_.look();
-    auto objection = objection_to_lone_service(seen.primary, newest(), seen);
+    const auto observed = callbacks_.get_evidence();
+    auto objection = why_cannot_serve_alone(observed.primary, newest(), observed);
     if (!no_quorum_since_) objection = "The watchdog has a quorum, or has only just lost it.";
     if (!objection.empty())
         return refusal{.message = "this node cannot serve alone", .detail = objection};
-    lone_primary_ = seen.primary;
-    log_of_watchdog(message_level::warning, "this watchdog node serves writes without a quorum",
-                    "There is no failover until the watchdog has a leader again.",
-                    "Do not start the other watchdog nodes where they cannot reach this one.");
-    react();
+    lone_primary_ = observed.primary;
+    log_watchdog(message_level::warning, "this watchdog node serves writes without a quorum",
+                 "There is no failover until the watchdog has a leader again.",
+                 "Do not start the other watchdog nodes where they cannot reach this one.");
+    flush_and_wake();
     return std::nullopt;
 }
 
-void watchdog::end_lone_service(const std::string& why)
+void watchdog::stop_serving_alone(const std::string& why)
 {
     lone_primary_ = -1;
-    log_of_watchdog(message_level::log, "this watchdog node no longer serves alone", why);
+    log_watchdog(message_level::log, "this watchdog node no longer serves alone", why);
 }
 
-write_permission watchdog::present_permission() const
+write_permission watchdog::current_permission() const
 {
     using enum write_permission::kind;
     if (lone_primary_ >= 0)
-        return {.is = open, .primary = lone_primary_, .no_quorum_since = no_quorum_since_};
+        return {.level = open, .primary = lone_primary_, .no_quorum_since = no_quorum_since_};
     const auto now = boot_now();
     const auto& agreed = consensus_.agreed();
     const auto& state = agreed.id.number > 0 ? agreed : consensus_.newest();
@@ -474,80 +479,80 @@ write_permission watchdog::present_permission() const
     const bool is_leaving = state.plan.what == agreed_plan::kind::switchover;
     // New transactions also wait if the renewal of the grant is late.
     const bool is_ending = is_leaving || until <= now + config_.consensus.times.lease() / 4;
-    return {.is = until <= now ? closed
-                  : is_ending  ? ending
-                               : open,
+    return {.level = until <= now ? closed
+                     : is_ending  ? ending
+                                  : open,
             .primary = state.memory.primary,
-            .missed = consensus_.missed(),
+            .unreachable_servers = consensus_.unreachable_servers(),
             .no_quorum_since = no_quorum_since_};
 }
 
-cluster_evidence watchdog::judged(cluster_evidence seen) const
+cluster_evidence watchdog::with_peer_votes(cluster_evidence observed) const
 {
-    seen = judged_sight(std::move(seen), consensus_, rules_, boot_now());
-    outvoted_.apply(seen, consensus_.missed());
-    return seen;
+    observed = apply_peer_votes(std::move(observed), consensus_, rules_, boot_now());
+    outvoted_.apply(observed, consensus_.unreachable_servers());
+    return observed;
 }
 
-void watchdog::tell_state()
+void watchdog::log_state_change()
 {
     const auto state = own_state(consensus_, boot_now());
-    const auto before = std::exchange(told_state_, state);
+    const auto before = std::exchange(logged_state_, state);
     if (before == state) return;
-    log_of_watchdog(message_level::log,
-                    fmt::format("watchdog node state changed from [{}] to [{}]",
-                                name_of(before.value_or(watchdog_state::dead)), name_of(state)),
-                    {});
+    log_watchdog(message_level::log,
+                 fmt::format("watchdog node state changed from [{}] to [{}]",
+                             name_of(before.value_or(watchdog_state::dead)), name_of(state)),
+                 {});
 }
 
 void watchdog::report()
 {
     const auto now = boot_now();
-    auto made = report_of(
-        consensus_, config_, [this](int member) { return network_.trouble_with(member); }, now);
+    auto built = report_of(
+        consensus_, config_, [this](int member) { return network_.connection_error(member); }, now);
     const auto until = consensus_.lease_until();
     if (until > now)
-        made.lease_until = clock::now() + std::min(until - now, config_.consensus.times.election);
+        built.lease_until = clock::now() + std::min(until - now, config_.consensus.times.election);
     const auto address = address_.report();
-    made.delegate_ip = delegate_ip_;
-    made.address_step = name_of(address.step);
-    made.address_failure = address.failure;
-    made.is_escalated = address.is_escalated;
+    built.delegate_ip = delegate_ip_;
+    built.address_step = name_of(address.step);
+    built.address_failure = address.failure;
+    built.is_escalated = address.is_escalated;
     if (lone_primary_ >= 0)
-        made.why_leaderless += "; this node serves writes alone (pcp_serve_alone)";
-    board_.set(std::move(made));
+        built.why_leaderless += "; this node serves writes alone (pcp_serve_alone)";
+    board_.set(std::move(built));
 }
 
 /// One responding host is enough to show that the network works.
 void watchdog::on_trusted(std::size_t answer_count, std::size_t count)
 {
     consensus_.on_trusted(answer_count == count);
-    const bool was_lost = !network_flaw_.empty();
-    network_flaw_ = answer_count == 0 ? "none of the trusted_servers responds" : "";
-    if (was_lost == !network_flaw_.empty()) return;
+    const bool was_lost = !network_failure_.empty();
+    network_failure_ = answer_count == 0 ? "none of the trusted_servers responds" : "";
+    if (was_lost == !network_failure_.empty()) return;
     if (was_lost) {
-        log_of_watchdog(message_level::log, "trusted_servers respond again", {});
+        log_watchdog(message_level::log, "trusted_servers respond again", {});
     } else {
-        log_of_watchdog(message_level::warning, "none of the trusted_servers responds",
-                        "This node is not eligible as watchdog leader until one of them responds.");
+        log_watchdog(message_level::warning, "none of the trusted_servers responds",
+                     "This node is not eligible as watchdog leader until one of them responds.");
     }
-    set_flaw();
+    update_eligibility();
 }
 
-void watchdog::set_flaw()
+void watchdog::update_eligibility()
 {
-    const auto& reason = !network_flaw_.empty() ? network_flaw_
-                         : !disk_flaw_.empty()  ? disk_flaw_
-                         : !life_flaw_.empty()  ? life_flaw_
-                                                : sight_flaw_;
-    consensus_.on_flaw(reason, boot_now());
-    react();
+    const auto& reason = !network_failure_.empty()      ? network_failure_
+                         : !disk_failure_.empty()       ? disk_failure_
+                         : !life_check_failure_.empty() ? life_check_failure_
+                                                        : isolation_reason_;
+    consensus_.set_ineligible(reason, boot_now());
+    flush_and_wake();
 }
 
 awaitable<void> watchdog::write()
 {
     for (;;) {
-        if (auto text = std::exchange(text_, std::nullopt)) {
+        if (auto text = std::exchange(pending_write_, std::nullopt)) {
             co_await write_now(std::move(*text));
             continue;
         }
@@ -561,33 +566,33 @@ awaitable<void> watchdog::write()
 awaitable<void> watchdog::write_now(std::string text)
 {
     using written = std::optional<config::problem>;
-    runtime::errand<written> writing{
+    runtime::background_job<written> writing{
         home_, [path = path_, text] { return config::replace_own_file(path, text); }};
-    co_await writing.wait(clock::now() + disk_patience);
+    co_await writing.wait(clock::now() + state_write_timeout);
     if (!writing.is_over()) {
-        disk_flaw_ = "its disk does not respond";
-        log_of_watchdog(message_level::warning,
-                        fmt::format("could not write state file \"{}\" within {} s", path_,
-                                    disk_patience.count()),
-                        "This node does not vote until the write completes.");
-        set_flaw();
+        disk_failure_ = "its disk does not respond";
+        log_watchdog(message_level::warning,
+                     fmt::format("could not write state file \"{}\" within {} s", path_,
+                                 state_write_timeout.count()),
+                     "This node does not vote until the write completes.");
+        update_eligibility();
     }
     while (!writing.is_over()) co_await writing.wait(clock::time_point::max());
     const auto result = writing.take();
     const bool is_written = result && !*result;
     if (!std::exchange(write_has_failed_, !is_written) && !is_written) {
-        log_of_watchdog(
+        log_watchdog(
             message_level::warning,
             fmt::format("could not write state file \"{}\": this node does not vote", path_),
             result ? (*result)->message : "Could not create a thread.",
             "Set work_dir to a directory that this process may write to.");
     }
     consensus_.on_written(is_written, boot_now());
-    if (!disk_flaw_.empty()) {
-        disk_flaw_.clear();
-        set_flaw();
+    if (!disk_failure_.empty()) {
+        disk_failure_.clear();
+        update_eligibility();
     }
-    react();
+    flush_and_wake();
 }
 
 }  // namespace pgtorii::ha

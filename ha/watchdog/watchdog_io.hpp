@@ -2,7 +2,7 @@
 
 #include "config/parameters/settings.hpp"
 #include "config/text/problem.hpp"
-#include "core/runtime/errand.hpp"
+#include "core/runtime/background_job.hpp"
 #include "core/runtime/executor.hpp"
 #include "core/runtime/task_group.hpp"
 #include "ha/consensus/consensus.hpp"
@@ -10,10 +10,10 @@
 #include "ha/view/evidence.hpp"
 #include "ha/view/refusal.hpp"
 #include "ha/vip/address_io.hpp"
+#include "ha/watchdog/command_broadcast_io.hpp"
 #include "ha/watchdog/leader_decisions_io.hpp"
 #include "ha/watchdog/life_check_io.hpp"
 #include "ha/watchdog/member_proposals_io.hpp"
-#include "ha/watchdog/order_broadcast_io.hpp"
 #include "ha/watchdog/outvoted_leader.hpp"
 #include "ha/watchdog/peer_queries_io.hpp"
 #include "ha/watchdog/server_votes.hpp"
@@ -35,7 +35,7 @@
 namespace pgtorii::ha {
 
 /// Builds the configuration from `settings` and the file pgpool_node_id beside pgpool.conf. Throws
-/// watchdog_refusal. It blocks, so call it only at startup.
+/// watchdog_config_error. It blocks, so call it only at startup.
 watchdog_config read_watchdog_config(const config::settings& settings,
                                      const std::string& config_file);
 
@@ -60,21 +60,24 @@ public:
     void stop();
     runtime::awaitable<void> join();
     /// Takes over a connection that was accepted on wd_port.
-    void take_in(runtime::descriptor socket) { network_.take_in(std::move(socket)); }
+    void accept_connection(runtime::descriptor socket)
+    {
+        network_.accept_connection(std::move(socket));
+    }
 
     /// The watchdog's calls into the rest of the process.
-    struct household {
-        std::function<cluster_evidence()> look;  ///< Returns this node's probe results.
+    struct callbacks {
+        std::function<cluster_evidence()> get_evidence;  ///< Returns this node's probe results.
         /// Called when permission() has changed.
         std::function<void()> on_permission;
         std::function<void(const agreed_state&)> on_agreed;
         /// Carries out a proposal when this node is the leader.
         member_proposals::decider decide;
         /// Executes a cluster-wide command on this node.
-        order_broadcast::servant obey;
+        command_broadcast::command_handler execute;
     };
     /// Sets the callbacks. Call it before start().
-    void serve(household handlers);
+    void serve(callbacks handlers);
 
     /// Returns whether this node's clients may write to the primary.
     const write_permission& permission() const { return permission_; }
@@ -92,7 +95,7 @@ public:
     bool has_successor() const;
     /// Releases the virtual IP and hands the leadership over, while this node's clients go on.
     /// Returns false if no other node leads within the election timeout.
-    runtime::awaitable<bool> step_aside(std::string why);
+    runtime::awaitable<bool> transfer_leadership(std::string why);
 
     /// The leader's operations: see leader_decisions.
     std::uint64_t leading_term() const { return decisions_.leading_term(); }
@@ -101,8 +104,8 @@ public:
     {
         return decisions_.agree(std::move(next));
     }
-    /// See judged_sight().
-    cluster_evidence judged(cluster_evidence seen) const;
+    /// See apply_peer_votes().
+    cluster_evidence with_peer_votes(cluster_evidence observed) const;
 
     /// Forwards an administrator's request to the leader: see member_proposals.
     runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit)
@@ -110,14 +113,14 @@ public:
         return proposals_.propose(wanted, limit);
     }
 
-    /// Cluster-wide commands: see order_broadcast.
-    runtime::awaitable<outcome> tell_members(member_order handlers)
+    /// Cluster-wide commands: see command_broadcast.
+    runtime::awaitable<outcome> broadcast_command(cluster_command handlers)
     {
-        return orders_.tell(handlers);
+        return orders_.broadcast(handlers);
     }
     runtime::awaitable<void> wait_for_others() { return orders_.wait_for_others(); }
     void stop_alone() { orders_.stop_alone(); }
-    bool is_common_stop() const { return orders_.is_common_stop(); }
+    bool is_cluster_shutdown() const { return orders_.is_cluster_shutdown(); }
 
     int node_id() const { return config_.consensus.self; }
     peer_queries& queries() { return queries_; }
@@ -133,22 +136,22 @@ private:
     runtime::awaitable<void> write();
     runtime::awaitable<void> write_now(std::string text);
     void flush();
-    void react();
-    write_permission present_permission() const;
+    void flush_and_wake();
+    write_permission current_permission() const;
     void on_event(const consensus_event& event);
     void on_trusted(std::size_t answer_count, std::size_t count);
-    void set_flaw();
-    void look_around();
+    void update_eligibility();
+    void report_servers();
     void follow_quorum();
-    void end_lone_service(const std::string& why);
-    void tell_votes(clock::time_point now);
-    runtime::awaitable<void> let_go();
+    void stop_serving_alone(const std::string& why);
+    void log_votes(clock::time_point now);
+    runtime::awaitable<void> release_vip();
     runtime::awaitable<void> hand_over(std::string why);
-    runtime::awaitable<void> give_way(std::string why);
+    runtime::awaitable<void> step_down(std::string why);
     void watch_address();
     void log_missing_quorum();
     void follow_lease();
-    void tell_state();
+    void log_state_change();
     void report();
 
     runtime::executor home_;
@@ -160,34 +163,34 @@ private:
     leader_decisions decisions_;
     member_proposals proposals_;
     member_network network_;
-    order_broadcast orders_;
+    command_broadcast orders_;
     virtual_address address_;
-    household household_;
-    vote_log talk_;
+    callbacks callbacks_;
+    vote_log vote_log_;
     const down_rules rules_;
     bool promotes_;  // automatic failover is configured
     outvoted_leader outvoted_{2 * config_.consensus.times.election};
     std::optional<clock::time_point> no_quorum_since_;
     int lone_primary_ = -1;  // see serve_alone()
-    write_permission permission_{.is = write_permission::kind::closed};
+    write_permission permission_{.level = write_permission::kind::closed};
     trusted_servers trusted_;
-    life_check life_;
-    std::string network_flaw_;  // trusted_servers don't answer
-    std::string disk_flaw_;     // a write of the state file hangs
-    std::string life_flaw_;     // see life_check
-    std::string sight_flaw_;    // peers reach the primary, but this node does not
-    clock::time_point sight_flaw_until_{};
-    std::optional<clock::time_point> alone_since_;  // since when only peers reach the primary
-    bool lets_go_ = false;    // the virtual IP stays released even during a lease
-    bool gives_way_ = false;  // a leader handover is in progress
+    life_check life_check_;
+    std::string network_failure_;     // trusted_servers don't answer
+    std::string disk_failure_;        // a write of the state file hangs
+    std::string life_check_failure_;  // see life_check
+    std::string isolation_reason_;    // peers reach the primary, but this node does not
+    clock::time_point isolation_until_{};
+    std::optional<clock::time_point> isolated_since_;  // since when only peers reach the primary
+    bool is_vip_released_ = false;   // the virtual IP stays released even during a lease
+    bool is_stepping_down_ = false;  // a leader handover is in progress
     bool is_stopping_ = false;
     bool has_had_leader_ = false;  // since this process started
     bool has_led_ = false;         // this node has used its lease since the last election
-    std::optional<watchdog_state> told_state_;
-    std::string told_trouble_;  // why too few nodes vote
-    std::optional<clock::time_point> trouble_since_;
-    std::optional<std::string> text_;  // the next contents of the state file
-    bool write_has_failed_ = false;    // the failure has been logged
+    std::optional<watchdog_state> logged_state_;
+    std::string logged_quorum_problem_;  // why too few nodes vote
+    std::optional<clock::time_point> quorum_problem_since_;
+    std::optional<std::string> pending_write_;  // the next contents of the state file
+    bool write_has_failed_ = false;             // the failure has been logged
     runtime::timer wake_;
     runtime::timer write_wake_;
     runtime::task_group tasks_;

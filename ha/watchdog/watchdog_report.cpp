@@ -15,7 +15,7 @@ constexpr auto unnamed_member = "Not_Set";  // Pgpool-II's word
 
 /// Pgpool-II's node names end in the name from uname(). Peers do not send theirs, so their
 /// configured host name is used.
-std::string name_of_member(const watchdog_place& place, bool is_self)
+std::string name_of_member(const watchdog_node_config& place, bool is_self)
 {
     utsname system{};
     const bool is_known = is_self && ::uname(&system) == 0;
@@ -23,19 +23,19 @@ std::string name_of_member(const watchdog_place& place, bool is_self)
                        is_known ? system.nodename : place.hostname.c_str());
 }
 
-std::string trouble_of(const peer_sight& peer, watchdog_state state,
-                       const std::function<std::string(int)>& trouble_with)
+std::string trouble_of(const peer_status& peer, watchdog_state state,
+                       const std::function<std::string(int)>& connection_error)
 {
     if (peer.has_left) return "it was shut down";
-    auto trouble = trouble_with(peer.id);
+    auto trouble = connection_error(peer.id);
     if (!trouble.empty()) return trouble;
     if (!peer.has_same_list)
         return "its hostnameN, wd_portN and pgpool_portN differ from those of this node";
     if (state == watchdog_state::dead || state == watchdog_state::lost)
         return "it does not respond";
-    if (peer.memory == recall::lost)
+    if (peer.memory == file_condition::lost)
         return "its state file was corrupt or belonged to another node";
-    if (peer.memory == recall::fresh)
+    if (peer.memory == file_condition::fresh)
         return "it has no pgtorii_ha in its work_dir, and must first reach all other nodes";
     if (peer.status && !peer.status->can_vote) return "it cannot vote; see its log for the reason";
     return {};
@@ -45,10 +45,10 @@ std::string why_no_leader(const consensus& self, const watchdog_report& report,
                           clock::time_point now)
 {
     if (report.leader >= 0) return {};
-    if (report.there_count < report.votes_needed) {
+    if (report.alive_count < report.votes_needed) {
         auto text = fmt::format("a quorum needs {} of {} watchdog nodes, but {} alive",
                                 report.votes_needed, report.members.size(),
-                                report.there_count == 1 ? "only this one is" : "too few are");
+                                report.alive_count == 1 ? "only this one is" : "too few are");
         for (const auto& each : report.members) {
             if (!each.trouble.empty() && each.id != report.self)
                 text += fmt::format("; {}:{}: {}", each.hostname, each.wd_port, each.trouble);
@@ -56,9 +56,10 @@ std::string why_no_leader(const consensus& self, const watchdog_report& report,
         return text;
     }
     if (auto reason = why_too_few_vote(self, now); !reason.empty()) return reason;
-    if (const auto reason = self.mute_reason(now); !reason.empty())
+    if (const auto reason = self.no_vote_reason(now); !reason.empty())
         return "this node does not vote: " + reason;
-    if (!self.flaw().empty()) return "this node is not eligible as leader: " + self.flaw();
+    if (!self.ineligible_reason().empty())
+        return "this node is not eligible as leader: " + self.ineligible_reason();
     return "an election is in progress";
 }
 
@@ -67,13 +68,13 @@ std::string why_no_leader(const consensus& self, const watchdog_report& report,
 std::string why_too_few_vote(const consensus& self, clock::time_point now)
 {
     if (!lacks_voters(self, now) || quorum_of(self, now) == watchdog_quorum::absent) return {};
-    auto text = self.is_certain()
+    auto text = self.is_state_trusted()
                     ? fmt::format("fewer than {} watchdog nodes can vote", self.votes_needed())
-                    : "this node does not vote: " + self.mute_reason(now);
+                    : "this node does not vote: " + self.no_vote_reason(now);
     std::vector<int> absent;
     for (const auto& each : self.peers()) {
         if (can_vote(each, self, now)) continue;
-        if (!self.is_there(each, now)) absent.push_back(each.id);
+        if (!self.is_alive(each, now)) absent.push_back(each.id);
         const auto trouble =
             trouble_of(each, state_of(each, self, now), [](int) { return std::string{}; });
         text += fmt::format("; watchdog node {}: {}", each.id, trouble);
@@ -97,7 +98,7 @@ std::chrono::milliseconds watchdog_report::lease_left(clock::time_point now) con
 }
 
 watchdog_report report_of(const consensus& self, const watchdog_config& config,
-                          const std::function<std::string(int)>& trouble_with,
+                          const std::function<std::string(int)>& connection_error,
                           clock::time_point now)
 {
     watchdog_report report{.is_on = true,
@@ -107,34 +108,35 @@ watchdog_report report_of(const consensus& self, const watchdog_config& config,
                            .epoch = self.newest().memory.epoch,
                            .quorum = quorum_of(self, now),
                            .votes_needed = self.votes_needed(),
-                           .there_count = 1,
+                           .alive_count = 1,
                            .may_write = self.may_write(now)};
-    const auto add = [&report](const watchdog_place& place) -> watchdog_member& {
+    const auto add = [&report](const watchdog_node_config& place) -> watchdog_member& {
         return report.members.emplace_back(watchdog_member{.id = place.id,
                                                            .name = unnamed_member,
                                                            .hostname = place.hostname,
                                                            .pgpool_port = place.pgpool_port,
                                                            .wd_port = place.wd_port});
     };
-    auto& own = add(config.own_place());
-    own.name = name_of_member(config.own_place(), true);
+    auto& own = add(config.own_node());
+    own.name = name_of_member(config.own_node(), true);
     own.priority = config.consensus.priority;
     own.is_witness = config.consensus.is_witness;
     own.state = own_state(self, now);
-    own.trouble = self.flaw().empty() ? self.mute_reason(now) : self.flaw();
+    own.trouble =
+        self.ineligible_reason().empty() ? self.no_vote_reason(now) : self.ineligible_reason();
     for (const auto& peer : self.peers()) {
         const auto& place = *config.find(peer.id);
         auto& shown = add(place);
         shown.state = state_of(peer, self, now);
         shown.priority = peer.priority;
         shown.is_witness = peer.is_witness;
-        shown.connection_failure = trouble_with(peer.id);
+        shown.connection_failure = connection_error(peer.id);
         shown.has_address_failed = peer.status && peer.status->vip_failure_age;
         if (shown.state != watchdog_state::dead) shown.name = name_of_member(place, false);
-        const bool is_there = self.is_there(peer, now);
-        if (is_there) ++report.there_count;
+        const bool is_alive = self.is_alive(peer, now);
+        if (is_alive) ++report.alive_count;
         if (!can_vote(peer, self, now))
-            shown.trouble = trouble_of(peer, shown.state, trouble_with);
+            shown.trouble = trouble_of(peer, shown.state, connection_error);
         else if (peer.status && !peer.status->can_lead && !peer.is_witness)
             shown.trouble = "it is not eligible as leader; see its log for the reason";
     }
@@ -161,8 +163,8 @@ std::vector<log_text> text_of(const consensus_event& event, const watchdog_confi
                    fmt::format("The leader is \"{}\".", name));
     case kind::leader_lost: return log(fmt::format("remote node \"{}\" is lost", name));
     case kind::left: return log(fmt::format("remote node \"{}\" is shutting down", name));
-    case kind::muted: return log("this watchdog node does not vote yet", event.text);
-    case kind::speaks: return log("this watchdog node now votes");
+    case kind::voting_suspended: return log("this watchdog node does not vote yet", event.text);
+    case kind::voting_resumed: return log("this watchdog node now votes");
     case kind::list_differs: {
         auto text =
             log(fmt::format("node \"{}\" has a different list of watchdog nodes", name),
@@ -172,8 +174,8 @@ std::vector<log_text> text_of(const consensus_event& event, const watchdog_confi
         return text;
     }
     case kind::agreed:
-    case kind::asked:
-    case kind::answered: break;
+    case kind::proposal_received:
+    case kind::proposal_ended: break;
     }
     return {};
 }

@@ -43,7 +43,7 @@ struct watchdog_report {
     std::uint64_t epoch = 0;  ///< The failover epoch in the replicated state.
     watchdog_quorum quorum = watchdog_quorum::no_leader;
     std::size_t votes_needed = 0;
-    std::size_t there_count = 0;      ///< The number of live nodes, including this one.
+    std::size_t alive_count = 0;      ///< The number of live nodes, including this one.
     clock::time_point lease_until{};  ///< The end of this node's leader lease.
     bool may_write = false;           ///< This node's clients may write to the primary.
     std::string why_leaderless{};     ///< Empty: there is a leader.
@@ -59,10 +59,10 @@ struct watchdog_report {
     std::chrono::milliseconds lease_left(clock::time_point now) const;
 };
 
-/// `trouble_with` returns why a peer is not connected. `now` uses the clock of the consensus. The
-/// caller fills in the lease and the virtual IP.
+/// `connection_error` returns why a peer is not connected. `now` uses the clock of the consensus.
+/// The caller fills in the lease and the virtual IP.
 watchdog_report report_of(const consensus& self, const watchdog_config& config,
-                          const std::function<std::string(int)>& trouble_with,
+                          const std::function<std::string(int)>& connection_error,
                           clock::time_point now);
 
 /// Explains why there is no leader although enough nodes are running, and what to do. Returns an

@@ -31,11 +31,11 @@ enum class watchdog_quorum : std::int8_t { no_leader = -2, absent = -1, on_edge 
 std::string_view name_of(watchdog_quorum quorum);
 
 watchdog_state own_state(const consensus& self, clock::time_point now);
-watchdog_state state_of(const peer_sight& peer, const consensus& self, clock::time_point now);
+watchdog_state state_of(const peer_status& peer, const consensus& self, clock::time_point now);
 watchdog_quorum quorum_of(const consensus& self, clock::time_point now);
 
 /// Whether another node is running and its vote would count, as far as this node knows.
-bool can_vote(const peer_sight& peer, const consensus& self, clock::time_point now);
+bool can_vote(const peer_status& peer, const consensus& self, clock::time_point now);
 
 /// Whether there is no leader, and too few nodes can vote to elect one.
 bool lacks_voters(const consensus& self, clock::time_point now);

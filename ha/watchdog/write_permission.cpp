@@ -19,34 +19,35 @@ outage watchdog_outage(const write_permission& allowed)
 
 }  // namespace
 
-cluster_view_ptr restricted_view(const cluster_view_ptr& seen, const write_permission& allowed,
+cluster_view_ptr restricted_view(const cluster_view_ptr& observed, const write_permission& allowed,
                                  std::uint64_t epoch)
 {
     using enum write_permission::kind;
-    auto made = std::make_shared<cluster_view>(*seen);
-    made->epoch = epoch;
-    for (auto& node : made->nodes) {
+    auto built = std::make_shared<cluster_view>(*observed);
+    built->epoch = epoch;
+    for (auto& node : built->nodes) {
         const auto id = static_cast<std::size_t>(node.id);
-        const bool is_missed = id < allowed.missed.size() && allowed.missed[id];
-        if (!is_missed || node.id == seen->primary || !node.is_valid()) continue;
+        const bool is_unreachable =
+            id < allowed.unreachable_servers.size() && allowed.unreachable_servers[id];
+        if (!is_unreachable || node.id == observed->primary || !node.is_valid()) continue;
         node.status = node_status::down;
         node.why_down = down_reason::unreachable;
     }
-    const int primary = seen->primary >= 0 ? seen->primary : seen->leaving;
+    const int primary = observed->primary >= 0 ? observed->primary : observed->leaving;
     if (primary < 0 && allowed.no_quorum_since)
-        made->outage.detail += " There is no failover while the watchdog has no quorum.";
-    if (primary < 0) return made;
+        built->outage.detail += " There is no failover while the watchdog has no quorum.";
+    if (primary < 0) return built;
     const bool is_other = allowed.primary >= 0 && allowed.primary != primary;
-    if (allowed.is == open && !is_other) return made;
-    if (seen->primary >= 0 || allowed.no_quorum_since) made->outage = watchdog_outage(allowed);
-    made->primary = -1;
-    made->leaving = primary;
-    if (allowed.is != closed) return made;
-    made->leaving = -1;
-    auto& node = made->nodes[static_cast<std::size_t>(primary)];
+    if (allowed.level == open && !is_other) return built;
+    if (observed->primary >= 0 || allowed.no_quorum_since) built->outage = watchdog_outage(allowed);
+    built->primary = -1;
+    built->leaving = primary;
+    if (allowed.level != closed) return built;
+    built->leaving = -1;
+    auto& node = built->nodes[static_cast<std::size_t>(primary)];
     if (node.is_valid()) node.status = node_status::quarantine;
     node.role = node_role::standby;
-    return made;
+    return built;
 }
 
 }  // namespace pgtorii::ha

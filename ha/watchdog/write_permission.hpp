@@ -15,18 +15,19 @@ struct write_permission {
         ending,  ///< About to expire: no transaction may begin, but open ones may finish.
         closed,  ///< Another server may be the primary already.
     };
-    kind is = kind::open;
-    int primary = -1;     ///< The agreed primary; -1 if there is none yet.
-    server_set missed{};  ///< Standbys that most nodes cannot reach are down on all nodes.
+    kind level = kind::open;
+    int primary = -1;  ///< The agreed primary; -1 if there is none yet.
+    server_set
+        unreachable_servers{};  ///< Standbys that most nodes cannot reach are down on all nodes.
     /// Since when too few nodes can vote to elect a leader.
     std::optional<clock::time_point> no_quorum_since{};
     friend bool operator==(const write_permission&, const write_permission&) = default;
 };
 
-/// Returns the view for sessions, which is this node's view `seen` restricted by `allowed`. A
+/// Returns the view for sessions, which is this node's view `observed` restricted by `allowed`. A
 /// primary that the watchdog has not agreed on gets no transactions, and one that may have been
 /// replaced is quarantined. `epoch` is the epoch of the new view.
-cluster_view_ptr restricted_view(const cluster_view_ptr& seen, const write_permission& allowed,
+cluster_view_ptr restricted_view(const cluster_view_ptr& observed, const write_permission& allowed,
                                  std::uint64_t epoch);
 
 }  // namespace pgtorii::ha

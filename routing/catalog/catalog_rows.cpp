@@ -21,9 +21,9 @@ namespace {
 
 using row_list = std::span<const catalog_row>;
 
-char letter_at(std::string_view text, std::size_t place)
+char letter_at(std::string_view text, std::size_t position)
 {
-    return place < text.size() ? text[place] : '\0';
+    return position < text.size() ? text[position] : '\0';
 }
 
 std::vector<oid> oids_in(std::string_view list)
@@ -54,50 +54,50 @@ void add_column_types(std::string_view list, std::vector<oid>& types, code_summa
     }
 }
 
-std::size_t read_rows(row_list rows, oid /*object*/, name_entry& made)
+std::size_t read_rows(row_list rows, oid /*object*/, name_entry& out)
 {
     std::size_t bytes = 0;
     for (const auto& row : rows) {
         bytes += sizeof(name_entry::match) + row.name.size();
         if (row.what == "built-in")
-            made.builtin_volatility = std::max(made.builtin_volatility, letter_at(row.text, 0));
-        made.has_domain |= row.what == "domain";
-        if (row.what == "name") made.converted = row.name;
+            out.builtin_volatility = std::max(out.builtin_volatility, letter_at(row.text, 0));
+        out.has_domain |= row.what == "domain";
+        if (row.what == "name") out.converted = row.name;
         if (row.what == "match" && !is_temp_schema(row.name))
-            made.matches.push_back({row.name, row.object, row.text == "true"});
+            out.matches.push_back({row.name, row.object, row.text == "true"});
     }
-    std::ranges::sort(made.matches, {}, &name_entry::match::schema);
+    std::ranges::sort(out.matches, {}, &name_entry::match::schema);
     return bytes;
 }
 
-std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& made)
+std::size_t read_rows(row_list rows, oid /*object*/, relation_entry& out)
 {
     std::size_t bytes = 0;
     for (const auto& row : rows) {
-        if (row.what == "expression") add_node_tree(row.text, made.code);
-        if (row.what == "columns") add_column_types(row.text, made.column_types, made.code);
-        if (row.what == "in tree") made.tree = tree_name(row.object);
+        if (row.what == "expression") add_node_tree(row.text, out.code);
+        if (row.what == "columns") add_column_types(row.text, out.column_types, out.code);
+        if (row.what == "in tree") out.tree = tree_name(row.object);
         if (row.what == "relation") {
-            made.kind = letter_at(row.text, 0);
-            made.has_row_security = letter_at(row.text, 2) == 't';
-            made.owner = row.text.substr(row.text.find(' ') + 1);
-            made.is_system = row.name.starts_with("pg_catalog.");
-            made.row_type = row.object;
+            out.kind = letter_at(row.text, 0);
+            out.has_row_security = letter_at(row.text, 2) == 't';
+            out.owner = row.text.substr(row.text.find(' ') + 1);
+            out.is_system = row.name.starts_with("pg_catalog.");
+            out.row_type = row.object;
         } else if (row.what != "descendant") {
             continue;
         }
-        ++made.table_count;
-        made.has_foreign |= letter_at(row.text, 0) == 'f';
-        made.has_unlogged |= letter_at(row.text, 1) == 'u';
-        if (made.tables.size() > relation_entry::table_count_max) continue;
-        made.tables.push_back(row.name);
+        ++out.table_count;
+        out.has_foreign |= letter_at(row.text, 0) == 'f';
+        out.has_unlogged |= letter_at(row.text, 1) == 'u';
+        if (out.tables.size() > relation_entry::table_count_max) continue;
+        out.tables.push_back(row.name);
         bytes += sizeof(std::string) + row.name.size();
     }
-    return bytes + finish_code(made.code);
+    return bytes + finish_code(out.code);
 }
 
 /// The referenced table of a foreign key has triggers such as "RI_FKey_cascade_del".
-void add_foreign_key(const catalog_row& row, writes_entry& made)
+void add_foreign_key(const catalog_row& row, writes_entry& out)
 {
     using namespace table_event;
     const auto has = [&row](std::string_view part) {
@@ -106,16 +106,16 @@ void add_foreign_key(const catalog_row& row, writes_entry& made)
     if (!has("RI_FKey_") || has("check")) return;
     const auto events = has("_del") ? delete_ : update;
     if (events == delete_)
-        made.cascades.push_back({table_event::truncate, row.object, table_event::truncate});
-    if (has("cascade")) made.cascades.push_back({events, row.object, events});
-    if (has("setnull")) made.cascades.push_back({events, row.object, update});
-    if (has("setdefault")) made.cascades.push_back({events, row.object, update | defaults});
+        out.cascades.push_back({table_event::truncate, row.object, table_event::truncate});
+    if (has("cascade")) out.cascades.push_back({events, row.object, events});
+    if (has("setnull")) out.cascades.push_back({events, row.object, update});
+    if (has("setdefault")) out.cascades.push_back({events, row.object, update | defaults});
 }
 
-void add_action(const catalog_row& row, oid table, writes_entry& made)
+void add_action(const catalog_row& row, oid table, writes_entry& out)
 {
     using namespace table_event;
-    auto& action = made.actions.emplace_back();
+    auto& action = out.actions.emplace_back();
     add_node_tree(row.text, action.code);
     if (row.what == "refresh") {
         action.events = refresh;
@@ -132,109 +132,109 @@ void add_action(const catalog_row& row, oid table, writes_entry& made)
     }
 }
 
-std::size_t read_rows(row_list rows, oid object, writes_entry& made)
+std::size_t read_rows(row_list rows, oid object, writes_entry& out)
 {
     for (const auto& row : rows) {
         if (row.what == "default") {
-            add_node_tree(row.text, made.defaults);
+            add_node_tree(row.text, out.defaults);
         } else if (row.what == "columns") {
-            for (const auto each : oids_in(row.text)) made.expressions.add_type(each);
-            if (row.object != 0) made.defaults.effects |= effect::advances_sequence;
+            for (const auto each : oids_in(row.text)) out.expressions.add_type(each);
+            if (row.object != 0) out.defaults.effects |= effect::advances_sequence;
         } else if (row.what == "expression" || row.what == "built-in trigger") {
-            add_node_tree(row.text, made.expressions);
-            add_foreign_key(row, made);
+            add_node_tree(row.text, out.expressions);
+            add_foreign_key(row, out);
         } else if (row.what == "trigger" || row.what == "rule" || row.what == "refresh") {
-            add_action(row, object, made);
+            add_action(row, object, out);
         }
     }
-    auto bytes = finish_code(made.expressions) + finish_code(made.defaults);
-    for (auto& each : made.actions) bytes += sizeof each + finish_code(each.code);
-    return bytes + made.cascades.size() * sizeof(writes_entry::cascade);
+    auto bytes = finish_code(out.expressions) + finish_code(out.defaults);
+    for (auto& each : out.actions) bytes += sizeof each + finish_code(each.code);
+    return bytes + out.cascades.size() * sizeof(writes_entry::cascade);
 }
 
 /// PostgreSQL undoes a SET clause on return, but the connection remembers a custom name.
-void add_set_clause(std::string_view clause, function_entry& made)
+void add_set_clause(std::string_view clause, function_entry& out)
 {
     const auto sign = clause.find('=');
     const auto name = lower_case(clause.substr(0, sign));
     if (name == "search_path") {
-        made.search_path = clause.substr(sign + 1);
+        out.search_path = clause.substr(sign + 1);
     } else if (is_namespace_setting(name)) {
-        made.code.effects |= effect::unknown;
+        out.code.effects |= effect::unknown;
     } else if (name.find('.') != std::string::npos && !name.starts_with("plpgsql.")) {
-        const auto before = made.code.effects;
-        made.code.add_setting(name, true);
-        made.code.effects = before;
+        const auto before = out.code.effects;
+        out.code.add_setting(name, true);
+        out.code.effects = before;
     }
 }
 
-std::size_t read_rows(row_list rows, oid object, function_entry& made)
+std::size_t read_rows(row_list rows, oid object, function_entry& out)
 {
     constexpr oid refcursor = 1790;
     const auto head = std::ranges::find(rows, "function", &catalog_row::what);
     const auto name = head == rows.end() ? std::string_view{} : std::string_view{head->name};
     const char volatility = head == rows.end() ? 'v' : letter_at(head->text, 0);
     if (object < first_user_oid) {
-        made.declared_effects = effects_of_volatility(name, volatility) | effects_of_builtin(name);
+        out.declared_effects = effects_of_volatility(name, volatility) | effects_of_builtin(name);
         return 0;
     }
-    made.is_immutable = volatility == 'i';
-    if (volatility != 'i') made.declared_effects |= effect::varies;
-    if (volatility == 'v') made.declared_effects |= effect::is_volatile;
+    out.is_immutable = volatility == 'i';
+    if (volatility != 'i') out.declared_effects |= effect::varies;
+    if (volatility == 'v') out.declared_effects |= effect::is_volatile;
     for (const auto& row : rows) {
-        if (row.what == "expression") add_node_tree(row.text, made.code);
-        if (row.what == "definer") made.user = row.name;
-        if (row.what == "setting") add_set_clause(row.text, made);
-        if (row.what == "support" && row.object != 0) made.support_functions.push_back(row.object);
+        if (row.what == "expression") add_node_tree(row.text, out.code);
+        if (row.what == "definer") out.user = row.name;
+        if (row.what == "setting") add_set_clause(row.text, out);
+        if (row.what == "support" && row.object != 0) out.support_functions.push_back(row.object);
         if (row.what == "signature") {
             const auto types = oids_in(row.text);  // the result comes first
-            if (!types.empty()) made.arguments.assign(types.begin() + 1, types.end());
+            if (!types.empty()) out.arguments.assign(types.begin() + 1, types.end());
             for (const auto each : types) {
-                made.code.add_type(each);
-                if (each == refcursor) made.code.effects |= effect::uses_cursor;
+                out.code.add_type(each);
+                if (each == refcursor) out.code.effects |= effect::uses_cursor;
             }
         }
         if (row.what != "source") continue;
         if (row.name == "c" || row.name == "internal")
-            made.code.effects |= effects_of_c_function(row.text, name, volatility);
+            out.code.effects |= effects_of_c_function(row.text, name, volatility);
         else
-            add_function_body(row.name, row.text, made.code);
+            add_function_body(row.name, row.text, out.code);
     }
-    return finish_code(made.code) + made.search_path.value_or("").size() +
-           made.arguments.size() * sizeof(oid);
+    return finish_code(out.code) + out.search_path.value_or("").size() +
+           out.arguments.size() * sizeof(oid);
 }
 
-std::size_t read_rows(row_list rows, oid /*object*/, type_entry& made)
+std::size_t read_rows(row_list rows, oid /*object*/, type_entry& out)
 {
     for (const auto& row : rows) {
         if (row.what == "type") {
-            made.is_domain = row.name == "d";
-            made.is_enum = row.name == "e";
-            made.input_function = row.object;
+            out.is_domain = row.name == "d";
+            out.is_enum = row.name == "e";
+            out.input_function = row.object;
         }
-        if (row.what == "type name") made.name = row.name;
-        made.is_inherited |= row.what == "in tree";
+        if (row.what == "type name") out.name = row.name;
+        out.is_inherited |= row.what == "in tree";
         if (row.what == "type" || row.what == "columns")
-            add_column_types(row.text, made.parts, made.checks);
-        if (row.what == "expression") add_node_tree(row.text, made.checks);
-        if (row.what == "default") add_node_tree(row.text, made.default_value);
+            add_column_types(row.text, out.parts, out.checks);
+        if (row.what == "expression") add_node_tree(row.text, out.checks);
+        if (row.what == "default") add_node_tree(row.text, out.default_value);
     }
-    return finish_code(made.checks) + finish_code(made.default_value) + made.name.size();
+    return finish_code(out.checks) + finish_code(out.default_value) + out.name.size();
 }
 
-std::size_t read_rows(row_list rows, oid /*object*/, environment_entry& made)
+std::size_t read_rows(row_list rows, oid /*object*/, environment_entry& out)
 {
     for (const auto& row : rows) {
-        if (row.what == "encoding") made.is_utf8 = row.name == "UTF8";
-        if (row.what == "event trigger") made.event_triggers.push_back(row.object);
+        if (row.what == "encoding") out.is_utf8 = row.name == "UTF8";
+        if (row.what == "event trigger") out.event_triggers.push_back(row.object);
         if (row.what != "cast") continue;
         if (const auto types = oids_in(row.text); types.size() == 2)
-            made.casts.push_back({types[0], types[1], row.object, row.name == "i"});
+            out.casts.push_back({types[0], types[1], row.object, row.name == "i"});
     }
     return rows.size() * sizeof(environment_entry::cast);
 }
 
-std::size_t read_rows(row_list rows, oid /*object*/, path_entry& made)
+std::size_t read_rows(row_list rows, oid /*object*/, path_entry& out)
 {
     std::size_t bytes = 0;
     std::map<oid, std::string> schemas;
@@ -242,13 +242,13 @@ std::size_t read_rows(row_list rows, oid /*object*/, path_entry& made)
         const auto name = from_hex(row.name);
         bytes += sizeof(std::string) + name.size() + row.text.size();
         if (row.what == "schema" && !is_temp_schema(name)) schemas[row.object] = name;
-        if (row.what == "user") made.user = name;
-        if (row.what == "path") made.setting = name;
-        if (row.what == "signature") made.signature = row.text;
-        if (row.what == "hidden") made.is_catalog_hidden = true;
-        if (row.what == "encoding" && name != row.text) made.encoding = row.text;
+        if (row.what == "user") out.user = name;
+        if (row.what == "path") out.setting = name;
+        if (row.what == "signature") out.signature = row.text;
+        if (row.what == "hidden") out.is_catalog_hidden = true;
+        if (row.what == "encoding" && name != row.text) out.encoding = row.text;
     }
-    for (auto& [place, name] : schemas) made.schemas.push_back(std::move(name));
+    for (auto& [position, name] : schemas) out.schemas.push_back(std::move(name));
     return bytes;
 }
 
@@ -289,33 +289,33 @@ std::optional<catalog_row> part_for_writes(const catalog_row& row)
 
 entry_ptr make_entry(const entry_key& key, row_list rows, const entry_ptr& previous)
 {
-    auto made = std::make_shared<catalog_entry>();
+    auto out = std::make_shared<catalog_entry>();
     for (const auto& row : rows) {
         if (row.what == "match" && is_temp_schema(row.name)) continue;
         const auto numbers = std::uint64_t{key.object} << 32U | row.object;
         const auto hash = hash_of(row.text, hash_of(row.name, hash_of(row.what, numbers)));
-        made->names |= names_in(row);
-        made->definition += hash;
-        made->version += hash_of(row.version, hash);
+        out->names |= names_in(row);
+        out->definition += hash;
+        out->version += hash_of(row.version, hash);
     }
-    if (previous && previous->exists() && previous->version == made->version) return previous;
+    if (previous && previous->exists() && previous->version == out->version) return previous;
     using enum entry_kind;
-    if (key.kind < converted_name) made->names |= mask_of(key.name);
+    if (key.kind < converted_name) out->names |= mask_of(key.name);
     // An array type is renamed and moved with its element type.
-    if (key.kind == type_name && key.name.starts_with('_')) made->names |= dependent_objects;
-    if (key.kind == environment) made->names = environment_objects;
-    if (rows.empty() && key.kind >= relation) return made;
-    if (key.kind >= relation && key.kind != search_path) made->names |= droppable_objects;
+    if (key.kind == type_name && key.name.starts_with('_')) out->names |= dependent_objects;
+    if (key.kind == environment) out->names = environment_objects;
+    if (rows.empty() && key.kind >= relation) return out;
+    if (key.kind >= relation && key.kind != search_path) out->names |= droppable_objects;
     switch (key.kind) {
-    case relation: fill_entry<relation_entry>(*made, rows, key.object); break;
-    case relation_writes: fill_entry<writes_entry>(*made, rows, key.object); break;
-    case type: fill_entry<type_entry>(*made, rows, key.object); break;
-    case function: fill_entry<function_entry>(*made, rows, key.object); break;
-    case environment: fill_entry<environment_entry>(*made, rows, key.object); break;
-    case search_path: fill_entry<path_entry>(*made, rows, key.object); break;
-    default: fill_entry<name_entry>(*made, rows, key.object); break;
+    case relation: fill_entry<relation_entry>(*out, rows, key.object); break;
+    case relation_writes: fill_entry<writes_entry>(*out, rows, key.object); break;
+    case type: fill_entry<type_entry>(*out, rows, key.object); break;
+    case function: fill_entry<function_entry>(*out, rows, key.object); break;
+    case environment: fill_entry<environment_entry>(*out, rows, key.object); break;
+    case search_path: fill_entry<path_entry>(*out, rows, key.object); break;
+    default: fill_entry<name_entry>(*out, rows, key.object); break;
     }
-    return made;
+    return out;
 }
 
 bool read_row(std::span<const std::byte> body, std::span<std::string_view> fields)

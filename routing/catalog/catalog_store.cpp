@@ -74,16 +74,17 @@ bool catalog_store::is_in_use(const slot& each) const
     return each.used_in != 0 && each.used_in + period_count >= period_;
 }
 
-catalog_store::found catalog_store::use(const entry_key& key, revision floor)
+catalog_store::found catalog_store::use(const entry_key& key, revision min_revision)
 {
-    const auto place = slots_.find(key);
-    if (place == slots_.end()) return {};
-    auto& there = place->second;
-    if (there.used_in != period_) there.read_count = there.unchanged_count = 0;
-    there.used_in = period_;
-    there.is_used_since_read = true;
-    by_use_.splice(by_use_.begin(), by_use_, there.place);
-    return {there.entry.get(), there.read_at >= std::min(stale_before(key, *there.entry), floor)};
+    const auto position = slots_.find(key);
+    if (position == slots_.end()) return {};
+    auto& stored = position->second;
+    if (stored.used_in != period_) stored.read_count = stored.unchanged_count = 0;
+    stored.used_in = period_;
+    stored.is_used_since_read = true;
+    by_use_.splice(by_use_.begin(), by_use_, stored.position);
+    return {stored.entry.get(),
+            stored.read_at >= std::min(stale_before(key, *stored.entry), min_revision)};
 }
 
 bool catalog_store::postpone_read(const entry_key& key, bool is_for_ddl)
@@ -93,22 +94,22 @@ bool catalog_store::postpone_read(const entry_key& key, bool is_for_ddl)
     constexpr std::size_t table_read_count_min = 10'000;
     // A check costs as much as 50 partitions, and its statement is resolved about five times.
     constexpr std::size_t tables_per_call = 10;
-    auto& there = slots_.at(key);
-    const auto* const relation = there.entry->as<relation_entry>();
-    const std::size_t reads = is_for_ddl ? there.read_count : there.unchanged_count;
+    auto& stored = slots_.at(key);
+    const auto* const relation = stored.entry->as<relation_entry>();
+    const std::size_t reads = is_for_ddl ? stored.read_count : stored.unchanged_count;
     if (!relation || relation->table_count < table_count_min || reads < read_count_min ||
         reads * relation->table_count <= table_read_count_min)
         return false;
-    return ++there.postponed_count <= relation->table_count / tables_per_call;
+    return ++stored.postponed_count <= relation->table_count / tables_per_call;
 }
 
 bool catalog_store::note_absence(const entry_key& key, std::uint64_t where)
 {
     constexpr std::size_t count_max = 20'000;
-    auto& there = slots_.at(key);
+    auto& stored = slots_.at(key);
     if (absences_.size() >= count_max) absences_.clear();
-    there.is_doubted |= absences_.insert(mixed_hash(where, key_hash{}(key))).second;
-    return there.is_doubted;
+    stored.needs_reread |= absences_.insert(mixed_hash(where, key_hash{}(key))).second;
+    return stored.needs_reread;
 }
 
 bool catalog_store::take_new_match(const entry_key& key)
@@ -118,8 +119,8 @@ bool catalog_store::take_new_match(const entry_key& key)
 
 entry_ptr catalog_store::peek(const entry_key& key) const
 {
-    const auto place = slots_.find(key);
-    return place == slots_.end() ? nullptr : place->second.entry;
+    const auto position = slots_.find(key);
+    return position == slots_.end() ? nullptr : position->second.entry;
 }
 
 void catalog_store::invalidate(ddl_scope scope, revision now, bool is_ddl)
@@ -163,11 +164,11 @@ void catalog_store::invalidate_environment(revision now)
 
 catalog_store::change catalog_store::compare(const entry_key& key, const catalog_entry& entry) const
 {
-    const auto place = slots_.find(key);
-    if (place == slots_.end())
+    const auto position = slots_.find(key);
+    if (position == slots_.end())
         return key.kind >= entry_kind::type && key.object >= first_user_oid ? change::added
                                                                             : change::none;
-    const auto& before = place->second;
+    const auto& before = position->second;
     if (before.entry->version == entry.version) return change::none;
     const bool is_expected =
         before.read_at < std::max(ddl_at_.at(group_of(key)), last_ddl_on(before.entry->names));
@@ -181,22 +182,22 @@ catalog_store::change catalog_store::compare(const entry_key& key, const catalog
 catalog_store::change catalog_store::put(const entry_key& key, entry_ptr entry, revision read_at)
 {
     const auto difference = compare(key, *entry);
-    const auto [place, is_new] = slots_.try_emplace(key);
-    auto& there = place->second;
+    const auto [position, is_new] = slots_.try_emplace(key);
+    auto& stored = position->second;
     if (is_new) {
-        there.place = by_use_.insert(by_use_.end(), &*place);
+        stored.position = by_use_.insert(by_use_.end(), &*position);
     } else {
-        bytes_ -= slot_bytes(key, *there.entry);
-        there.has_new_match |= gains_match(*there.entry, *entry);
-        there.unchanged_count =
-            there.entry->version == entry->version ? there.unchanged_count + 1 : 0;
+        bytes_ -= slot_bytes(key, *stored.entry);
+        stored.has_new_match |= gains_match(*stored.entry, *entry);
+        stored.unchanged_count =
+            stored.entry->version == entry->version ? stored.unchanged_count + 1 : 0;
     }
     bytes_ += slot_bytes(key, *entry);
-    there.entry = std::move(entry);
-    there.read_at = read_at;
-    ++there.read_count;
-    there.postponed_count = 0;
-    there.is_doubted = there.is_used_since_read = false;
+    stored.entry = std::move(entry);
+    stored.read_at = read_at;
+    ++stored.read_count;
+    stored.postponed_count = 0;
+    stored.needs_reread = stored.is_used_since_read = false;
     return difference;
 }
 
@@ -204,17 +205,17 @@ void catalog_store::add_stale(std::size_t count, std::vector<entry_key>& keys) c
 {
     // A client waits for these, and should not wait for the partitions of another table.
     constexpr std::size_t small_bytes = 8UL * 1024;
-    const auto is_small = [this](const entry_key& key, const slot& there) {
+    const auto is_small = [this](const entry_key& key, const slot& stored) {
         const auto entry = key.kind == entry_kind::relation_writes
                                ? peek({entry_kind::relation, key.object})
-                               : there.entry;
+                               : stored.entry;
         return entry && entry->exists() && entry->bytes <= small_bytes;
     };
     for (const auto* const each : by_use_) {
-        const auto& [key, there] = *each;
-        if (count == 0 || !is_in_use(there)) break;
-        if (!there.is_used_since_read || there.read_at >= stale_before(key, *there.entry) ||
-            group_of(key) == paths || !is_small(key, there))
+        const auto& [key, stored] = *each;
+        if (count == 0 || !is_in_use(stored)) break;
+        if (!stored.is_used_since_read || stored.read_at >= stale_before(key, *stored.entry) ||
+            group_of(key) == paths || !is_small(key, stored))
             continue;
         keys.push_back(key);
         --count;
@@ -227,11 +228,11 @@ std::vector<entry_key> catalog_store::begin_check(revision since)
     last_check_ = std::max(last_check_, since);
     std::vector<entry_key> keys;
     for (const auto* const each : by_use_) {
-        const auto& [key, there] = *each;
-        if (!is_in_use(there)) break;
+        const auto& [key, stored] = *each;
+        if (!is_in_use(stored)) break;
         const auto which = group_of(key);
-        if (which < paths && there.entry->exists() &&
-            there.read_at < std::max(since, stale_before(key, *there.entry)))
+        if (which < paths && stored.entry->exists() &&
+            stored.read_at < std::max(since, stale_before(key, *stored.entry)))
             keys.push_back(key);
     }
     std::ranges::reverse(keys);
@@ -243,11 +244,11 @@ bool catalog_store::trim(std::size_t bytes_max)
     if (bytes_ <= bytes_max) return false;
     bool was_in_use = false;
     while (bytes_ > bytes_max / 4 * 3) {
-        const auto place = slots_.find(by_use_.back()->first);
-        was_in_use |= is_in_use(place->second);
-        bytes_ -= slot_bytes(place->first, *place->second.entry);
+        const auto position = slots_.find(by_use_.back()->first);
+        was_in_use |= is_in_use(position->second);
+        bytes_ -= slot_bytes(position->first, *position->second.entry);
         by_use_.pop_back();
-        slots_.erase(place);
+        slots_.erase(position);
     }
     return was_in_use;
 }

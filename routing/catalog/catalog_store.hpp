@@ -25,9 +25,9 @@ public:
         const catalog_entry* entry = nullptr;  ///< Valid until the next put() or trim().
         bool is_fresh = false;
     };
-    /// Looks up an entry for a request that began at `floor`, and counts that as a use. Whatever
-    /// was read since then is fresh for the request, so constant DDL cannot starve it.
-    found use(const entry_key& key, revision floor);
+    /// Looks up an entry for a request that began at `min_revision`, and counts that as a use.
+    /// Whatever was read since then is fresh for the request, so constant DDL cannot starve it.
+    found use(const entry_key& key, revision min_revision);
     /// Returns true if a statement should rather run with unknown effects than have a stale
     /// relation read again. That applies to a large partition tree that keeps turning out
     /// unchanged, or that a series of DDL keeps changing. It ends when the checks of such
@@ -90,8 +90,8 @@ private:
         entry_ptr entry;
         revision read_at = 0;
         std::uint64_t used_in = 0;  // the period of the last use; zero if only prefetched
-        std::list<const std::pair<const entry_key, slot>*>::iterator place;
-        bool is_doubted = false;  // note_absence() requires another read
+        std::list<const std::pair<const entry_key, slot>*>::iterator position;
+        bool needs_reread = false;  // note_absence() requires another read
         bool is_used_since_read = false;
         bool has_new_match = false;
         std::uint32_t read_count = 0;       // in the period of its last use

@@ -37,7 +37,7 @@ inline constexpr unsigned reads_transaction_time = 1U << 17U;
 /// Computes the name of a local custom setting.
 inline constexpr unsigned computes_local_name = 1U << 18U;
 /// May catch the error that a write raises on a standby.
-inline constexpr unsigned catches_refusal = 1U << 19U;
+inline constexpr unsigned catches_read_only_error = 1U << 19U;
 /// Reads what a write can change without naming it: a catalog, a foreign table, a large object.
 inline constexpr unsigned reads_beyond_tables = 1U << 20U;
 }  // namespace effect

@@ -68,7 +68,7 @@ std::optional<effect_check> effect_check::read(std::string_view value, const cou
     constexpr char separator = '\x01';
     constexpr std::ptrdiff_t separator_count = 9;
     if (std::ranges::count(value, separator) < separator_count) return std::nullopt;
-    effect_check made;
+    effect_check parsed;
     const bool is_counting = take_field(value, separator) == "on";
     const auto scan_count = leading_oid(take_field(value, separator));
     const bool has_reported = take_field(value, separator) == "0" || scan_count == 0;
@@ -79,31 +79,32 @@ std::optional<effect_check> effect_check::read(std::string_view value, const cou
         const auto group = take_group(catalogs, catalog_groups.at(i).catalog_count);
         pending_rows += group.pending;
         if (!group.shared.empty()) {
-            made.shared.at(i).append(group.shared).append(server_start);
-            made.baseline.totals.at(i) = group.total;
-            made.is_unchanged.at(i) = group.total == last.totals.at(i);
+            parsed.shared.at(i).append(group.shared).append(server_start);
+            parsed.baseline.totals.at(i) = group.total;
+            parsed.is_unchanged.at(i) = group.total == last.totals.at(i);
         }
-        if (group.has_pending) made.pending = catalog_groups.at(i).scope;
+        if (group.has_pending) parsed.pending = catalog_groups.at(i).scope;
     }
     // Rows stay pending for a second, and the last check has accounted for those that it saw.
     if (!has_reported && last.pending == hash_of(pending_rows, scan_count))
-        made.pending = ddl_scope::none;
-    made.baseline.pending = hash_of(pending_rows, scan_count + 1);
-    if (!is_counting || (has_reported && made.shared.front().empty()))
-        made.pending = ddl_scope::cluster;
-    if (!has_reported) made.shared = {};
+        parsed.pending = ddl_scope::none;
+    parsed.baseline.pending = hash_of(pending_rows, scan_count + 1);
+    if (!is_counting || (has_reported && parsed.shared.front().empty()))
+        parsed.pending = ddl_scope::cluster;
+    if (!has_reported) parsed.shared = {};
     auto names = take_field(value, separator);
-    made.has_temporary = names != "{}";
+    parsed.has_temporary = names != "{}";
     take_field(names, '{');
-    while (made.has_temporary && !names.empty()) {
+    while (parsed.has_temporary && !names.empty()) {
         // The server has quoted the name if necessary.
-        made.temporary_names.push_back(split_identifiers(from_hex(take_field(names, ','))).front());
+        parsed.temporary_names.push_back(
+            split_identifiers(from_hex(take_field(names, ','))).front());
     }
-    made.signature = value;
+    parsed.signature = value;
     for (const auto* const name : {"client_encoding", "session_authorization", "role"})
-        made.names_settings.emplace_back(name, take_field(value, separator));
-    made.names_settings.emplace_back("search_path", value);
-    return made;
+        parsed.namespace_settings.emplace_back(name, take_field(value, separator));
+    parsed.namespace_settings.emplace_back("search_path", value);
+    return parsed;
 }
 
 ddl_scope effect_check::changes_since(const counters& before) const

@@ -31,9 +31,9 @@ struct effect_check {
     ddl_scope pending = ddl_scope::none;
     bool has_temporary = false;  ///< The session has temporary objects.
     std::vector<std::string> temporary_names;
-    std::string signature;  ///< The values of `names_settings`.
+    std::string signature;  ///< The values of `namespace_settings`.
     /// The settings by which names resolve, in an order in which they can be set.
-    std::vector<std::pair<std::string_view, std::string>> names_settings;
+    std::vector<std::pair<std::string_view, std::string>> namespace_settings;
 
     counter_baseline baseline;
     /// True for the groups whose shared counters have only gained what was pending at the last

@@ -6,26 +6,26 @@ namespace pgtorii::routing {
 
 /// Also examines two entries when the cache is not full, so that entries for expired queries do not
 /// accumulate.
-void facts_memo::make_room(std::size_t wanted)
+void facts_memo::evict(std::size_t wanted)
 {
     for (int count = 0; !by_age_.empty(); ++count) {
         const bool is_full = bytes_ + wanted > bytes_max_;
         if (!is_full && count >= 2) return;
         const auto oldest = entries_.find(by_age_.front());
         by_age_.pop_front();
-        auto& there = oldest->second;
-        const bool is_alive = !there.text.expired() && !there.space.expired();
-        if (is_alive && (!is_full || std::exchange(there.was_used, false))) {
+        auto& stored = oldest->second;
+        const bool is_alive = !stored.text.expired() && !stored.space.expired();
+        if (is_alive && (!is_full || std::exchange(stored.was_used, false))) {
             by_age_.push_back(oldest->first);
         } else {
-            bytes_ -= there.bytes;
+            bytes_ -= stored.bytes;
             entries_.erase(oldest);
         }
     }
 }
 
 const catalog_facts* facts_memo::put(const catalog_namespace_ptr& space,
-                                     const query_facts_ptr& text, std::uint64_t floor,
+                                     const query_facts_ptr& text, std::uint64_t min_revision,
                                      catalog_facts facts)
 {
     constexpr std::size_t node_bytes = 80;
@@ -37,12 +37,12 @@ const catalog_facts* facts_memo::put(const catalog_namespace_ptr& space,
         // The hash in table_keys.
         for (const auto& each : *names) bytes += each.size() + sizeof(std::uint32_t);
     }
-    make_room(bytes);
-    const auto [place, is_new] = entries_.try_emplace({space.get(), text.get()});
-    if (is_new) by_age_.push_back(place->first);
-    bytes_ += bytes - place->second.bytes;
-    place->second = {space, text, std::move(facts), floor, bytes};
-    return &place->second.facts;
+    evict(bytes);
+    const auto [position, is_new] = entries_.try_emplace({space.get(), text.get()});
+    if (is_new) by_age_.push_back(position->first);
+    bytes_ += bytes - position->second.bytes;
+    position->second = {space, text, std::move(facts), min_revision, bytes};
+    return &position->second.facts;
 }
 
 }  // namespace pgtorii::routing

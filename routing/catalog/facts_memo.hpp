@@ -18,18 +18,18 @@ class facts_memo {
 public:
     explicit facts_memo(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
-    /// Returns facts that were resolved for `floor` or a later revision, or null. The pointer is
-    /// valid until the next put().
+    /// Returns facts that were resolved for `min_revision` or a later revision, or null. The
+    /// pointer is valid until the next put().
     const catalog_facts* find(const catalog_namespace* space, const query_facts* text,
-                              std::uint64_t floor)
+                              std::uint64_t min_revision)
     {
         const auto found = entries_.find({space, text});
-        if (found == entries_.end() || found->second.floor < floor) return nullptr;
+        if (found == entries_.end() || found->second.min_revision < min_revision) return nullptr;
         found->second.was_used = true;
         return &found->second.facts;
     }
     const catalog_facts* put(const catalog_namespace_ptr& space, const query_facts_ptr& text,
-                             std::uint64_t floor, catalog_facts facts);
+                             std::uint64_t min_revision, catalog_facts facts);
     std::size_t bytes() const { return bytes_; }
 
 private:
@@ -46,12 +46,12 @@ private:
         std::weak_ptr<const catalog_namespace> space;
         std::weak_ptr<const query_facts> text;
         catalog_facts facts;
-        std::uint64_t floor = 0;
+        std::uint64_t min_revision = 0;
         std::size_t bytes = 0;
         bool was_used = false;  // gives it a second chance at eviction
     };
 
-    void make_room(std::size_t wanted);
+    void evict(std::size_t wanted);
 
     std::size_t bytes_max_;
     std::size_t bytes_ = 0;

@@ -94,7 +94,7 @@ bool has_ambiguous_string(std::string_view source)
 }
 
 /// Returns true if a PL/pgSQL block may have a handler for SQLSTATE 25006.
-bool may_catch_refusal(std::string_view source)
+bool may_catch_read_only_error(std::string_view source)
 {
     constexpr auto conditions = std::to_array<std::string_view>(
         {"others", "read_only_sql_transaction", "invalid_transaction_state", "'25006'", "'25000'"});
@@ -132,7 +132,8 @@ void add_function_body(std::string_view language, std::string_view source, code_
     if (language == "sql") parts.emplace().statements.emplace_back(source);
     if (!parts || parts->has_dynamic_sql || has_ambiguous_string(source))
         into.effects |= effect::unknown;
-    if (language == "plpgsql" && may_catch_refusal(source)) into.effects |= effect::catches_refusal;
+    if (language == "plpgsql" && may_catch_read_only_error(source))
+        into.effects |= effect::catches_read_only_error;
     if (may_have_time_literal(source)) into.effects |= effect::reads_transaction_time;
     if (parts) {
         if (parts->opens_cursor) into.effects |= effect::uses_cursor;

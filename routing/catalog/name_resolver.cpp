@@ -63,7 +63,8 @@ bool name_scope::may_create_temporary() const
 const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fixed)
 {
     is_fixed |= key.kind == entry_kind::relation && is_pinned(key.object);
-    const auto found = store_.use(key, is_fixed ? std::min(floor_, store_.last_check()) : floor_);
+    const auto found =
+        store_.use(key, is_fixed ? std::min(min_revision_, store_.last_check()) : min_revision_);
     if (!found.is_fresh && !(found.entry && is_postponed(key))) missing_.push_back(key);
     if (!found.entry) return nullptr;
     names_ |= found.entry->names & ~droppable_objects;
@@ -137,7 +138,7 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
     }
     // PostgreSQL discards all plans itself when an operator changes.
     if (meaning_count > 1 && kind != entry_kind::operator_name && use.what != name_use::kind::field)
-        has_new_rival_ |= store_.take_new_match(key);
+        may_shadow_object_ |= store_.take_new_match(key);
     if (found.objects.empty() && found.builtin_volatility == 0 && !use.is_optional &&
         !entry->matches.empty() && !schemas.empty()) {
         std::uint64_t where = 0;

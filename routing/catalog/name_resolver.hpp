@@ -27,9 +27,9 @@ struct name_scope {
 /// Reads a store for one request, and collects the entries that are missing or stale.
 class name_resolver {
 public:
-    name_resolver(catalog_store& store, revision floor, bool is_ddl)
+    name_resolver(catalog_store& store, revision min_revision, bool is_ddl)
         : store_(store),
-          floor_(floor),
+          min_revision_(min_revision),
           is_ddl_(is_ddl)
     {
     }
@@ -61,7 +61,7 @@ public:
     /// Returns true if an object was gone or could not be read.
     bool has_gap() const { return has_gap_; }
     /// See resolution.
-    bool has_new_rival() const { return has_new_rival_; }
+    bool may_shadow_object() const { return may_shadow_object_; }
     bool is_provisional() const { return !postponed_.empty(); }
     bool is_complete() const { return missing_.empty(); }
     /// Returns the keys that must be read, and those worth prefetching with them.
@@ -73,7 +73,7 @@ private:
     void read_ahead(const name_entry& name, const name_use& use, oid wanted);
 
     catalog_store& store_;
-    revision floor_;
+    revision min_revision_;
     bool is_ddl_;
     std::vector<oid> postponed_;
     std::vector<entry_key> missing_;
@@ -81,7 +81,7 @@ private:
     std::uint64_t version_ = 0;
     name_mask names_ = 0;
     bool has_gap_ = false;
-    bool has_new_rival_ = false;
+    bool may_shadow_object_ = false;
 };
 
 /// Returns the key of a namespace's path_entry. Schemas, roles and their privileges are part of the

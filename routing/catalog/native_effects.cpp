@@ -123,9 +123,10 @@ unsigned effects_of_builtin(std::string_view name)
 unsigned effects_of_volatility(std::string_view name, char volatility)
 {
     if (volatility == 'i' || std::ranges::binary_search(depend_on_settings, name)) return 0;
-    const bool is_of_system =
+    const bool is_system_function =
         name.starts_with("pg_") || name.starts_with("txid_") || name.ends_with("_description");
-    if (volatility == 's') return effect::varies | (is_of_system ? effect::reads_beyond_tables : 0);
+    if (volatility == 's')
+        return effect::varies | (is_system_function ? effect::reads_beyond_tables : 0);
     // The server may be newer than the list of built-in functions.
     const bool is_listed = effect_of_builtin(name) != function_effect::unknown;
     return effect::varies | effect::is_volatile | effect::reads_beyond_tables |

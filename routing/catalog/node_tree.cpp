@@ -85,7 +85,7 @@ bool is_transaction_time(std::string_view node)
     constexpr oid localtimestamp_n = 8;  // the last time in SQLValueFunctionOp, primnodes.h
     if (node.starts_with(keyword))
         return leading_oid(node.substr(keyword.size())) <= localtimestamp_n;
-    return node.starts_with("{CONST ") && may_name_moment(constant_argument(node));
+    return node.starts_with("{CONST ") && may_have_relative_time(constant_argument(node));
 }
 
 unsigned effects_of_node(std::string_view node)

@@ -50,9 +50,9 @@ struct object_visit {
 /// Implements resolve_text(). Visits each object once for each context.
 class code_walk {
 public:
-    code_walk(catalog_store& store, revision floor, bool is_ddl)
+    code_walk(catalog_store& store, revision min_revision, bool is_ddl)
         : store_(store),
-          names_(store, floor, is_ddl)
+          names_(store, min_revision, is_ddl)
     {
     }
     resolution run(std::string_view namespace_key, const query_facts& text);

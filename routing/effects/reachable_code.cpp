@@ -66,7 +66,7 @@ void code_walk::note_code(const call_context& context)
 void code_walk::add_effects(unsigned effects, const call_context& context)
 {
     using namespace effect;
-    if (context.from == origin::write) effects &= ~catches_refusal;
+    if (context.from == origin::write) effects &= ~catches_read_only_error;
     if (context.is_coercion) effects = effects_of_coercion(effects);
     const auto has = [effects](unsigned any) { return (effects & any) != 0; };
     effects_ |= effects;
@@ -358,7 +358,7 @@ void code_walk::finish()
     facts_.code_may_read_setting = has(reads_setting | unknown | reads_unknown);
     // No error would make pgtorii retry the statement on the primary.
     facts_.calls_volatile_function |=
-        has(catches_refusal) && has(is_volatile) &&
+        has(catches_read_only_error) && has(is_volatile) &&
         (!facts_.code_is_read_only || has(advances_sequence | locks_rows | runs_ddl));
     facts_.omits_overloads = !std::ranges::all_of(
         waiting_overloads_, [this](const auto& each) { return visited_.contains(each.second); });
@@ -425,16 +425,16 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
         if (pending_.empty()) reach_waiting();
     }
     finish();
-    result_.has_new_rival = names_.has_new_rival();
+    result_.may_shadow_object = names_.may_shadow_object();
     result_.missing = names_.take_missing();
     return std::move(result_);
 }
 
-resolution resolve_text(catalog_store& store, revision floor, std::string_view namespace_key,
+resolution resolve_text(catalog_store& store, revision min_revision, std::string_view namespace_key,
                         const query_facts& text)
 {
     const bool is_ddl = !text.is_multi() && text.first().utility == utility_kind::evaluates;
-    return code_walk{store, floor, is_ddl}.run(namespace_key, text);
+    return code_walk{store, min_revision, is_ddl}.run(namespace_key, text);
 }
 
 }  // namespace pgtorii::routing

@@ -17,15 +17,15 @@ struct resolution {
     std::size_t signature = 0;                 ///< See catalog_namespace.
     /// A name matches several objects, one of which may be newer than cached plans. Each such
     /// object is reported once, even if entries are missing.
-    bool has_new_rival = false;
+    bool may_shadow_object = false;
     /// The effects are unknown until a postponed lookup, so the facts must not be cached. See
     /// catalog_store::postpone_read().
     bool is_provisional = false;
 };
 
 /// Resolves the names of a text in a namespace, and returns the union of the effects of all code
-/// that the text can reach. For `floor`, see catalog_store::use().
-resolution resolve_text(catalog_store& store, revision floor, std::string_view namespace_key,
+/// that the text can reach. For `min_revision`, see catalog_store::use().
+resolution resolve_text(catalog_store& store, revision min_revision, std::string_view namespace_key,
                         const query_facts& text);
 
 }  // namespace pgtorii::routing

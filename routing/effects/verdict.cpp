@@ -31,12 +31,14 @@ bool evaluates(statement_kind kind)
 }
 
 /// Returns true if the statement has a name that may refer to a user-defined object.
-bool has_open_names(const statement_facts& facts)
+bool may_name_user_objects(const statement_facts& facts)
 {
-    const auto is_open = [](std::string_view name) { return !name.starts_with("pg_catalog."); };
+    const auto may_be_user_defined = [](std::string_view name) {
+        return !name.starts_with("pg_catalog.");
+    };
     return facts.asks_functions || !facts.operators.empty() || facts.uses_types() ||
            !facts.targets.empty() || !facts.fields.empty() || !facts.symbols.empty() ||
-           std::ranges::any_of(facts.relations, is_open);
+           std::ranges::any_of(facts.relations, may_be_user_defined);
 }
 
 bool has_any(const std::vector<std::string>& names, std::initializer_list<std::string_view> wanted)
@@ -97,7 +99,7 @@ extent extent_of_writes(const catalog_facts& catalog)
 }
 
 /// Returns the verdict of the user code that the statement runs according to the catalog.
-verdict of_code(const statement_facts& facts, const catalog_facts& catalog)
+verdict verdict_of_code(const statement_facts& facts, const catalog_facts& catalog)
 {
     verdict found{.doubt = catalog.leaves_state ? doubt::function : doubt::code_of_table,
                   .runs_code = true};
@@ -106,9 +108,10 @@ verdict of_code(const statement_facts& facts, const catalog_facts& catalog)
     found.computes_local_name = catalog.computes_local_name;
     if (catalog.code_reads_numbers) found.state |= verdict::reads_sequences;
     // The names in the code were resolved as they were before this statement.
-    const bool moves_names = (state_of_text(facts) & verdict::namespace_) != 0;
+    const bool changes_name_resolution = (state_of_text(facts) & verdict::namespace_) != 0;
     // A user's own set_config() may have been called instead of the one that is recorded.
-    if (!catalog.code_is_analyzed || moves_names || is_set_by_select(facts)) return found;
+    if (!catalog.code_is_analyzed || changes_name_resolution || is_set_by_select(facts))
+        return found;
     found.catalog = catalog_effect::none;
     if (catalog.code_is_clean) {
         found.doubt = doubt::none;
@@ -139,10 +142,10 @@ bool only_reads(const statement_facts& facts, const catalog_facts* catalog)
                              !facts.has_modifying_with && !facts.calls_writing_function);
 }
 
-verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
+verdict verdict_of_query(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (facts.runs_texts) return {};
-    if (!catalog && has_open_names(facts)) {
+    if (!catalog && may_name_user_objects(facts)) {
         return {.doubt = facts.calls_unknown_function ? doubt::unseen_function : doubt::no_facts};
     }
     auto found = verdict::harmless();
@@ -169,7 +172,7 @@ verdict of_query(const statement_facts& facts, const catalog_facts* catalog)
     if (may_write && catalog->numbers_rows) found.state |= verdict::sequence_values;
     if (catalog->leaves_state || catalog->reading_runs_code ||
         (may_write && catalog->writing_runs_code)) {
-        found.add(of_code(facts, *catalog));
+        found.add(verdict_of_code(facts, *catalog));
     }
     if (catalog->has_unresolved_name) found.add({.doubt = doubt::unresolved_name});
     return found;
@@ -188,7 +191,7 @@ void add_ddl(const statement_facts& facts, verdict& found)
         found.writes = scope == ddl_scope::cluster ? extent::cluster : extent::database;
 }
 
-verdict of_unknown_utility(const statement_facts& facts)
+verdict verdict_of_unknown_utility(const statement_facts& facts)
 {
     verdict found{.doubt =
                       facts.calls_unknown_function ? doubt::unseen_function : doubt::event_trigger};
@@ -205,17 +208,18 @@ verdict of_unknown_utility(const statement_facts& facts)
     return found;
 }
 
-verdict of_utility(const statement_facts& facts, const catalog_facts* catalog)
+verdict verdict_of_utility(const statement_facts& facts, const catalog_facts* catalog)
 {
-    if (!catalog || facts.utility == utility_kind::unknown) return of_unknown_utility(facts);
+    if (!catalog || facts.utility == utility_kind::unknown)
+        return verdict_of_unknown_utility(facts);
     const bool is_temporary = facts.concerns_only_named && catalog->names_no_permanent_relation;
     const bool is_plain = !facts.created.empty() && facts.utility != utility_kind::defines &&
                           catalog->temporary_tables_are_plain && facts.executed.empty() &&
                           !catalog->has_unresolved_name && !facts.tells_numbers &&
                           !facts.calls_set_config && !facts.takes_advisory_lock;
     if (facts.creates_temp && !is_temporary && !is_plain && facts.utility != utility_kind::truncate)
-        return of_unknown_utility(facts);
-    auto found = of_query(facts, catalog);
+        return verdict_of_unknown_utility(facts);
+    auto found = verdict_of_query(facts, catalog);
     // Like a write, the statement relies on what its names resolve to until its transaction ends.
     if (is_temporary)
         found.writes = std::max(found.writes, extent::tables);
@@ -230,7 +234,7 @@ verdict of_utility(const statement_facts& facts, const catalog_facts* catalog)
 }
 
 /// PostgreSQL restores the settings after the expressions of indexes and statistics have run.
-verdict of_maintenance(const statement_facts& facts, const catalog_facts* catalog)
+verdict verdict_of_maintenance(const statement_facts& facts, const catalog_facts* catalog)
 {
     verdict found{.state = 0, .doubt = doubt::none};
     const bool has_no_writing_code =
@@ -245,17 +249,17 @@ verdict of_maintenance(const statement_facts& facts, const catalog_facts* catalo
     return found;
 }
 
-verdict by_kind(const statement_facts& facts, const catalog_facts* catalog)
+verdict verdict_by_kind(const statement_facts& facts, const catalog_facts* catalog)
 {
     if (facts.effects_unknown) return {};
-    if (facts.utility != utility_kind::none) return of_utility(facts, catalog);
-    if (evaluates(facts.kind)) return of_query(facts, catalog);
+    if (facts.utility != utility_kind::none) return verdict_of_utility(facts, catalog);
+    if (evaluates(facts.kind)) return verdict_of_query(facts, catalog);
     auto found = verdict::harmless();
     switch (facts.kind) {
     case statement_kind::unparsed: return {.doubt = doubt::unparsed};
     case statement_kind::ddl:
-    case statement_kind::other: return of_unknown_utility(facts);
-    case statement_kind::maintenance: return of_maintenance(facts, catalog);
+    case statement_kind::other: return verdict_of_unknown_utility(facts);
+    case statement_kind::maintenance: return verdict_of_maintenance(facts, catalog);
     // The code of the transaction has run elsewhere.
     case statement_kind::commit_prepared: return {.state = 0, .doubt = doubt::none};
     // The statement that opened the cursor has accounted for the code in its query.
@@ -276,7 +280,7 @@ verdict by_kind(const statement_facts& facts, const catalog_facts* catalog)
 }
 
 /// Returns true if names after this statement may resolve differently than in the catalog lookup.
-bool moves_names(const statement_facts& facts, const verdict& found)
+bool changes_name_resolution(const statement_facts& facts, const verdict& found)
 {
     const bool sets =
         facts.change != setting_change::none &&
@@ -306,7 +310,7 @@ verdict as_executed(verdict prepared)
 }
 
 /// Returns the verdict of the prepared statements or the cursor that a statement refers to.
-verdict of_named(const statement_facts& facts, const verdict_by_name& by_name)
+verdict verdict_of_named(const statement_facts& facts, const verdict_by_name& by_name)
 {
     auto found = verdict::harmless();
     const auto execute = [&](const std::string& name) {
@@ -319,21 +323,21 @@ verdict of_named(const statement_facts& facts, const verdict_by_name& by_name)
     return found;
 }
 
-std::string words_of(extent which, const std::vector<std::string>& tables)
+std::string description_of(extent which, const std::vector<std::string>& tables)
 {
     if (which == extent::cluster) return "unknown, in any database";
     if (which == extent::database) return "unknown";
     if (which == extent::nothing || tables.empty()) return "no table";
     constexpr std::size_t shown_max = 10;
-    std::string words;
+    std::string description;
     for (std::size_t i = 0; i < std::min(tables.size(), shown_max); ++i)
-        words.append(i == 0 ? "" : ", ").append(tables[i]);
+        description.append(i == 0 ? "" : ", ").append(tables[i]);
     if (tables.size() > shown_max)
-        words += " and " + std::to_string(tables.size() - shown_max) + " more";
-    return words;
+        description += " and " + std::to_string(tables.size() - shown_max) + " more";
+    return description;
 }
 
-std::string_view words_of(doubt why)
+std::string_view description_of(doubt why)
 {
     switch (why) {
     case doubt::no_facts:
@@ -348,9 +352,10 @@ std::string_view words_of(doubt why)
     }
 }
 
-std::string words_of_state(const verdict& found)
+std::string describe_state(const verdict& found)
 {
-    if (found.leaves(verdict::anything)) return "unknown: " + std::string{words_of(found.doubt)};
+    if (found.leaves(verdict::anything))
+        return "unknown: " + std::string{description_of(found.doubt)};
     constexpr std::pair<unsigned, std::string_view> parts[] = {
         {verdict::recorded_settings | verdict::settings | verdict::custom_settings, "settings"},
         {verdict::temporary_tables, "temporary tables"},
@@ -361,11 +366,11 @@ std::string words_of_state(const verdict& found)
         {verdict::random_seed, "the seed of random()"},
         {verdict::process_state | verdict::library, "state of the server process"},
         {verdict::connections, "dblink connections"}};
-    std::string words;
+    std::string description;
     for (const auto& [bits, name] : parts) {
-        if (found.leaves(bits)) words.append(words.empty() ? "" : ", ").append(name);
+        if (found.leaves(bits)) description.append(description.empty() ? "" : ", ").append(name);
     }
-    return words.empty() ? "unchanged" : words;
+    return description.empty() ? "unchanged" : description;
 }
 
 }  // namespace
@@ -401,7 +406,7 @@ void verdict::add(const verdict& more)
 
 verdict verdict_of(const statement_facts& statement, const catalog_facts* catalog)
 {
-    auto found = by_kind(statement, catalog);
+    auto found = verdict_by_kind(statement, catalog);
     found.state |= state_of_text(statement);
     if (statement.utility != utility_kind::none || !statement.has_into) return found;
     // DDL below EXPLAIN ANALYZE or UNION.
@@ -423,11 +428,11 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
         all.temporary = catalog->temporary_tables;
     }
     // The number of leading statements for which `catalog` is valid.
-    std::size_t holding_count = text.statements.size();
+    std::size_t resolved_count = text.statements.size();
     bool has_executed = false;
     for (std::size_t i = 0; i < text.statements.size(); ++i) {
         const auto& each = text.statements[i];
-        const auto* known = i < holding_count && !has_executed ? catalog : nullptr;
+        const auto* known = i < resolved_count && !has_executed ? catalog : nullptr;
         // Only event triggers matter to a mere definition, and DDL on relations adds none.
         static const catalog_facts no_event_trigger;
         if (!known && catalog && each.utility == utility_kind::defines && !has_executed &&
@@ -437,7 +442,8 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
         const auto found = verdict_of(each, known);
         const bool renames =
             each.kind == statement_kind::prepare || each.kind == statement_kind::deallocate;
-        if (renames || moves_names(each, found)) holding_count = std::min(holding_count, i + 1);
+        if (renames || changes_name_resolution(each, found))
+            resolved_count = std::min(resolved_count, i + 1);
         has_executed |= executes(each);
         all.add(found);
     }
@@ -447,10 +453,10 @@ verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
         if (each.kind == statement_kind::prepare && each.inner && has_executed)
             all.add(as_executed(verdict_of(each.inner->first(), nullptr)));
         if (!executes(each) && each.kind != statement_kind::cursor) continue;
-        const auto found = of_named(each, by_name);
+        const auto found = verdict_of_named(each, by_name);
         all.add(found);
-        if (i >= holding_count && executes(each)) all.add({.doubt = doubt::no_facts});
-        if (moves_names(each, found)) holding_count = std::min(holding_count, i + 1);
+        if (i >= resolved_count && executes(each)) all.add({.doubt = doubt::no_facts});
+        if (changes_name_resolution(each, found)) resolved_count = std::min(resolved_count, i + 1);
     }
     return all;
 }
@@ -460,16 +466,16 @@ bool needs_catalog(const query_facts& text)
     return std::ranges::any_of(text.statements, [](const statement_facts& each) {
         if (each.utility != utility_kind::none) return each.utility != utility_kind::unknown;
         return (evaluates(each.kind) || each.keeps_rows) && !each.effects_unknown &&
-               has_open_names(each);
+               may_name_user_objects(each);
     });
 }
 
 std::vector<std::string> lines_of(const verdict& found)
 {
     constexpr std::array<std::string_view, 3> effects{"unchanged", "unknown", "changed"};
-    return {"Reads: " + words_of(found.reads, found.tables),
-            "Writes: " + words_of(found.writes, found.written),
-            "Session state: " + words_of_state(found),
+    return {"Reads: " + description_of(found.reads, found.tables),
+            "Writes: " + description_of(found.writes, found.written),
+            "Session state: " + describe_state(found),
             "Catalog: " + std::string{effects.at(static_cast<std::size_t>(found.catalog))}};
 }
 

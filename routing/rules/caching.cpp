@@ -55,15 +55,15 @@ constexpr bool are_refusals_in_order()
 }
 static_assert(are_refusals_in_order());
 
-bool are_alike(char one, char other)
+bool is_same_letter(char one, char other)
 {
     return lower_case(one) == lower_case(other);
 }
 
-bool starts_alike(std::string_view text, std::string_view with)
+bool has_prefix_ignoring_case(std::string_view text, std::string_view with)
 {
     return text.size() >= with.size() &&
-           std::equal(with.begin(), with.end(), text.begin(), are_alike);
+           std::equal(with.begin(), with.end(), text.begin(), is_same_letter);
 }
 
 /// Returns true if the list matches a table's written or resolved name, with or without the schema.
@@ -92,11 +92,12 @@ std::string_view name_of(cache_refusal why)
     return refusal_rows[static_cast<std::size_t>(why)].name;
 }
 
-cache_wish wish_of(std::string_view sql)
+cache_hint cache_hint_of(std::string_view sql)
 {
-    if (!sql.starts_with("/*")) return cache_wish::none;
-    if (starts_alike(sql, "/*FORCE QUERY CACHE*/")) return cache_wish::force;
-    return starts_alike(sql, "/*NO QUERY CACHE*/") ? cache_wish::forbid : cache_wish::none;
+    if (!sql.starts_with("/*")) return cache_hint::none;
+    if (has_prefix_ignoring_case(sql, "/*FORCE QUERY CACHE*/")) return cache_hint::force;
+    return has_prefix_ignoring_case(sql, "/*NO QUERY CACHE*/") ? cache_hint::forbid
+                                                               : cache_hint::none;
 }
 
 cache_refusal judge_caching(const query_facts& text, std::string_view sql,
@@ -109,8 +110,8 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
                          !read.runs_texts && !is_set_by_select(read);
     if (!is_read) return cache_refusal::not_a_read;
     if (read.has_row_lock) return cache_refusal::row_lock;
-    const auto wish = wish_of(sql);
-    if (wish == cache_wish::forbid) return cache_refusal::forbidden;
+    const auto hint = cache_hint_of(sql);
+    if (hint == cache_hint::forbid) return cache_refusal::forbidden;
     if (read.reads_temp_schema) return cache_refusal::temporary_table;
     if (!catalog || !catalog->tables_are_all) return cache_refusal::catalog_unknown;
     // Temporary tables are private to a session, so even FORCE QUERY CACHE cannot cache them.
@@ -120,14 +121,14 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
     if (catalog->calls_volatile_function || found.runs_code) return cache_refusal::not_a_read;
     if (catalog->locks_rows) return cache_refusal::row_lock;
     if (catalog->hides_rows) return cache_refusal::row_security;
-    if (wish == cache_wish::force) return cache_refusal::none;
+    if (hint == cache_hint::force) return cache_refusal::none;
     if (lists_any(lists.unsafe, read, catalog)) return cache_refusal::unsafe_table;
     if (read.reads_system_catalog || catalog->reads_system_catalog)
         return cache_refusal::system_catalog;
     if (catalog->reads_foreign_table) return cache_refusal::foreign_table;
     const bool has_literal = sql.find_first_of("'$") != std::string_view::npos;
     if (read.tells_moment || read.asks_of_server || catalog->asks_of_server ||
-        catalog->may_answer_otherwise || (has_literal && may_name_moment(sql)))
+        catalog->may_answer_otherwise || (has_literal && may_have_relative_time(sql)))
         return cache_refusal::changing;
     if (catalog->reads_unlogged_table && !lists_any(lists.safe, read, catalog))
         return cache_refusal::unlogged_table;

@@ -42,8 +42,8 @@ std::string_view name_of(cache_refusal why);
 
 /// A comment at the very start of a query, as in Pgpool-II: /*FORCE QUERY CACHE*/ or /*NO QUERY
 /// CACHE*/, case-insensitive.
-enum class cache_wish : std::uint8_t { none, force, forbid };
-cache_wish wish_of(std::string_view sql);
+enum class cache_hint : std::uint8_t { none, force, forbid };
+cache_hint cache_hint_of(std::string_view sql);
 
 /// cache_safe_memqcache_table_list and cache_unsafe_memqcache_table_list. Null means empty.
 struct cache_lists {

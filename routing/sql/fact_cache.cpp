@@ -189,7 +189,7 @@ query_facts_ptr fact_cache::find_or_analyze(std::string_view sql, const text_rul
         return as_long(borrowed_or_analyzed(sql));
     const bool matches = patterns_ && matches_pattern(sql);
     if (sql.size() > limits_.text_bytes_max) return analyze(sql, matches);
-    auto& recent = shapes_[shape_place(sql) % shapes_.size()];
+    auto& recent = shapes_[shape_bucket(sql) % shapes_.size()];
     if (recent.facts && recent.shape.fits(sql) && recent.facts->matches_query_pattern == matches) {
         ++counts_.key_hits;
         return recent.facts;

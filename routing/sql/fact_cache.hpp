@@ -111,7 +111,7 @@ private:
     fact_table known_;
     std::vector<std::weak_ptr<const analyzed_text>> borrowed_;
     std::shared_ptr<const config::pattern_list> patterns_;
-    std::array<known_shape, 256> shapes_;  // by shape_place
+    std::array<known_shape, 256> shapes_;  // by shape_bucket
     std::vector<known_match> matches_;     // by hash; empty without patterns
     // Buffers that each call reuses.
     std::string literal_key_;

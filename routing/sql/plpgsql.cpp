@@ -20,20 +20,20 @@ public:
     explicit token_run(std::span<const token> tokens) : tokens_(tokens) {}
 
     bool is_empty() const { return tokens_.empty(); }
-    bool has_name_at(std::size_t place) const
+    bool has_name_at(std::size_t position) const
     {
-        if (place >= tokens_.size()) return false;
-        const auto kind = tokens_[place].kind;
+        if (position >= tokens_.size()) return false;
+        const auto kind = tokens_[position].kind;
         return kind == token_kind::word || kind == token_kind::quoted_word ||
                kind == token_kind::parameter;
     }
-    bool has(word_list words, std::size_t place = 0) const
+    bool has(word_list words, std::size_t position = 0) const
     {
-        return place < tokens_.size() &&
+        return position < tokens_.size() &&
                std::ranges::any_of(
                    words,
                    [&](std::string_view each) {
-                       return equals_ignoring_case(tokens_[place].text, each);
+                       return equals_ignoring_case(tokens_[position].text, each);
                    });
     }
     token_run take(std::size_t count)

@@ -18,15 +18,17 @@ namespace {
 constexpr std::uint32_t segments_kept = 100;         // the limit on function arguments
 constexpr std::uint32_t segments_not_compared = 50;  // short lists cost no memory
 
-bool is_constant(const token& now)
+bool is_constant(const token& current)
 {
-    switch (now.kind) {
+    switch (current.kind) {
     case token_kind::string:
     case token_kind::number:
     case token_kind::parameter: return true;
     case token_kind::word:
-        return equals_ignoring_case(now.text, "null") || equals_ignoring_case(now.text, "true") ||
-               equals_ignoring_case(now.text, "false") || equals_ignoring_case(now.text, "default");
+        return equals_ignoring_case(current.text, "null") ||
+               equals_ignoring_case(current.text, "true") ||
+               equals_ignoring_case(current.text, "false") ||
+               equals_ignoring_case(current.text, "default");
     default: return false;
     }
 }
@@ -56,17 +58,17 @@ class repetition_finder {
 public:
     explicit repetition_finder(std::string& sql) : sql_(sql) { open('\0'); }
 
-    void take(const token& now)
+    void take(const token& current)
     {
-        const auto at = static_cast<std::size_t>(now.text.data() - sql_.data());
-        if (now.kind == token_kind::punctuation) return take_punctuation(now.text[0], at);
-        if (now.kind == token_kind::word && take_keyword(now.text, at)) return;
+        const auto at = static_cast<std::size_t>(current.text.data() - sql_.data());
+        if (current.kind == token_kind::punctuation) return take_punctuation(current.text[0], at);
+        if (current.kind == token_kind::word && take_keyword(current.text, at)) return;
         auto& term = lists_.back().term;
         ++term.tokens;
-        const bool is_sign = now.text == "-" || now.text == "+";
+        const bool is_sign = current.text == "-" || current.text == "+";
         if (is_sign && term.shape == 0) return;
-        const bool is_any = is_constant(now) && !constants_matter_;
-        add_shape(is_any ? 1 : std::hash<std::string_view>{}(now.text));
+        const bool is_any = is_constant(current) && !constants_matter_;
+        add_shape(is_any ? 1 : std::hash<std::string_view>{}(current.text));
     }
 
     std::uint64_t finish()
@@ -110,7 +112,7 @@ private:
     }
 
     /// Adds a finished segment to its parent, or blanks it out.
-    void end(segment& done, segment& of, std::size_t at)
+    void end(segment& done, segment& parent, std::size_t at)
     {
         const auto shape = mixed_hash(lists_.back().id, done.shape);
         const bool is_repeated =
@@ -118,11 +120,11 @@ private:
         if (is_repeated && done.number > segments_kept && done.separator != no_separator) {
             std::fill(sql_.data() + done.separator, sql_.data() + at, ' ');
         } else {
-            of.tokens += done.tokens;
+            parent.tokens += done.tokens;
         }
         // (1, 2) is like (1, 2, 3).
-        if (shape != of.last_part) of.shape = mixed_hash(of.shape, done.shape);
-        of.last_part = shape;
+        if (shape != parent.last_part) parent.shape = mixed_hash(parent.shape, done.shape);
+        parent.last_part = shape;
         done = {.number = done.number + 1};
     }
 
@@ -134,25 +136,25 @@ private:
         end(ended.item, ended.whole, at);
     }
 
-    void begin_item(std::size_t at, bool may_go)
+    void begin_item(std::size_t at, bool is_removable)
     {
         end_item(at);
         auto& next = lists_.back();
         next.term.tokens = 1;
-        if (may_go) next.item.separator = at;
+        if (is_removable) next.item.separator = at;
     }
 
     void begin_term(std::size_t at)
     {
-        auto& now = lists_.back();
-        end(now.term, now.item, at);
-        now.term.tokens = 1;
-        now.term.separator = at;
+        auto& current = lists_.back();
+        end(current.term, current.item, at);
+        current.term.tokens = 1;
+        current.term.separator = at;
     }
 
     void take_punctuation(char c, std::size_t at)
     {
-        const char open_one = c == ')' ? '(' : c == ']' ? '[' : '\0';
+        const char opening_bracket = c == ')' ? '(' : c == ']' ? '[' : '\0';
         if (c == '(' || c == '[') {
             open(c);
         } else if (c == ',') {
@@ -163,10 +165,10 @@ private:
             lists_.back().id = ++last_id_;
             lists_.back().item.number = 0;
             lists_.back().term.tokens = semicolon_weight;
-        } else if (open_one == '\0') {
+        } else if (opening_bracket == '\0') {
             ++lists_.back().term.tokens;
             add_shape(static_cast<unsigned char>(c));
-        } else if (lists_.size() > 1 && lists_.back().bracket == open_one) {
+        } else if (lists_.size() > 1 && lists_.back().bracket == opening_bracket) {
             close(at);  // unmatched brackets are invalid SQL, and are ignored
         }
     }
@@ -208,8 +210,8 @@ std::uint64_t blank_repetitions(std::string& sql)
 {
     lexer tokens(sql);
     repetition_finder finder(sql);
-    for (auto now = tokens.next(); now.kind != token_kind::end; now = tokens.next())
-        finder.take(now);
+    for (auto current = tokens.next(); current.kind != token_kind::end; current = tokens.next())
+        finder.take(current);
     return finder.finish();
 }
 

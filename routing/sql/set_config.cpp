@@ -158,17 +158,17 @@ std::optional<assignment> assignment_of(const set_config_call& call,
         if (number.empty()) return std::nullopt;
         value->bytes = number;
     }
-    assignment made{.name = lower_case(*name->bytes)};
+    assignment parsed{.name = lower_case(*name->bytes)};
     const auto text = value->bytes.value_or("");
     // With pg_temp in the path, a plain CREATE TABLE may create a temporary table.
     const bool names_temp =
-        made.name == "search_path" && lower_case(text).find("pg_temp") != std::string::npos;
-    if (!is_assignable(made.name) || names_temp || text.find('\0') != std::string_view::npos)
+        parsed.name == "search_path" && lower_case(text).find("pg_temp") != std::string::npos;
+    if (!is_assignable(parsed.name) || names_temp || text.find('\0') != std::string_view::npos)
         return std::nullopt;
-    made.sql = sql_of_assignment(made.name, value->bytes, *is_local);
-    if (made.name == "datestyle") made.date_style = value->bytes.value_or("default");
-    if (!*is_local) made.change = value->bytes ? setting_change::set : setting_change::reset;
-    return made;
+    parsed.sql = sql_of_assignment(parsed.name, value->bytes, *is_local);
+    if (parsed.name == "datestyle") parsed.date_style = value->bytes.value_or("default");
+    if (!*is_local) parsed.change = value->bytes ? setting_change::set : setting_change::reset;
+    return parsed;
 }
 
 /// A parameter that is also a third argument may be a boolean, whose text the server normalizes.
@@ -284,10 +284,10 @@ std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
     std::vector<assignment> all;
     all.reserve(calls.size());
     for (const auto& call : calls) {
-        auto made = assignment_of(call, parameters);
+        auto parsed = assignment_of(call, parameters);
         // The other values would be replayed in the wrong encoding.
-        if (!made || (calls.size() > 1 && made->name == "client_encoding")) return {};
-        all.push_back(*std::move(made));
+        if (!parsed || (calls.size() > 1 && parsed->name == "client_encoding")) return {};
+        all.push_back(*std::move(parsed));
     }
     return all;
 }
@@ -308,7 +308,7 @@ computed_names computed_custom_names(std::span<const set_config_call> calls,
     return found;
 }
 
-std::string as_lasting(std::string_view set)
+std::string as_session_level(std::string_view set)
 {
     if (set.empty()) return {};
     if (set.starts_with(list_call) && set.ends_with(local_end))

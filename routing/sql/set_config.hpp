@@ -40,7 +40,7 @@ computed_names computed_custom_names(std::span<const set_config_call> calls,
                                      std::span<const bound_value> parameters = {});
 
 /// Returns a statement of `assignment::sql` or a SET LOCAL in the form that outlasts a transaction.
-std::string as_lasting(std::string_view set);
+std::string as_session_level(std::string_view set);
 
 /// Returns the call of set_config() for the `name` and `sql` of an assignment.
 std::string as_call(std::string_view name, std::string_view sql);

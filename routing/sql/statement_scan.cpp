@@ -22,13 +22,13 @@ bool is_data_command(std::string_view word)
 
 void statement_scan::read(std::string_view part)
 {
-    if (is_over_) return;
+    if (is_at_end_) return;
     const auto end = part.find('\0');
-    is_over_ = end != std::string_view::npos;
+    is_at_end_ = end != std::string_view::npos;
     part = part.substr(0, end);
     for (std::size_t i = 0; i < part.size(); ++i) {
         // Most of a long query is in strings, so skip directly to the next quote.
-        if (place_ == place::string && !is_escaped_) {
+        if (state_ == scan_state::string && !is_escaped_) {
             i = find_quote(part, i, quote_, has_escapes_);
             if (i == std::string_view::npos) return;
         }
@@ -38,31 +38,31 @@ void statement_scan::read(std::string_view part)
 
 void statement_scan::take(char c)
 {
-    switch (place_) {
-    case place::code: return take_code(c);
-    case place::string:
+    switch (state_) {
+    case scan_state::code: return take_code(c);
+    case scan_state::string:
         if (is_escaped_) {
             is_escaped_ = false;
         } else if (c == quote_) {
-            place_ = place::string_quote;
+            state_ = scan_state::string_quote;
         } else {
             is_escaped_ = has_escapes_ && c == '\\';
         }
         return;
-    case place::string_quote:
-        place_ = c == quote_ ? place::string : place::code;
-        if (place_ == place::code) take_code(c);
+    case scan_state::string_quote:
+        state_ = c == quote_ ? scan_state::string : scan_state::code;
+        if (state_ == scan_state::code) take_code(c);
         return;
-    case place::tag: return take_tag(c);
-    case place::dollar_string:
+    case scan_state::tag: return take_tag(c);
+    case scan_state::dollar_string:
         // A dollar sign occurs at both ends of a tag and nowhere else in it.
         tag_matched_ = c == tag_[tag_matched_] ? tag_matched_ + 1 : c == '$' ? 1 : 0;
-        if (tag_matched_ == tag_.size()) place_ = place::code;
+        if (tag_matched_ == tag_.size()) state_ = scan_state::code;
         return;
-    case place::line_comment:
-        if (c == '\n' || c == '\r') place_ = place::code;
+    case scan_state::line_comment:
+        if (c == '\n' || c == '\r') state_ = scan_state::code;
         return;
-    case place::block_comment: return take_block_comment(c);
+    case scan_state::block_comment: return take_block_comment(c);
     }
 }
 
@@ -71,11 +71,11 @@ void statement_scan::take_code(char c)
     if (const char before = pending_; before != '\0') {
         pending_ = '\0';
         if (before == '-' && c == '-') {
-            place_ = place::line_comment;
+            state_ = scan_state::line_comment;
             return;
         }
         if (before == '/' && c == '*') {
-            place_ = place::block_comment;
+            state_ = scan_state::block_comment;
             comment_depth_ = 1;
             last_ = ' ';
             return;
@@ -90,7 +90,7 @@ void statement_scan::take_code(char c)
     if (c == '-' || c == '/') {
         pending_ = c;
     } else if (c == ';') {
-        is_between_ = has_statement_;
+        is_after_first_ = has_statement_;
         has_other_command_ |= is_in_statement_ && !is_data_command(command_);
         is_in_statement_ = false;
         command_.clear();
@@ -98,14 +98,14 @@ void statement_scan::take_code(char c)
         note_token();
     }
     if (c == '$') {
-        place_ = place::tag;
+        state_ = scan_state::tag;
         tag_ = c;
     }
 }
 
 void statement_scan::begin_string(char quote)
 {
-    place_ = place::string;
+    state_ = scan_state::string;
     quote_ = quote;
     // The continuation of E'..' has escapes too.
     const bool has_prefix = word_size_ == 1 && (last_ == 'e' || last_ == 'E');
@@ -118,7 +118,7 @@ void statement_scan::take_tag(char c)
     if (c == '$' || is_word_start(c) || (is_named && is_digit(c))) {
         tag_ += c;
         if (c == '$') {
-            place_ = place::dollar_string;
+            state_ = scan_state::dollar_string;
             tag_matched_ = 0;
         }
         // A tag this long cannot be tracked, so assume the worst.
@@ -127,7 +127,7 @@ void statement_scan::take_tag(char c)
         return;
     }
     // This was not a tag, but a dollar sign followed by a word.
-    place_ = place::code;
+    state_ = scan_state::code;
     word_size_ = tag_.size() - 1;
     last_ = tag_.back();
     take_code(c);
@@ -139,7 +139,7 @@ void statement_scan::take_block_comment(char c)
     const bool is_end = last_ == '*' && c == '/';
     last_ = is_start || is_end ? ' ' : c;
     if (is_start) ++comment_depth_;
-    if (is_end && --comment_depth_ == 0) place_ = place::code;
+    if (is_end && --comment_depth_ == 0) state_ = scan_state::code;
 }
 
 void statement_scan::note_word(char c)
@@ -157,8 +157,8 @@ void statement_scan::note_word(char c)
 
 void statement_scan::note_token()
 {
-    if (place_ != place::string) has_escapes_ = false;
-    is_multi_ = is_multi_ || is_between_;
+    if (state_ != scan_state::string) has_escapes_ = false;
+    is_multi_ = is_multi_ || is_after_first_;
     has_statement_ = is_in_statement_ = true;
 }
 
@@ -169,9 +169,9 @@ bool statement_scan::has_only_data_statements() const
 
 bool statement_scan::is_single() const
 {
-    const bool is_open =
-        place_ == place::string || place_ == place::dollar_string || place_ == place::block_comment;
-    return !is_open && !is_multi_ && !(pending_ != '\0' && is_between_);
+    const bool is_open = state_ == scan_state::string || state_ == scan_state::dollar_string ||
+                         state_ == scan_state::block_comment;
+    return !is_open && !is_multi_ && !(pending_ != '\0' && is_after_first_);
 }
 
 }  // namespace pgtorii::routing

@@ -23,7 +23,7 @@ public:
     const std::string& first_word() const { return first_word_; }
 
 private:
-    enum class place : std::uint8_t {
+    enum class scan_state : std::uint8_t {
         code,
         string,         // also a quoted name: quote_ ends it
         string_quote,   // after a quote, which either ends the string or is doubled
@@ -41,8 +41,8 @@ private:
     void note_token();
     void note_word(char c);
 
-    place place_ = place::code;
-    bool is_over_ = false;
+    scan_state state_ = scan_state::code;
+    bool is_at_end_ = false;
     char pending_ = '\0';        // a dash or slash that may start a comment
     char last_ = ' ';            // the previous byte of a word or comment
     std::size_t word_size_ = 0;  // the length of the current word
@@ -54,7 +54,7 @@ private:
     std::size_t tag_matched_ = 0;
 
     bool has_statement_ = false;
-    bool is_between_ = false;  // after the semicolon that ends the first statement
+    bool is_after_first_ = false;  // after the semicolon that ends the first statement
     bool is_multi_ = false;
     bool is_in_first_word_ = false;
     std::string first_word_;

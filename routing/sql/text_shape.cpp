@@ -41,17 +41,17 @@ bool text_shape::fits(std::string_view sql) const
     return sql == key.substr(run) && list_tokens <= list_tokens_max;
 }
 
-std::size_t shape_place(std::string_view sql)
+std::size_t shape_bucket(std::string_view sql)
 {
     while (!sql.empty() && sql[0] <= '/') {  // no letter: perhaps a blank or a comment
         const auto skipped = is_blank(sql[0]) ? 1 : comment_end(sql, 0);
         if (skipped == 0) break;
         sql.remove_prefix(std::min(skipped, sql.size()));
     }
-    constexpr std::size_t looked_at = 32;
-    std::array<std::uint64_t, looked_at / sizeof(std::uint64_t)> words{};
-    if (sql.size() >= looked_at) {
-        std::memcpy(words.data(), sql.data(), looked_at);  // a constant length is inlined
+    constexpr std::size_t prefix_bytes = 32;
+    std::array<std::uint64_t, prefix_bytes / sizeof(std::uint64_t)> words{};
+    if (sql.size() >= prefix_bytes) {
+        std::memcpy(words.data(), sql.data(), prefix_bytes);  // a constant length is inlined
     } else {
         std::memcpy(words.data(), sql.data(), sql.size());
     }

@@ -28,6 +28,6 @@ private:
 };
 
 /// Returns an 8-bit hash of the start of a text. Comments and strings do not change it.
-std::size_t shape_place(std::string_view sql);
+std::size_t shape_bucket(std::string_view sql);
 
 }  // namespace pgtorii::routing

@@ -37,7 +37,7 @@ bool is_transaction_time_function(std::string_view name)
     return name == "now" || name == "transaction_timestamp" || name == "age";
 }
 
-bool may_name_moment(std::string_view text)
+bool may_have_relative_time(std::string_view text)
 {
     constexpr std::array<std::string_view, 4> words{"now", "today", "tomorrow", "yesterday"};
     for (std::size_t at = 0; at < text.size(); ++at) {
@@ -59,7 +59,7 @@ bool may_have_time_literal(std::string_view sql)
     while (dollar != none && dollar + 1 < sql.size() && is_digit(sql[dollar + 1]))
         dollar = sql.find('$', dollar + 1);  // a parameter
     const auto start = std::min(dollar, sql.find('\''));
-    return start != none && may_name_moment(sql.substr(start));
+    return start != none && may_have_relative_time(sql.substr(start));
 }
 
 }  // namespace pgtorii::routing

@@ -11,9 +11,9 @@ bool is_transaction_time_function(std::string_view name);
 
 /// Returns true if a query or parameter may contain a relative time: 'now', 'today', 'tomorrow' or
 /// 'yesterday'.
-bool may_name_moment(std::string_view text);
+bool may_have_relative_time(std::string_view text);
 
-/// Returns true if may_name_moment() may hold for a string constant in `sql`.
+/// Returns true if may_have_relative_time() may hold for a string constant in `sql`.
 bool may_have_time_literal(std::string_view sql);
 
 }  // namespace pgtorii::routing

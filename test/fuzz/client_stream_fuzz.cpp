@@ -72,10 +72,10 @@ event_log play(bytes all, const std::vector<bytes>& pieces, const config::settin
     std::size_t begin = 0;
     std::size_t end = 0;
     std::size_t drop_end = 0;  // of the message that is being dropped
-    bool is_in_unit = false;
+    bool is_in_request = false;
     for (;;) {
         const auto present = all.subspan(begin, end - begin);
-        const auto next = stream.next(present, limits, is_in_unit);
+        const auto next = stream.next(present, limits, is_in_request);
         const auto& found = next.found;
         if (next.what == step_kind::wait) {
             require(next.bytes > present.size());
@@ -116,8 +116,8 @@ event_log play(bytes all, const std::vector<bytes>& pieces, const config::settin
         else
             require(std::ranges::equal(present.first(size), message_buffer{}.sync().bytes()));
         begin += size;
-        is_in_unit = !found.has_end;
-        if (is_in_unit && segments_fail) stream.drop_until_sync();
+        is_in_request = !found.has_end;
+        if (is_in_request && segments_fail) stream.drop_until_sync();
     }
 }
 

@@ -24,9 +24,9 @@ void read_unauthenticated(member_handshake handshake, std::string input, std::si
     for (std::size_t done = 0; done < input.size(); done += part_bytes) {
         arrived += input.substr(done, part_bytes);
         handshake.take(arrived);
-        require(handshake.present() != member_handshake::state::proven);
+        require(handshake.current_state() != member_handshake::state::authenticated);
         require(handshake.take_output().size() <= member_handshake::message_bytes_max);
-        if (handshake.present() == member_handshake::state::refused) return;
+        if (handshake.current_state() == member_handshake::state::refused) return;
         require(arrived.size() < member_handshake::message_bytes_max);
     }
 }
@@ -50,7 +50,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
         break;
     case 2: {
         auto sealed = input;
-        const auto found = message_opener{key}.open(sealed);
+        const auto found = message_verifier{key}.open(sealed);
         require(found.has_error() || !*found);
         break;
     }

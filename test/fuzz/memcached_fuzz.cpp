@@ -26,7 +26,7 @@ using protocol::as_text;
 namespace {
 
 struct parsed_replies {
-    std::vector<memcached_answer::values> answers;
+    std::vector<memcached_response::values> answers;
     bool is_broken = false;
     friend bool operator==(const parsed_replies&, const parsed_replies&) = default;
 };
@@ -34,7 +34,7 @@ struct parsed_replies {
 parsed_replies parse_pieces(const std::vector<bytes>& pieces)
 {
     parsed_replies all;
-    memcached_answer answer;
+    memcached_response answer;
     std::string input;
     for (const auto piece : pieces) {
         input += as_text(piece);

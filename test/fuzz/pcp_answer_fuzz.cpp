@@ -35,7 +35,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     if (size == 0) return 0;
     const auto& program = *find_program(names[data[0] % names.size()]);
     const std::string_view answer{reinterpret_cast<const char*>(data) + 1, size - 1};
-    call invocation;
+    parsed_args invocation;
     invocation.program_name = program.name;
     invocation.is_verbose = data[0] >= 128;
     conversation exchange{"me", config::secret{"secret"}, make_request(program, invocation)};

@@ -73,7 +73,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                 return 0;
             }
             require(input.size() < before);
-            if (what == step::leave) return 0;
+            if (what == step::disconnect) return 0;
             require((what == step::command) == out.empty());
             require(what != step::command || server.is_logged_in());
         }

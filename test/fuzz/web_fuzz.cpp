@@ -20,7 +20,7 @@ void require(bool holds)
 }
 
 /// Checks that a refusal has an error status and a JSON object as its body.
-void check_refusal(const admin::web_answer& response)
+void check_refusal(const admin::web_response& response)
 {
     require(response.status >= 400);
     boost::system::error_code failure;
@@ -49,12 +49,13 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
                 check_refusal(reader.refusal());
                 return 0;
             }
-            if (found == step::invite) continue;
+            if (found == step::send_continue) continue;
             const auto& request = reader.request();
-            const auto visitor = admin::find_visitor(request.authorization, settings,
-                                                     [] { return config::pcp_users{}; });
-            require(visitor.right == admin::web_right::none || visitor.name == "(rest_act_token)");
-            static_cast<void>(admin::is_from_other_site(request));
+            const auto identity = admin::authenticate_client(request.authorization, settings,
+                                                             [] { return config::pcp_users{}; });
+            require(identity.access == admin::web_access_level::none ||
+                    identity.name == "(rest_act_token)");
+            static_cast<void>(admin::is_cross_site(request));
             const auto route = admin::find_route(request);
             if (!route.route) check_refusal(route.refusal);
         }

@@ -25,9 +25,9 @@ prepared_ptr known_statement(const session_record& record, std::string_view name
 }
 
 /// Matches messages against the sequence [Parse] Bind [Describe] Execute.
-class unit_reader {
+class single_statement_matcher {
 public:
-    explicit unit_reader(bool takes_any_text) : takes_any_text_(takes_any_text) {}
+    explicit single_statement_matcher(bool takes_any_text) : takes_any_text_(takes_any_text) {}
 
     const prepared_ptr& statement() const { return statement_; }
     bool has_executed() const { return last_ == 'E'; }
@@ -88,7 +88,7 @@ bool read_single_statement(analysis_parts session, std::size_t length, bool take
 {
     auto& items = session.work().items;
     const auto bytes = session.client().input.bytes().first(length);
-    unit_reader reader{takes_any_text};
+    single_statement_matcher reader{takes_any_text};
     prepared_ptr bound;
     for (std::size_t at = 0; at < length;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
@@ -107,7 +107,7 @@ bool read_single_statement(analysis_parts session, std::size_t length, bool take
         if (header.type == 'B' && item.statement->facts->first().calls_set_config) {
             bound = bind_settings(*item.statement, body,
                                   session.client().text_rules.ascii_safe_encoding);
-            item.make_more().bound = bound;
+            item.make_extra().bound = bound;
         }
         at += total;
     }
@@ -144,7 +144,7 @@ analyzed_request analyze_extended(analysis_parts session, const unit& request)
     work.facts = nullptr;
     work.judged = nullptr;
     work.way.is_single_statement = false;
-    if (session.transaction().is_in_unit()) return {analyzed_request::kind::messages};
+    if (session.transaction().is_in_request()) return {analyzed_request::kind::messages};
 
     work.names.clear();
     work.portals.forget_journal();

@@ -28,16 +28,16 @@ std::uint32_t portal_hash_of(std::string_view name)
 }
 
 /// Records the existing statement, if any, whose name a Parse reuses.
-void note_conflict(const session_record& record, const unit_at_work& work, unit_item& item,
+void note_conflict(const session_record& record, const unit_at_work& work, request_message& item,
                    std::string_view name)
 {
     if (auto taken = statement_named(record, work, name))
-        item.make_more().conflict = std::move(taken);
+        item.make_extra().conflict = std::move(taken);
 }
 
 /// Resolves the prepared statements that a message's SQL names, and the statement of its portal.
 void look_up_names(const client& client, session_record& record, unit_at_work& work,
-                   unit_item& item)
+                   request_message& item)
 {
     if (names_statements(item) && !item.statement->is_sql) {
         const auto& first = item.statement->facts->first();
@@ -46,7 +46,7 @@ void look_up_names(const client& client, session_record& record, unit_at_work& w
         if (!first.lists_statements || item.type == 'B')
             need_statement(client, record, work, first);
         auto named = std::exchange(work.needed_statements, std::move(kept));
-        if (!named.empty()) item.make_more().named = std::move(named);
+        if (!named.empty()) item.make_extra().named = std::move(named);
     }
     if (item.names_portal && item.type != 'B') {
         const auto* const opened = work.portals.find(item.name);
@@ -55,7 +55,7 @@ void look_up_names(const client& client, session_record& record, unit_at_work& w
         else
             item.statement = work.portals.lost_statement(item.name);
         if (opened && opened->cached_arguments && item.type != 'C')
-            item.make_more().cached_arguments = opened->cached_arguments;
+            item.make_extra().cached_arguments = opened->cached_arguments;
         item.is_lost_portal = !opened && item.name.empty();
     }
 }
@@ -63,7 +63,7 @@ void look_up_names(const client& client, session_record& record, unit_at_work& w
 }  // namespace
 
 void read_item(analysis_parts session, protocol::frame_header header, std::size_t at,
-               unit_item& item)
+               request_message& item)
 {
     item.type = header.type;
     item.offset = static_cast<std::uint32_t>(at);
@@ -94,13 +94,13 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
             item.is_broken = false;
             take_portal(bind->portal);
             item.statement =
-                as_read_now(session.client(), session.record(),
-                            statement_named(session.record(), session.work(), bind->statement));
+                as_parsed_now(session.client(), session.record(),
+                              statement_named(session.record(), session.work(), bind->statement));
             note_bind_formats(item.statement, *bind, body);
             if (!item.statement)
-                item.make_more().unknown_name = significant_part(bind->statement);
+                item.make_extra().unknown_name = significant_part(bind->statement);
             else if (item.statement->facts && item.statement->facts->first().calls_set_config)
-                item.make_more().bound = bind_settings(
+                item.make_extra().bound = bind_settings(
                     *item.statement, body, session.client().text_rules.ascii_safe_encoding);
             else if (item.statement->facts && item.statement->facts->uses_process_ids)
                 look_up_for_bind(session.client(), session.work(), item, body);
@@ -117,10 +117,10 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
                 item.statement = statement_named(session.record(), session.work(), named->name);
                 if (header.type == 'D' && item.statement) {
                     item.statement->inferred.on_describe();
-                    item.statement =
-                        as_read_now(session.client(), session.record(), std::move(item.statement));
+                    item.statement = as_parsed_now(session.client(), session.record(),
+                                                   std::move(item.statement));
                 }
-                if (!item.statement) item.make_more().unknown_name = significant_part(named->name);
+                if (!item.statement) item.make_extra().unknown_name = significant_part(named->name);
             }
         }
         break;
@@ -139,10 +139,10 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
     look_up_names(session.client(), session.record(), session.work(), item);
 }
 
-unit_item read_item_head(const client& client, const session_record& record,
-                         const unit_at_work& work, protocol::frame_header header)
+request_message read_item_head(const client& client, const session_record& record,
+                               const unit_at_work& work, protocol::frame_header header)
 {
-    unit_item item;
+    request_message item;
     item.type = header.type;
     const auto head = client.input.bytes().subspan(protocol::frame_header::size);
     if (header.type == 'F') {
@@ -168,12 +168,12 @@ unit_item read_item_head(const client& client, const session_record& record,
         item.portal_hash = portal_hash_of(item.name);
         item.statement = statement_named(record, work, bind->statement);
         note_bind_formats(item.statement, *bind, head);
-        if (!item.statement) item.make_more().unknown_name = significant_part(bind->statement);
+        if (!item.statement) item.make_extra().unknown_name = significant_part(bind->statement);
     }
     return item;
 }
 
-bool is_for_command(const unit_at_work& work, const unit_item& item)
+bool is_for_command(const unit_at_work& work, const request_message& item)
 {
     const bool is_command = item.statement && item.statement->is_command();
     if (!item.names_portal || (item.type == 'B' && (is_command || item.name.empty())))
@@ -182,7 +182,7 @@ bool is_for_command(const unit_at_work& work, const unit_item& item)
     return opened && opened->command;
 }
 
-void keep_name(unit_at_work& work, const unit_item& item)
+void keep_name(unit_at_work& work, const request_message& item)
 {
     const bool is_parse = item.type == 'P' && item.statement;
     const bool is_close = item.type == 'C' && !item.names_portal;
@@ -190,19 +190,19 @@ void keep_name(unit_at_work& work, const unit_item& item)
         work.names.keep(is_parse ? std::string_view{item.statement->name} : item.name);
 }
 
-void apply_item(unit_at_work& work, const unit_item& item)
+void apply_item(unit_at_work& work, const request_message& item)
 {
     if (item.is_broken) return;
     switch (item.type) {
     case 'P':
         // The server will reject a duplicate name, and skip the rest of the request.
-        if (!item.statement || item.more().conflict) break;
+        if (!item.statement || item.extra().conflict) break;
         work.names.make(item.statement);
         break;
     case 'B':
         if (!item.names_portal) break;
         work.portals.keep('B', item.name);
-        work.portals.open(item.name, item.as_run());
+        work.portals.open(item.name, item.bound_statement());
         break;
     case 'C':
         if (item.names_portal) {
@@ -216,7 +216,7 @@ void apply_item(unit_at_work& work, const unit_item& item)
     }
 }
 
-bool changes_record(const session_record& record, const unit_item& item)
+bool changes_session_state(const session_record& record, const request_message& item)
 {
     if (item.type != 'E' || !item.statement || !item.statement->facts) return false;
     const auto& facts = item.statement->facts->first();
@@ -231,29 +231,30 @@ bool changes_record(const session_record& record, const unit_item& item)
     }
 }
 
-bool is_record_behind(unit_at_work& work, const server_link& link)
+bool has_pending_state_change(unit_at_work& work, const server_link& link)
 {
-    if (work.now.is_record_behind() && (link.ledger.is_settled() || link.ledger.is_skipping()))
-        work.now.record_is_current();
-    return work.now.is_record_behind();
+    if (work.now.has_pending_state_change() &&
+        (link.ledger.is_settled() || link.ledger.is_skipping()))
+        work.now.confirm_state_change();
+    return work.now.has_pending_state_change();
 }
 
-bool is_renamed(const unit_item& item)
+bool is_renamed(const request_message& item)
 {
     if (!item.statement || item.statement->shared_name.empty()) return false;
-    if (item.type == 'P') return !item.more().conflict;
+    if (item.type == 'P') return !item.extra().conflict;
     return item.type == 'B' || (item.type == 'D' && !item.names_portal);
 }
 
-const prepared_statement* item_statement(const unit_item& item)
+const prepared_statement* item_statement(const request_message& item)
 {
     if (item.type == 'B' || (item.type == 'D' && !item.names_portal)) return item.statement.get();
-    return item.type == 'P' ? item.more().conflict.get() : nullptr;
+    return item.type == 'P' ? item.extra().conflict.get() : nullptr;
 }
 
-const std::string& item_name(const unit_item& item)
+const std::string& item_name(const request_message& item)
 {
-    return item.type == 'P' ? item.more().conflict->name : item.statement->link_name();
+    return item.type == 'P' ? item.extra().conflict->name : item.statement->link_name();
 }
 
 }  // namespace pgtorii::core

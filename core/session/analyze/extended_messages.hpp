@@ -9,28 +9,28 @@ namespace pgtorii::core {
 /// Decodes one message. A malformed message goes to the server unchanged, and the server rejects
 /// it.
 void read_item(analysis_parts session, protocol::frame_header header, std::size_t at,
-               unit_item& item);
+               request_message& item);
 /// Decodes only the names of a Parse or Bind that is too long to buffer. Such a statement cannot be
 /// replayed: it stays on the primary, and its text serves only the log.
-unit_item read_item_head(const client& client, const session_record& record,
-                         const unit_at_work& work, protocol::frame_header header);
+request_message read_item_head(const client& client, const session_record& record,
+                               const unit_at_work& work, protocol::frame_header header);
 /// Returns true if the item names a statement or portal of a command that pgtorii answers itself.
 /// Call it before apply_item().
-bool is_for_command(const unit_at_work& work, const unit_item& item);
+bool is_for_command(const unit_at_work& work, const request_message& item);
 /// Saves the meaning of a statement name that this message may change, so that it can be restored.
-void keep_name(unit_at_work& work, const unit_item& item);
+void keep_name(unit_at_work& work, const request_message& item);
 /// Applies an item of the segment to the names of statements and portals.
-void apply_item(unit_at_work& work, const unit_item& item);
+void apply_item(unit_at_work& work, const request_message& item);
 /// Returns true if the item changes settings or statement names, on which later messages depend.
-bool changes_record(const session_record& record, const unit_item& item);
+bool changes_session_state(const session_record& record, const request_message& item);
 /// Returns true while such an item is unanswered. Messages that depend on it must wait, or the
 /// session might replay the wrong state.
-bool is_record_behind(unit_at_work& work, const server_link& link);
+bool has_pending_state_change(unit_at_work& work, const server_link& link);
 /// Returns true if the item names a statement that has another name on server connections.
-bool is_renamed(const unit_item& item);
+bool is_renamed(const request_message& item);
 /// Returns the statement that the server needs before this item, or null if none is known.
-const prepared_statement* item_statement(const unit_item& item);
+const prepared_statement* item_statement(const request_message& item);
 /// Returns that statement's name on the server: the client's own if a duplicate must be rejected.
-const std::string& item_name(const unit_item& item);
+const std::string& item_name(const request_message& item);
 
 }  // namespace pgtorii::core

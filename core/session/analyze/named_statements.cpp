@@ -63,13 +63,14 @@ routing::query_facts_ptr prepared_facts(const session_record& record,
     return prepared ? prepared->facts : nullptr;
 }
 
-bool names_statements(const unit_item& item)
+bool names_statements(const request_message& item)
 {
     if (!item.statement || (item.type != 'P' && item.type != 'B' && item.type != 'D')) return false;
     if (item.statement->is_sql) return true;
     if (!item.statement->facts || !item.statement->facts->names_statements) return false;
     const auto& first = item.statement->facts->first();
-    return names_one(first.kind) || !first.executed.empty() || first.lists_statements;
+    return names_prepared_statement(first.kind) || !first.executed.empty() ||
+           first.lists_statements;
 }
 
 void for_each_part(const session_record& record, const unit_at_work& work,
@@ -93,7 +94,7 @@ void for_each_part(const session_record& record, const unit_at_work& work,
     for (const auto& name : facts.executed) visit_named(name);
 }
 
-prepared_ptr as_read_now(const client& client, session_record& record, prepared_ptr known)
+prepared_ptr as_parsed_now(const client& client, session_record& record, prepared_ptr known)
 {
     if (!known || known->is_cut) return known;
     auto search_path = record.settings.search_path_now();
@@ -164,7 +165,7 @@ void need_statement(const client& client, session_record& record, unit_at_work& 
         work.needed_statements = all_statements(record, work);
         return;
     }
-    if (!names_one(facts.kind) && facts.executed.empty()) return;
+    if (!names_prepared_statement(facts.kind) && facts.executed.empty()) return;
     auto& needed = work.needed_statements;
     const auto add = [&](const std::string& name) {
         if (name.empty()) return;  // DEALLOCATE ALL; SQL cannot name the unnamed statement
@@ -172,16 +173,16 @@ void need_statement(const client& client, session_record& record, unit_at_work& 
         const bool is_new =
             known && !known->is_cut &&
             std::ranges::find(needed, known->name, &prepared_statement::name) == needed.end();
-        if (is_new) needed.push_back(as_read_now(client, record, known));
+        if (is_new) needed.push_back(as_parsed_now(client, record, known));
     };
     auto next = needed.size();
-    if (names_one(facts.kind)) add(facts.name);
+    if (names_prepared_statement(facts.kind)) add(facts.name);
     for (const auto& name : facts.executed) add(name);
     if (facts.kind == statement_kind::prepare || facts.kind == statement_kind::deallocate) return;
     // These statements may name further ones, because a Parse can contain EXECUTE.
     for (; next < needed.size(); ++next) {
         const auto content = needed[next]->facts;
-        if (content && names_one(content->first().kind)) add(content->first().name);
+        if (content && names_prepared_statement(content->first().kind)) add(content->first().name);
     }
 }
 
@@ -231,7 +232,7 @@ void note_prepared(const client& client, session_record& record, server_link& li
 
 void note_closed(session_record& record, const lease& lease, const prepared_statement& closed)
 {
-    // as_read_now() may have replaced the statement since the Close was sent.
+    // as_parsed_now() may have replaced the statement since the Close was sent.
     const auto known = record.prepared.find(closed.name);
     if (known && known->text == closed.text) record.prepared.remove(closed.name);
     close_everywhere(lease, closed.name);

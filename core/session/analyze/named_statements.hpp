@@ -13,7 +13,7 @@ namespace pgtorii::core {
 
 /// Returns true if statements of this kind name a prepared statement that the server must have.
 /// PREPARE counts, because the server must reject a duplicate.
-inline bool names_one(routing::statement_kind kind)
+inline bool names_prepared_statement(routing::statement_kind kind)
 {
     return kind == routing::statement_kind::execute || kind == routing::statement_kind::prepare ||
            kind == routing::statement_kind::deallocate;
@@ -25,7 +25,7 @@ prepared_ptr statement_named(const session_record& record, const unit_at_work& w
 routing::query_facts_ptr prepared_facts(const session_record& record,
                                         const routing::query_facts& facts);
 /// Returns true if the item runs or prepares SQL that names prepared statements.
-bool names_statements(const unit_item& item);
+bool names_statements(const request_message& item);
 using part_visitor = std::function<void(const routing::statement_facts&)>;
 /// Calls `visit` with a statement and with the prepared statements that it names. Skips unknown
 /// names, which the server does not know either.
@@ -34,7 +34,7 @@ void for_each_part(const session_record& record, const unit_at_work& work,
 /// Returns the statement as the server would use it now. After a change of search_path PostgreSQL
 /// parses the text again under the current settings, so the result is that of a new Parse.
 /// note_reading() replaces the old statement once the server has done so.
-prepared_ptr as_read_now(const client& client, session_record& record, prepared_ptr known);
+prepared_ptr as_parsed_now(const client& client, session_record& record, prepared_ptr known);
 /// Returns the statement that a Parse creates. Reuses the last unnamed statement if the text is the
 /// same, as it often is with drivers that use no named statements.
 prepared_ptr statement_of(const client& client, session_record& record, const lease& lease,

@@ -21,10 +21,10 @@ bool binds_unnamed_with_text(std::span<const std::byte> bind)
 
 }  // namespace
 
-bool needs_internal_describe(const unit_item& item, std::span<const std::byte> following)
+bool needs_internal_describe(const request_message& item, std::span<const std::byte> following)
 {
     if (item.type != 'P' || !item.statement || !item.statement->infers_types) return false;
-    if (item.more().conflict) return false;
+    if (item.extra().conflict) return false;
     const auto next = protocol::whole_message(following);
     if (!next) return true;
     const auto& name = item.statement->name;
@@ -39,7 +39,7 @@ void send_internal_describe(session_home& home, unit_at_work& work, server_link&
                             const prepared_ptr& statement)
 {
     home.replies.describe_statement(statement->link_name());
-    send_built(home, link);
+    send_buffered(home, link);
     link.ledger.expect(protocol::expected_kind::describe_statement, work.described.add(statement),
                        true);
 }

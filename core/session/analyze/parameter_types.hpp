@@ -12,7 +12,7 @@ namespace pgtorii::core {
 
 /// Returns true if the item is a Parse that needs an internal Describe after it. `following` is the
 /// client's input after the item, as far as it has arrived.
-bool needs_internal_describe(const unit_item& item, std::span<const std::byte> following);
+bool needs_internal_describe(const request_message& item, std::span<const std::byte> following);
 /// Sends that Describe, as part of the client's request.
 void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
                             const prepared_ptr& statement);

@@ -69,7 +69,7 @@ void pin_for_state(pin_parts session, const verdict& found)
         pin(session, "a function whose effect stays with its session");
 }
 
-void pin_for_doubt(pin_parts session, doubt cause)
+void pin_for_unknown_effects(pin_parts session, doubt cause)
 {
     const auto& work = session.work();
     const bool is_long = work.facts == session.home().unreadable_facts;
@@ -77,11 +77,12 @@ void pin_for_doubt(pin_parts session, doubt cause)
         routing::is_unlikely(cause) ||
         (cause == doubt::unparsed && is_trusted(session.client(), doubt::function));
     pin(session, is_long ? "a text longer than long_statement_size_max" : cause_of(cause),
-        uses_state_check ? pin_end::audit : end_of_unknown(session.client()));
+        uses_state_check ? pin_end::audit : pin_end_for_unknown_code(session.client()));
 }
 
 /// Records that the connection may have settings that the session has not recorded.
-void put_in_doubt(const lease& lease, pending_effects& effects, server_link& link, doubt cause)
+void mark_unknown_state(const lease& lease, pending_effects& effects, server_link& link,
+                        doubt cause)
 {
     link.residue.add_unknown_state(cause, link.node() != lease.main_node());
     effects.note_unknown_state();
@@ -94,14 +95,14 @@ void note_unknown_state(pin_parts session, server_link& link, doubt cause)
     link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
                                                  : residue::names_by_code);
     if (is_trusted(session.client(), cause)) return;
-    session.work().now.has_only_doubt = !session.pinning().is_pinned() &&
-                                        !session.effects().search_path_may_differ() &&
-                                        !is_in_doubt(session.lease(), session.effects());
-    put_in_doubt(session.lease(), session.effects(), link, cause);
+    session.work().now.is_sole_pin_cause = !session.pinning().is_pinned() &&
+                                           !session.effects().search_path_may_differ() &&
+                                           !has_unknown_state(session.lease(), session.effects());
+    mark_unknown_state(session.lease(), session.effects(), link, cause);
     link.residue.add(residue::hidden_settings);
     if (!routing::is_unlikely(cause) || cause == doubt::no_facts)
         session.effects().note_private_plans();
-    pin_for_doubt(session, cause);
+    pin_for_unknown_effects(session, cause);
     if (!needs_verdicts(session.client(), session.lease())) return;
     session.effects().note_search_path_change();
     if (link.node() == session.lease().main_node())
@@ -114,14 +115,14 @@ void note_unknown_state(pin_parts session, server_link& link, doubt cause)
 void note_custom_names(analysis_parts session, server_link& link, const auto& facts)
 {
     const bool is_refused =
-        session.transaction().status() == 'E' && !session.work().now.may_end_refusal;
+        session.transaction().status() == 'E' && !session.work().now.may_end_failed_state;
     if (is_refused || !link.custom_names.add(facts, session.client().identity())) return;
     if (link.custom_names == session.record().custom_names)
         link.custom_names = session.record().custom_names;
 }
 
 /// In session pooling, makes the next read check whether it must still go to the primary.
-void doubt_reads_pin(pin_parts session, server_link& link, const routing::statement_facts& facts)
+void recheck_reads_pin(pin_parts session, server_link& link, const routing::statement_facts& facts)
 {
     auto& tracker = session.record().tracker;
     const bool may_change = facts.calls_set_config ||
@@ -129,7 +130,7 @@ void doubt_reads_pin(pin_parts session, server_link& link, const routing::statem
                             (tracker.is_pinned() && (facts.effects_unknown || may_end_pin(facts)));
     if (!may_change || link.node() != session.lease().main_node()) return;
     tracker.doubt_pin();
-    put_in_doubt(session.lease(), session.effects(), link, doubt::no_facts);
+    mark_unknown_state(session.lease(), session.effects(), link, doubt::no_facts);
 }
 
 void note_temporary(pin_parts session, const verdict& found)
@@ -178,21 +179,21 @@ bool may_change_literals(session_record& record, const routing::statement_facts&
     using routing::setting_change;
     if (facts.change == setting_change::reset_all)
         return record.settings.text_settings_now() != nullptr;
-    return (facts.change != setting_change::none && is_of_texts(facts.name)) ||
-           std::ranges::any_of(facts.told_settings, is_of_texts) ||
-           std::ranges::any_of(facts.assignments, is_of_texts, &routing::assignment::name);
+    return (facts.change != setting_change::none && affects_parsing(facts.name)) ||
+           std::ranges::any_of(facts.told_settings, affects_parsing) ||
+           std::ranges::any_of(facts.assignments, affects_parsing, &routing::assignment::name);
 }
 
 }  // namespace
 
-void pin(pin_parts session, const char* reason, pin_end until, std::uint8_t traces)
+void pin(pin_parts session, const char* reason, pin_end until, std::uint8_t state_kinds)
 {
     if (!session.lease().shares_links()) return;
     session.work().now.pins = true;
-    session.pinning().pin(reason, until, traces);
+    session.pinning().pin(reason, until, state_kinds);
 }
 
-pin_end end_of_unknown(const client& client)
+pin_end pin_end_for_unknown_code(const client& client)
 {
     const bool uses_state_check =
         client.settings->pin_unknown_functions == config::unknown_function_policy::audit;
@@ -202,7 +203,8 @@ pin_end end_of_unknown(const client& client)
 void note_hidden_pin(pin_parts session)
 {
     if (!session.pinning().is_pinned() && session.record().tracker.is_pinned())
-        pin(session, "a statement that may have any effect", end_of_unknown(session.client()));
+        pin(session, "a statement that may have any effect",
+            pin_end_for_unknown_code(session.client()));
 }
 
 void list_reads_pin(const client& client, const session_record& record, pinning& pinning)
@@ -240,7 +242,7 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
             link.residue.add(residue::names_by_code);
             if (found.leaves(verdict::namespace_))
                 effects.note_private_plans();  // includes settings with unknown names
-            put_in_doubt(session.lease(), effects, link, doubt::function);
+            mark_unknown_state(session.lease(), effects, link, doubt::function);
         }
         if (found.leaves(verdict::custom_settings))
             session.record().tracker.pin(routing::session_tracker::pin_cause::custom_setting);
@@ -267,10 +269,11 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
         effects.catalog.rely_on_names(found.used_names & ~routing::dependent_objects);
     if ((relies_on_catalog || found.changed_names != 0) && !effects.catalog.has_reliance())
         effects.catalog.rely_on_revision(
-            session.client().catalog().floor_for(session.work().way.catalog_revision));
+            session.client().catalog().min_revision_for(session.work().way.catalog_revision));
 }
 
-void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts)
+void note_defined_settings(pin_parts session, server_link& link,
+                           const routing::statement_facts& facts)
 {
     for_each_part(session.record(), session.work(), facts,
                   [&](const routing::statement_facts& each) {
@@ -283,8 +286,8 @@ void note_names_told(pin_parts session, server_link& link, const routing::statem
                       if (each.names_settings) session.effects().catalog.note_setting_names();
 
                       if (session.pinning().is_pinned() && may_end_pin(each))
-                          session.pinning().note_doubt();
-                      if (!session.lease().shares_links()) doubt_reads_pin(session, link, each);
+                          session.pinning().request_check();
+                      if (!session.lease().shares_links()) recheck_reads_pin(session, link, each);
                   });
 }
 
@@ -295,16 +298,16 @@ void note_temporary_ddl(session_record& record, const routing::query_facts& text
 
 void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& executed)
 {
-    // The text has no such names, so note_names_told() has already asked for a confirmation.
+    // The text has no such names, so note_defined_settings() has already asked for a confirmation.
     for (const auto& name : executed.bound_names)
         link.unconfirmed_names.add(name, session.client().identity());
     const std::span<const routing::assignment> assignments = executed.bound_assignments;
     note_custom_names(session, link, assignments);
-    if (std::ranges::any_of(assignments, is_of_texts, &routing::assignment::name))
+    if (std::ranges::any_of(assignments, affects_parsing, &routing::assignment::name))
         session.effects().note_private_plans();
 }
 
-bool close_verdicts(pin_parts session, server_link& link, char status)
+bool review_transaction_effects(pin_parts session, server_link& link, char status)
 {
     auto& effects = session.effects();
     auto& progress = session.work().now;
@@ -360,7 +363,7 @@ void withdraw_ddl(pin_parts session)
 {
     auto& effects = session.effects();
     effects.catalog.forget_ddl();
-    if (session.work().now.has_only_doubt) (void)effects.catalog.take_unknown_change();
+    if (session.work().now.is_sole_pin_cause) (void)effects.catalog.take_unknown_change();
 }
 
 void withdraw_verdict(pin_parts session, server_link& link)
@@ -368,8 +371,8 @@ void withdraw_verdict(pin_parts session, server_link& link)
     withdraw_ddl(session);
     auto& effects = session.effects();
     (void)effects.catalog.take_reliance();
-    if (!session.work().now.has_only_doubt ||
-        (session.pinning().traces() & pinning::long_statement) != 0)
+    if (!session.work().now.is_sole_pin_cause ||
+        (session.pinning().state_kinds() & pinning::long_statement) != 0)
         return;
     link.residue.remove(residue::unknown_state);
     effects.confirm_state();
@@ -401,7 +404,7 @@ void publish_ddl(pin_parts session, bool has_ended, char status)
     if (status == 'I' || session.record().tracker.unit_is_single()) effects.catalog.forget_ddl();
 }
 
-bool is_in_doubt(const lease& lease, const pending_effects& effects)
+bool has_unknown_state(const lease& lease, const pending_effects& effects)
 {
     return effects.may_have_unknown_state() &&
            std::ranges::any_of(lease.links, [](const auto& link) {
@@ -413,7 +416,7 @@ bool may_check_primary(const session_record& record, const transaction& transact
                        const lease& lease)
 {
     return (!lease.shares_links() || transaction.status() == 'T') && transaction.status() != 'E' &&
-           !transaction.is_in_unit() && !record.settings.has_uncommitted();
+           !transaction.is_in_request() && !record.settings.has_uncommitted();
 }
 
 std::vector<std::string> foreign_statements(const session_record& record, const lease& lease,
@@ -445,7 +448,7 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
         refers_to_all |= each.effects_unknown || each.lists_statements || each.runs_texts ||
                          (is_deallocate && (each.name.empty() || each.name == "all"));
         may_refer_to_any |= each.calls_unknown_function || each.kind == statement_kind::unparsed;
-        if (names_one(each.kind)) add_if_foreign(each.name);
+        if (names_prepared_statement(each.kind)) add_if_foreign(each.name);
         for (const auto& name : each.executed) add_if_foreign(name);
     };
     for (const auto& each : facts.statements) for_each_part(record, work, each, visit);
@@ -463,9 +466,9 @@ void pin_for_completed(pin_parts session, const server_link& link,
                        const routing::statement_facts& facts, bool has_taken_effect)
 {
     struct cause {
-        bool is_so;
+        bool applies;
         const char* why;
-        std::uint8_t traces;
+        std::uint8_t state_kinds;
     };
     const bool listens = facts.kind == statement_kind::listen;
     const std::array causes{
@@ -479,13 +482,13 @@ void pin_for_completed(pin_parts session, const server_link& link,
         cause{facts.effects_unknown, "a statement that may have any effect", pinning::anything}};
     const bool is_lasting = facts.kind == statement_kind::load;
     const auto until = is_lasting              ? pin_end::discard
-                       : facts.effects_unknown ? end_of_unknown(session.client())
+                       : facts.effects_unknown ? pin_end_for_unknown_code(session.client())
                                                : pin_end::audit;
     bool is_first = true;
     for (const auto& each : causes) {
-        if (!each.is_so) continue;
+        if (!each.applies) continue;
         if (std::exchange(is_first, false)) session.pinning().note_state(each.why, link.node());
-        pin(session, each.why, until, each.traces);
+        pin(session, each.why, until, each.state_kinds);
     }
 }
 

@@ -14,9 +14,9 @@ using pin_end = pinning::pin_end;
 
 /// Pins the session. Called when a statement is sent, since even a failed one may leave a lock.
 void pin(pin_parts session, const char* reason, pin_end until = pin_end::discard,
-         std::uint8_t traces = pinning::anything);
+         std::uint8_t state_kinds = pinning::anything);
 /// Returns what ends a pin for unknown code, according to pin_unknown_functions.
-pin_end end_of_unknown(const client& client);
+pin_end pin_end_for_unknown_code(const client& client);
 /// Pins the session if the tracker has found that an unknown statement may have run.
 void note_hidden_pin(pin_parts session);
 /// Shows in SHOW POOL_PINS why the session's reads stay on the primary, for as long as they do.
@@ -26,7 +26,8 @@ void list_reads_pin(const client& client, const session_record& record, pinning&
 /// for it.
 void note_verdict(pin_parts session, server_link& link, const routing::verdict& found);
 /// Records the custom settings that a statement defines on `link`, and whether it may end a pin.
-void note_names_told(pin_parts session, server_link& link, const routing::statement_facts& facts);
+void note_defined_settings(pin_parts session, server_link& link,
+                           const routing::statement_facts& facts);
 /// Records the custom settings that set_config() defines through Bind parameters.
 void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& executed);
 
@@ -34,7 +35,7 @@ void note_bound_settings(pin_parts session, server_link& link, const prepared_st
 void note_temporary_ddl(session_record& record, const routing::query_facts& text);
 /// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
 /// client's ReadyForQuery must wait for check_catalog().
-bool close_verdicts(pin_parts session, server_link& link, char status);
+bool review_transaction_effects(pin_parts session, server_link& link, char status);
 /// Records that the DDL of the transaction has been rolled back.
 void withdraw_ddl(pin_parts session);
 /// Undoes note_verdict() for the only statement of a transaction, which has not begun to run.
@@ -42,7 +43,7 @@ void withdraw_verdict(pin_parts session, server_link& link);
 /// Reports the DDL of a transaction to the catalog cache, before the client gets ReadyForQuery.
 void publish_ddl(pin_parts session, bool has_ended, char status);
 /// Returns true if one of the session's servers may have unrecorded settings.
-bool is_in_doubt(const lease& lease, const pending_effects& effects);
+bool has_unknown_state(const lease& lease, const pending_effects& effects);
 /// Returns true if a request may start a state check on the primary. With shared connections that
 /// is only inside a transaction: between transactions the check runs as soon as the client pauses.
 bool may_check_primary(const session_record& record, const transaction& transaction,

@@ -67,7 +67,7 @@ void look_up_for_query(const client& client, const session_record& record, unit_
     if (awaits_session_lookup(work)) work.question = work.facts;
 }
 
-void look_up_for_bind(const client& client, unit_at_work& work, unit_item& item,
+void look_up_for_bind(const client& client, unit_at_work& work, request_message& item,
                       std::span<const std::byte> body)
 {
     const auto& statement = *item.statement;
@@ -83,8 +83,8 @@ void look_up_for_bind(const client& client, unit_at_work& work, unit_item& item,
         return;
     auto& portals = work.use_process_ids().portals;
     std::erase_if(portals, [](const auto& each) { return each.first.expired(); });
-    item.make_more().bound = std::make_shared<prepared_statement>(statement);
-    portals[item.as_run()].arguments = std::move(arguments);
+    item.make_extra().bound = std::make_shared<prepared_statement>(statement);
+    portals[item.bound_statement()].arguments = std::move(arguments);
 }
 
 bool awaits_session_lookup(const unit_at_work& work)

@@ -20,7 +20,7 @@ void look_up_sessions(const client& client, unit_at_work& work,
                       const routing::process_id_uses& uses, process_arguments& arguments);
 void look_up_for_query(const client& client, const session_record& record, unit_at_work& work,
                        std::string_view sql);
-void look_up_for_bind(const client& client, unit_at_work& work, unit_item& item,
+void look_up_for_bind(const client& client, unit_at_work& work, request_message& item,
                       std::span<const std::byte> body);
 bool awaits_session_lookup(const unit_at_work& work);
 

@@ -14,11 +14,11 @@ using routing::verdict;
 
 namespace {
 
-catalog_service::asker asker_of(analysis_parts session)
+catalog_service::asker requester_of(analysis_parts session)
 {
     // A search_path that user code has set is gone with the connection that had it.
     if (session.effects().may_have_unknown_state() &&
-        !is_primary_in_doubt(session.lease(), session.effects())) [[unlikely]]
+        !has_unknown_primary_state(session.lease(), session.effects())) [[unlikely]]
         session.record().settings.observe_namespace({});
     return {.pool = session.client().pool,
             .settings = session.record().settings,
@@ -29,8 +29,8 @@ catalog_service::asker asker_of(analysis_parts session)
 
 /// Returns false if catalog lookups cannot describe the query. The lookup connection, like a
 /// standby, sees neither this transaction's DDL nor the session's temporary objects.
-bool do_facts_hold(const session_record& record, const pending_effects& effects,
-                   const routing::query_facts& text, bool is_on_primary)
+bool do_facts_apply(const session_record& record, const pending_effects& effects,
+                    const routing::query_facts& text, bool is_on_primary)
 {
     if (!is_on_primary) return !effects.search_path_may_differ();
     if (effects.facts_may_be_stale() || effects.catalog.scope() > routing::ddl_scope::functions)
@@ -110,7 +110,7 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
     const bool requests_facts = has_names && needs_verdicts(session.client(), session.lease());
     const routing::catalog_facts* catalog = nullptr;
     const bool facts_apply =
-        has_names && do_facts_hold(session.record(), session.effects(), *text, is_on_primary);
+        has_names && do_facts_apply(session.record(), session.effects(), *text, is_on_primary);
     if (has_names)
         catalog = requests_facts && facts_apply && !resembles_dump(session, *text)
                       ? find_or_request_facts(session, text)
@@ -156,13 +156,13 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
 
 const routing::catalog_facts* facts_of(analysis_parts session, const routing::query_facts_ptr& text)
 {
-    return session.cluster().catalog().facts_for(asker_of(session), text);
+    return session.cluster().catalog().facts_for(requester_of(session), text);
 }
 
 const routing::catalog_facts* applicable_facts_of(analysis_parts session,
                                                   const routing::query_facts_ptr& text)
 {
-    if (!do_facts_hold(session.record(), session.effects(), *text, true)) return nullptr;
+    if (!do_facts_apply(session.record(), session.effects(), *text, true)) return nullptr;
     return facts_of(session, text);
 }
 
@@ -170,7 +170,8 @@ const routing::catalog_facts* find_or_request_facts(analysis_parts session,
                                                     const routing::query_facts_ptr& text)
 {
     const auto* const known = facts_of(session, text);
-    if (!known) (void)session.cluster().catalog().ask(asker_of(session), text, session.client().id);
+    if (!known)
+        (void)session.cluster().catalog().ask(requester_of(session), text, session.client().id);
     return known;
 }
 
@@ -200,7 +201,7 @@ bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
     return (needs_verdicts(session.client(), session.lease()) || may_move) &&
            gains_from_facts(session.cluster(), *text) && !reads_sequences &&
            session.transaction().status() != 'E' && !session.lease().is_exclusive &&
-           do_facts_hold(session.record(), session.effects(), *text, true) &&
+           do_facts_apply(session.record(), session.effects(), *text, true) &&
            !facts_of(session, text) && !resembles_dump(session, *text);
 }
 
@@ -213,7 +214,7 @@ runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr
     if (left <= clock::duration::zero() || !text) co_return false;
     (void)needs_verdicts(client,
                          session.lease());  // first, since it can invalidate a lookup in progress
-    if (!session.cluster().catalog().ask(asker_of(session), text, client.id)) co_return false;
+    if (!session.cluster().catalog().ask(requester_of(session), text, client.id)) co_return false;
     if (!co_await wait_for_event(client, event_catalog, left)) co_return false;
     // A change found by the request's own lookup does not count as concurrent DDL.
     auto& revision = session.work().way.catalog_revision;
@@ -236,24 +237,24 @@ verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text
 
 bool request_catalog_check(analysis_parts session)
 {
-    return session.cluster().catalog().ask(asker_of(session), nullptr, session.client().id);
+    return session.cluster().catalog().ask(requester_of(session), nullptr, session.client().id);
 }
 
 void note_namespace(analysis_parts session, const routing::effect_check& check)
 {
     auto& settings = session.record().settings;
     settings.observe_namespace({});
-    if (session.cluster().catalog().has_signature(asker_of(session), check.signature)) return;
+    if (session.cluster().catalog().has_signature(requester_of(session), check.signature)) return;
     std::vector<std::string> statements;
-    statements.reserve(check.names_settings.size());
-    for (const auto& [name, value] : check.names_settings)
+    statements.reserve(check.namespace_settings.size());
+    for (const auto& [name, value] : check.namespace_settings)
         statements.push_back(statement_to_set(name, value));
     settings.observe_namespace(std::move(statements));
 }
 
 bool is_catalog_confirmed(analysis_parts session)
 {
-    return session.cluster().catalog().is_confirmed(asker_of(session));
+    return session.cluster().catalog().is_confirmed(requester_of(session));
 }
 
 }  // namespace pgtorii::core

@@ -11,7 +11,7 @@ namespace pgtorii::core {
 // catalog facts needed for that.
 
 /// Returns true if the primary may have unrecorded settings, which a read on a standby would miss.
-inline bool is_primary_in_doubt(const lease& lease, const pending_effects& effects)
+inline bool has_unknown_primary_state(const lease& lease, const pending_effects& effects)
 {
     if (!effects.may_have_unknown_state()) return false;
     const auto* const primary = lease.main_link();

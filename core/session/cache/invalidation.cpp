@@ -60,9 +60,9 @@ std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work,
     return texts;
 }
 
-std::uint32_t shared_version_in(const shared_results::sight& seen)
+std::uint32_t shared_version_in(const shared_results::lookup_result& seen)
 {
-    const bool is_known = seen.what == shared_results::sight::kind::known;
+    const bool is_known = seen.what == shared_results::lookup_result::kind::known;
     return is_known ? static_cast<std::uint32_t>(std::hash<std::string>{}(seen.versions.front()))
                     : 0;
 }
@@ -71,9 +71,9 @@ std::uint32_t shared_version_in(const shared_results::sight& seen)
 /// if such DDL is still in progress.
 task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_facts_ptr>& texts)
 {
-    if (!session.work().way.has_looked_at_shared) {
+    if (!session.work().way.has_checked_memcached) {
         const auto seen = co_await look_up_in_memcached(session, {}, short_name({}));
-        if (seen.what == shared_results::sight::kind::being_written) co_return false;
+        if (seen.what == shared_results::lookup_result::kind::being_written) co_return false;
     }
     const auto until = session.home().loop.now() + session.client().settings->catalog_wait_timeout;
     for (const auto& each : texts) {
@@ -89,7 +89,7 @@ task<routing::verdict> verdict_of_request(cache_parts session, const unit& reque
 {
     if (!request.is_whole) co_return routing::verdict{};
     // The next segment is announced when it arrives.
-    if (!session.transaction().is_in_unit() && only_describes(session.work().items))
+    if (!session.transaction().is_in_request() && only_describes(session.work().items))
         co_return routing::verdict::harmless();
     // DDL in the rest of the request is announced after it has run: see end_writes().
     if (!request.has_end || request.type == unit::kind::function_call) co_return routing::verdict{};
@@ -129,7 +129,7 @@ task<> announce(client& client, cache_state& caching, const routing::verdict& ve
         if (is_new) tables.push_back(std::move(name));
     });
     if (tables.empty()) co_return;
-    runtime::awaited_value<std::string> begun{client.home.loop, client.events, event_shared};
+    runtime::awaited_value<std::string> begun{client.home.loop, client.events, event_memcached};
     shared.begin_writes(tables, begun.deliver());
     while (!begun.is_there()) client.note(co_await client.wait());
     writes_of(caching).note_announced(shared, std::move(tables), begun.take());
@@ -137,15 +137,15 @@ task<> announce(client& client, cache_state& caching, const routing::verdict& ve
 
 /// Invalidates the database's results if another pgtorii ran DDL between the analysis of a write
 /// and its commit.
-void watch_for_overtaking_ddl(const client& client, std::uint32_t version, shared_results& shared)
+void check_concurrent_ddl(const client& client, std::uint32_t version, shared_results& shared)
 {
-    shared.look({table_versions::name_of({}, {})}, short_name({}),
-                [&shared, version,
-                 database = std::string{client.database()}](const shared_results::sight& seen) {
-                    if (seen.what != shared_results::sight::kind::unreachable &&
-                        shared_version_in(seen) != version)
-                        invalidate_shared(shared, database);
-                });
+    shared.lookup({table_versions::name_of({}, {})}, short_name({}),
+                  [&shared, version, database = std::string{client.database()}](
+                      const shared_results::lookup_result& seen) {
+                      if (seen.what != shared_results::lookup_result::kind::unreachable &&
+                          shared_version_in(seen) != version)
+                          invalidate_shared(shared, database);
+                  });
 }
 
 }  // namespace
@@ -188,7 +188,7 @@ void end_writes(const client& client, pending_effects& effects, cache_state& cac
     const bool is_unannounced = effects.shared_cache.take_cluster_write() && shared &&
                                 !caching.writes->is_announced(table_versions::name_of({}, {}));
     if (is_unannounced) invalidate_shared(*shared, {});
-    if (version && shared) watch_for_overtaking_ddl(client, *version, *shared);
+    if (version && shared) check_concurrent_ddl(client, *version, *shared);
     caching.writes->end(client.cluster().causal.request());
 }
 
@@ -224,18 +224,18 @@ task<> announce_writes(cache_parts session, const unit& request, bool is_for_pri
         co_await announce(session.client(), session.caching(), found);
 }
 
-task<shared_results::sight> look_up_in_memcached(cache_parts session,
-                                                 std::vector<std::string> tables, std::string item)
+task<shared_results::lookup_result>
+look_up_in_memcached(cache_parts session, std::vector<std::string> tables, std::string item)
 {
     tables.insert(tables.begin(), table_versions::name_of({}, {}));
-    runtime::awaited_value<shared_results::sight> seen{session.home().loop, session.client().events,
-                                                       event_shared};
-    session.cluster().cache->shared->look(std::move(tables), std::move(item), seen.deliver());
+    runtime::awaited_value<shared_results::lookup_result> seen{
+        session.home().loop, session.client().events, event_memcached};
+    session.cluster().cache->shared->lookup(std::move(tables), std::move(item), seen.deliver());
     while (!seen.is_there()) session.client().note(co_await session.client().wait());
     auto found = seen.take();
-    if (found.what != shared_results::sight::kind::known) co_return found;
+    if (found.what != shared_results::lookup_result::kind::known) co_return found;
     session.client().catalog().note_shared_version(found.versions.front());
-    session.work().way.has_looked_at_shared = true;
+    session.work().way.has_checked_memcached = true;
     session.effects().shared_cache.note_version(shared_version_in(found),
                                                 session.transaction().status() == 'I');
     co_return found;

@@ -27,7 +27,7 @@ runtime::task<> announce_writes(cache_parts session, const unit& request, bool i
 /// Fetches `item`, the cluster-wide version, and the versions of `tables` from memcached. If the
 /// cluster-wide version is new, another pgtorii may have run DDL, and the catalog cache must be
 /// verified.
-runtime::task<shared_results::sight>
+runtime::task<shared_results::lookup_result>
 look_up_in_memcached(cache_parts session, std::vector<std::string> tables, std::string item);
 
 /// Keeps the cache from serving or storing results of the written tables while `guard` lives.

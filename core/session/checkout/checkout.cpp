@@ -21,8 +21,8 @@ namespace {
 
 /// Returns true if the connection is idle and has the session's state, so that a plain read can be
 /// sent at once.
-bool is_as_left(const session_record& record, const transaction& transaction, const lease& lease,
-                const server_link& link)
+bool is_ready_for_read(const session_record& record, const transaction& transaction,
+                       const lease& lease, const server_link& link)
 {
     const bool is_free = transaction.status() == 'I' && link.status == 'I' &&
                          link.ledger.is_idle() && link.cancels_under_way == 0 &&
@@ -40,7 +40,7 @@ void report_lost_link(loss_parts session, server_link& link)
     const int node = link.node();
     const protocol::pg_error lost{.sqlstate = "08006",
                                   .message = fmt::format("connection to server {} was lost", node)};
-    if (is_bound(session.lease(), session.pinning())) {
+    if (has_unmovable_state(session.lease(), session.pinning())) {
         client.send_fatal(lost);
         client.is_ending = true;
         return;
@@ -55,7 +55,7 @@ void report_lost_link(loss_parts session, server_link& link)
 
 task<request_outcome> hold_request(connection_parts session, unit& request)
 {
-    if (session.transaction().status() == 'I' && session.lease().is_held_back()) {
+    if (session.transaction().status() == 'I' && session.lease().is_blocked_by_pause()) {
         co_await session.lease().wait_for_resume();
         const auto outcome = co_await fail_if_canceled(session, request);
         if (outcome != request_outcome::pending) co_return outcome;
@@ -93,12 +93,13 @@ server_link* check_out_at_once(connection_parts session, const unit& request,
     if (!link) return nullptr;
     const bool is_plain = session.work().way.plain_read && request.type == unit::kind::query &&
                           !session.cluster().cache;
-    if (!is_plain || !is_as_left(session.record(), session.transaction(), lease, *link) ||
+    if (!is_plain || !is_ready_for_read(session.record(), session.transaction(), lease, *link) ||
         must_discard_plans(session.client(), lease, session.work(), *link)) {
         link = ready_link(session, route.node);
         if (!link || must_check_result_type(session, request, *link)) return nullptr;
     }
-    return has_moved(session.client(), session.transaction(), lease, route, *link) ? nullptr : link;
+    return is_route_outdated(session.client(), session.transaction(), lease, route, *link) ? nullptr
+                                                                                           : link;
 }
 
 server_link* check_out_after_queue(connection_parts session, const unit& request,
@@ -119,7 +120,7 @@ task<server_link*> check_out(connection_parts session, const unit& request, unit
         // A cancel request that arrived during the wait would reach the server before the
         // statement, so cancel the statement here.
         if (client.wants_cancel && session.transaction().status() == 'I') {
-            client.send_refusal({});
+            client.send_error_or_cancel({});
             co_return nullptr;
         }
         if (!must_check_result_type(session, request, *link)) co_return link;
@@ -127,7 +128,7 @@ task<server_link*> check_out(connection_parts session, const unit& request, unit
         if (link->is_broken()) {
             // Do not retry after a second loss, which the statement itself may have caused.
             if (std::exchange(has_lost_link, true) ||
-                is_bound(session.lease(), session.pinning()) ||
+                has_unmovable_state(session.lease(), session.pinning()) ||
                 session.work().portals.has_named()) {
                 report_lost_link(session, *link);
                 co_return nullptr;
@@ -137,7 +138,7 @@ task<server_link*> check_out(connection_parts session, const unit& request, unit
             (void)co_await is_gone(client, session.lease(), route.node);
             continue;
         }
-        if (!has_moved(client, session.transaction(), session.lease(), route, *link))
+        if (!is_route_outdated(client, session.transaction(), session.lease(), route, *link))
             co_return link;
         route.node = -1;
     }

@@ -11,7 +11,7 @@ namespace pgtorii::core {
 /// Returns true if PAUSE holds the request back, or its transaction was lost with a server.
 inline bool must_hold(const transaction& transaction, const lease& lease)
 {
-    return (transaction.status() == 'I' && lease.is_held_back()) || transaction.is_lost() ||
+    return (transaction.status() == 'I' && lease.is_blocked_by_pause()) || transaction.is_lost() ||
            transaction.is_displaced();
 }
 /// Waits for RESUME, and moves or replaces a lost transaction. Runs before the request is routed.

@@ -19,11 +19,11 @@ task<bool> repeat_transaction(replay_parts session, server_link& link)
 {
     auto& record = session.record();
     bool can_continue = co_await replay_settings(session, link);
-    if (can_continue && lacks_run(session.client(), session.lease(), link))
-        can_continue = co_await learn_run(session, link);
-    if (can_continue && lacks_name(session.client(), link))
-        can_continue = co_await run_internal(session, link, name_statement(session.client()));
-    if (can_continue) co_await replay_names(session, link);
+    if (can_continue && lacks_primary_run(session.client(), session.lease(), link))
+        can_continue = co_await query_primary_run(session, link);
+    if (can_continue && lacks_application_name(session.client(), link))
+        can_continue = co_await run_internal(session, link, application_name_sql(session.client()));
+    if (can_continue) co_await define_custom_settings(session, link);
     if (!can_continue) co_return false;
     if (session.transaction().status() != 'E') co_return co_await replay_transaction(session, link);
     if (!co_await run_internal(session, link, record.tracker.modes().begin_statement(false)))
@@ -36,7 +36,7 @@ task<bool> repeat_transaction(replay_parts session, server_link& link)
 
 }  // namespace
 
-task<server_link*> leave_names(connection_parts session, server_link& link)
+task<server_link*> avoid_foreign_settings(connection_parts session, server_link& link)
 {
     auto& lease = session.lease();
     auto& client = session.client();
@@ -48,7 +48,7 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
             : link.status == 'I' && session.transaction().status() == 'I' &&
                   !may_have_state(session.record(), lease, session.pinning(), link);
     if (is_replaceable) {
-        lease.log_foreign_names();
+        lease.log_foreign_settings();
         drop_link(client, lease, session.work(), link);
         co_return nullptr;
     }
@@ -56,7 +56,7 @@ task<server_link*> leave_names(connection_parts session, server_link& link)
         session.record().custom_names.add_all(link.custom_names);
         co_return &link;
     }
-    lease.log_foreign_names();
+    lease.log_foreign_settings();
     drop_link_at_checkout(session, link);
     session.transaction().change_connection();
     const auto outcome = co_await lease.obtain(node, false, false);

@@ -31,7 +31,7 @@ namespace {
 task<bool> wait_for_server(route_parts session, clock::time_point until, bool is_read)
 {
     std::function<bool()> or_else;
-    if (is_read) or_else = [&session] { return spare_reader(session) >= 0; };
+    if (is_read) or_else = [&session] { return fallback_standby(session) >= 0; };
     co_return co_await session.lease().wait_for_primary(until, std::move(or_else));
 }
 
@@ -64,7 +64,7 @@ struct link_search {
     bool is_read;  ///< Any standby may be tried.
     bool must_be_unused = false;
     bool is_only_begun = false;  ///< is_only_begun() was true when the connection was lost.
-    protocol::pg_error why_not{.sqlstate = "57P03", .message = "no primary server is available"};
+    protocol::pg_error last_error{.sqlstate = "57P03", .message = "no primary server is available"};
 };
 
 protocol::pg_error with_outage(protocol::pg_error error, const ha::outage& outage)
@@ -79,17 +79,18 @@ protocol::pg_error with_outage(protocol::pg_error error, const ha::outage& outag
 /// then received an error.
 task<bool> find_server(connection_parts session, unit_route& route, const link_search& search)
 {
-    if (search.is_read && serve_elsewhere(session, route)) co_return true;
+    if (search.is_read && reroute_to_standby(session, route)) co_return true;
     // A switchover would wait for the session's pin, and the session for the switchover.
     if (session.lease().listener()) review_listener_pin(session);
     if (is_state_check_due(session)) co_await check_session_state(session);
     if (!co_await wait_for_server(session, search.until, search.is_read)) {
-        session.client().send_refusal(with_outage(search.why_not, session.cluster().view->outage));
+        session.client().send_error_or_cancel(
+            with_outage(search.last_error, session.cluster().view->outage));
         co_return false;
     }
-    if (search.is_read && serve_elsewhere(session, route)) co_return true;
+    if (search.is_read && reroute_to_standby(session, route)) co_return true;
     route.node = session.lease().main_node();
-    if (session.transaction().is_in_unit()) session.transaction().move_unit(route.node);
+    if (session.transaction().is_in_request()) session.transaction().move_request(route.node);
     // The server may have restarted during the wait. Find that out before the request is sent.
     auto* const held = session.lease().main_link();
     if (held && held->ledger.is_idle() && held->transport.is_readable())
@@ -104,7 +105,7 @@ task<bool> begin_on_next_primary(connection_parts session)
     while (co_await session.lease().wait_for_primary(until)) {
         auto* const link = co_await move_to_next_primary(session);
         if (!link) co_return false;
-        if (co_await begin_again(session, *link)) co_return true;
+        if (co_await resume_displaced(session, *link)) co_return true;
         // The view may still show the lost server as the primary.
         const int node = link->node();
         const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
@@ -112,7 +113,7 @@ task<bool> begin_on_next_primary(connection_parts session)
         if (!is_lost || session.home().loop.now() >= until) break;
         (void)co_await is_gone(client, session.lease(), node);
     }
-    client.send_refusal(rolled_back_error(session.work().reads.lost_node));
+    client.send_error_or_cancel(rolled_back_error(session.work().reads.lost_node));
     lose_transaction(session);
     co_return false;
 }
@@ -122,7 +123,7 @@ task<bool> begin_on_next_primary(connection_parts session)
 task<bool> leave_lost_primary(connection_parts session, unit_route& route, link_search& search)
 {
     const bool is_unsent =
-        !session.transaction().is_in_unit() || session.work().repair.runs_again();
+        !session.transaction().is_in_request() || session.work().repair.is_retrying();
     const bool is_begun = std::exchange(search.is_only_begun, false);
     const bool may_move = is_begun || (is_unsent && may_move_transaction(session));
     if (!may_move || session.home().loop.now() >= search.until)
@@ -142,15 +143,15 @@ task<bool> leave_lost_primary(connection_parts session, unit_route& route, link_
 
 }  // namespace
 
-bool has_taken_slot(client& client, lease::turn_outcome outcome)
+bool has_taken_slot(client& client, lease::slot_outcome outcome)
 {
-    if (outcome == lease::turn_outcome::taken) return true;
+    if (outcome == lease::slot_outcome::taken) return true;
     const auto& settings = *client.settings;
-    client.send_refusal(
+    client.send_error_or_cancel(
         {.sqlstate = "53300",
          .message = "sorry, too many clients already",
          .detail =
-             outcome == lease::turn_outcome::refused
+             outcome == lease::slot_outcome::refused
                  ? fmt::format(
                        "The queue for server connections is full with {} (query_wait_queue_max).",
                        counted(settings.query_wait_queue_max, "client"))
@@ -171,9 +172,9 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     const bool has_node = route.node >= 0 && !client.is_over();
     if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
     expect_computed_names(session);
-    const bool only_defines = only_defines_names(session);
+    const bool only_defines = only_defines_custom_settings(session);
     link_search search{.until = session.home().loop.now() + client.settings->failover_hold_timeout,
-                       .is_read = is_read_of_any(route.choice.reason)};
+                       .is_read = is_read_for_any_standby(route.choice.reason)};
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
         if (!lease.has_slot_for(route.node)) {
@@ -193,30 +194,30 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
         if (!link) {
             const auto outcome = co_await obtain_link(
                 client, lease, route.node, search.must_be_unused,
-                !is_final &&
-                    (only_defines || is_blind_to_names(session.transaction(), session.work())));
+                !is_final && (only_defines ||
+                              cannot_see_custom_settings(session.transaction(), session.work())));
             link = lease.link_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty())
-                    search.why_not = outcome.error;
+                    search.last_error = outcome.error;
                 else
-                    search.why_not.detail = fmt::format("Could not connect to server {}: {}.",
-                                                        route.node, outcome.error.message);
-                search.why_not.severity = "ERROR";
+                    search.last_error.detail = fmt::format("Could not connect to server {}: {}.",
+                                                           route.node, outcome.error.message);
+                search.last_error.severity = "ERROR";
                 if (!reroute(session, route, outcome)) co_return nullptr;
                 continue;
             }
         }
-        if (shows_foreign_names(session, *link, only_defines) ||
+        if (exposes_foreign_settings(session, *link, only_defines) ||
             (is_final && !client.settings->allow_empty_custom_settings &&
-             !link->custom_names.are_within(session.record().custom_names))) {
-            link = co_await leave_names(session, *link);
+             !link->custom_names.is_subset_of(session.record().custom_names))) {
+            link = co_await avoid_foreign_settings(session, *link);
             if (!link) continue;
         }
         const bool is_begun = is_only_begun(session.record(), session.transaction(), lease);
         const auto state = co_await replay_state(session, *link);
-        if (state == readiness_of_link::lost && has_transaction &&
-            !is_bound(lease, session.pinning())) {
+        if (state == connection_readiness::lost && has_transaction &&
+            !has_unmovable_state(lease, session.pinning())) {
             search.is_only_begun = is_begun;
             drop_link_at_checkout(session, *link);
             continue;
@@ -226,18 +227,19 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
             drop_link(client, lease, session.work(), *link);
             continue;
         }
-        if (state == readiness_of_link::ready && must_reclaim_channels(session, route.node)) {
+        if (state == connection_readiness::ready && must_reclaim_channels(session, route.node)) {
             if (co_await reclaim_channels(session, *link)) continue;
             if (!leave_without_channels(session, route, *link, search.must_be_unused))
                 co_return nullptr;
             continue;
         }
-        if (state == readiness_of_link::ready) {
+        if (state == connection_readiness::ready) {
             const bool is_served = co_await replay_statements(session, *link);
             if (client.is_over() || !is_served) co_return nullptr;
             if (!link->is_broken()) co_return link;
         }
-        if (client.is_over() || !leave_unfit(session, route, *link, state, search.must_be_unused))
+        if (client.is_over() ||
+            !handle_unusable_connection(session, route, *link, state, search.must_be_unused))
             co_return nullptr;
     }
     co_return nullptr;
@@ -249,7 +251,8 @@ task<server_link*> check_out_link(connection_parts session, unit_route& route)
         auto* link = route.node >= 0 ? ready_link(session, route.node) : nullptr;
         if (!link) link = co_await make_link_ready(session, route);
         if (!link || session.client().is_over() ||
-            !has_moved(session.client(), session.transaction(), session.lease(), route, *link))
+            !is_route_outdated(session.client(), session.transaction(), session.lease(), route,
+                               *link))
             co_return link;
         route.node = -1;
     }
@@ -272,7 +275,7 @@ task<server_link*> move_to_next_primary(connection_parts session)
         auto error =
             rolled_back_error(reads.lost_node >= 0 ? reads.lost_node : session.work().now.node());
         error.detail += " It may have read commits that the new primary lacks.";
-        session.client().send_refusal(error);
+        session.client().send_error_or_cancel(error);
         lose_transaction(session);
         co_return nullptr;
     }

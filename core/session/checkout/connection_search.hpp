@@ -9,7 +9,7 @@ namespace pgtorii::core {
 
 /// Checks the result of take_slot(). Returns false if the session has no pool slot; the
 /// client has then received an error or is gone.
-bool has_taken_slot(client& client, lease::turn_outcome outcome);
+bool has_taken_slot(client& client, lease::slot_outcome outcome);
 /// Prepares a connection for `route`, and falls back from an unavailable standby to the primary.
 /// Returns null if the client has received an error or is gone.
 runtime::task<server_link*> make_link_ready(connection_parts session, unit_route& route);

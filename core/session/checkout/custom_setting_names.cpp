@@ -29,7 +29,7 @@ bool begins(const routing::query_facts_ptr& facts)
 bool is_in_transaction(const transaction& transaction, const unit_at_work& work)
 {
     return transaction.status() != 'I' || begins(work.facts) ||
-           std::ranges::any_of(work.items, [](const unit_item& item) {
+           std::ranges::any_of(work.items, [](const request_message& item) {
                return item.statement && begins(item.statement->facts);
            });
 }
@@ -51,11 +51,11 @@ bool leaves_portal(const unit_at_work& work)
 }
 
 /// Returns true if the request uses a portal that an earlier request has opened.
-bool needs_portal_of_before(const unit_at_work& work)
+bool uses_earlier_portal(const unit_at_work& work)
 {
     const auto& items = work.items;
     const auto first = std::ranges::find_if(
-        items, [](const unit_item& item) { return item.names_portal && item.type != 'C'; });
+        items, [](const request_message& item) { return item.names_portal && item.type != 'C'; });
     return first != items.end() && first->type != 'B' && first->statement;
 }
 
@@ -79,11 +79,12 @@ bool pins_to_foreign_names(inspect_parts session, const server_link& link)
     if (work.items.empty()) add(work.facts);
     for (const auto& item : work.items) {
         if (!item.statement || (item.type != 'B' && item.type != 'E')) continue;
-        add(item.as_run()->facts);
-        names.add(std::span<const routing::assignment>{item.as_run()->bound_assignments}, identity);
-        for (const auto& each : item.as_run()->bound_names) names.add(each, identity);
+        add(item.bound_statement()->facts);
+        names.add(std::span<const routing::assignment>{item.bound_statement()->bound_assignments},
+                  identity);
+        for (const auto& each : item.bound_statement()->bound_names) names.add(each, identity);
     }
-    return pins && !link.custom_names.are_within(names);
+    return pins && !link.custom_names.is_subset_of(names);
 }
 
 void add_defined(replay_parts session, server_link& link, std::string_view name)
@@ -95,8 +96,8 @@ void add_defined(replay_parts session, server_link& link, std::string_view name)
 task<> confirm_names_on(replay_parts session, server_link& link)
 {
     const auto candidates = std::exchange(link.unconfirmed_names, {});
-    if (candidates.are_within(link.custom_names) &&
-        candidates.are_within(session.record().custom_names))
+    if (candidates.is_subset_of(link.custom_names) &&
+        candidates.is_subset_of(session.record().custom_names))
         co_return;
     session.record().custom_names.add_unknown(candidates);
     link.custom_names.add_unknown(candidates);
@@ -119,18 +120,18 @@ task<> confirm_names_on(replay_parts session, server_link& link)
 
 }  // namespace
 
-bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
+bool cannot_see_custom_settings(const transaction& transaction, const unit_at_work& work)
 {
     const bool has_begun = is_in_transaction(transaction, work);
     // Without the catalog's facts, set_config() pins the transaction to its connection.
     if (has_begun && (work.question || leaves_portal(work))) return false;
     const auto is_blind = [has_begun](const routing::query_facts_ptr& facts) {
-        return facts && is_blind_to_custom_names(*facts, has_begun);
+        return facts && ignores_custom_names(*facts, has_begun);
     };
     if (work.items.empty()) return is_blind(work.facts);
     // The unknown rest of the request goes to the same connection.
     if (!work.way.has_end) return false;
-    return std::ranges::all_of(work.items, [&](const unit_item& item) {
+    return std::ranges::all_of(work.items, [&](const request_message& item) {
         const bool only_prepares = !has_begun && item.type != 'B' && item.type != 'E';
         if (item.statement && item.statement->facts && only_prepares) return true;
         if (item.statement && item.statement->facts &&
@@ -138,7 +139,7 @@ bool is_blind_to_names(const transaction& transaction, const unit_at_work& work)
              item.statement->facts->first().only_defines_settings) &&
             (item.type == 'P' || item.type == 'D'))
             return true;
-        if (item.statement) return is_blind(item.as_run()->facts);
+        if (item.statement) return is_blind(item.bound_statement()->facts);
         return item.type != 'F' && (item.type != 'E' || !has_begun);  // an Execute may run a cursor
     });
 }
@@ -158,16 +159,16 @@ bool is_bare_transaction(inspect_parts session, const server_link& link)
     return session.transaction().status() != 'I' && link.node() == session.lease().main_node() &&
            link.node() == session.cluster().view->primary &&
            !may_have_state(record, session.lease(), session.pinning(), link) &&
-           !session.transaction().may_have_written() && !needs_portal_of_before(session.work()) &&
+           !session.transaction().may_have_written() && !uses_earlier_portal(session.work()) &&
            !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
 }
 
 bool needs_portal_on(const unit_at_work& work, int node)
 {
-    return work.portals.has_named_on(node) || needs_portal_of_before(work);
+    return work.portals.has_named_on(node) || uses_earlier_portal(work);
 }
 
-bool only_defines_names(analysis_parts session)
+bool only_defines_custom_settings(analysis_parts session)
 {
     const auto& work = session.work();
     if (!work.facts || work.facts->is_multi()) return false;
@@ -182,30 +183,30 @@ bool only_defines_names(analysis_parts session)
            !known->code_may_read_setting;
 }
 
-bool shows_foreign_names(inspect_parts session, const server_link& link, bool only_defines)
+bool exposes_foreign_settings(inspect_parts session, const server_link& link, bool only_defines)
 {
     if (session.lease().is_exclusive || link.ledger.awaits_sync() ||
         session.client().settings->allow_empty_custom_settings ||
-        link.custom_names.are_within(session.record().custom_names)) {
+        link.custom_names.is_subset_of(session.record().custom_names)) {
         return false;
     }
     // A request in a failed transaction may end it and continue, or pin the session to its
     // connection.
     if (session.transaction().status() == 'E' && !is_bare_transaction(session, link)) return false;
-    return !(only_defines || is_blind_to_names(session.transaction(), session.work())) ||
+    return !(only_defines || cannot_see_custom_settings(session.transaction(), session.work())) ||
            pins_to_foreign_names(session, link);
 }
 
-bool suits_names(inspect_parts session, const server_link& link)
+bool has_suitable_custom_settings(inspect_parts session, const server_link& link)
 {
     if (link.custom_names == session.record().custom_names || session.lease().is_exclusive)
         return true;
-    if (shows_foreign_names(session, link)) return false;
+    if (exposes_foreign_settings(session, link)) return false;
     return link.status != 'I' ||
            link.custom_names.statement_for(session.record().custom_names).empty();
 }
 
-task<> replay_names(replay_parts session, server_link& link)
+task<> define_custom_settings(replay_parts session, server_link& link)
 {
     const auto sql = link.custom_names.statement_for(session.record().custom_names);
     if (sql.empty() || link.status != 'I') co_return;
@@ -213,7 +214,7 @@ task<> replay_names(replay_parts session, server_link& link)
     link.custom_names.add_known(session.record().custom_names);
 }
 
-task<custom_settings::known_ptr> ask_custom_settings(query_parts session, server_link& link)
+task<custom_settings::known_ptr> query_custom_settings(query_parts session, server_link& link)
 {
     auto& settings = session.client().catalog().settings;
     const auto began = clock::now();
@@ -224,7 +225,7 @@ task<custom_settings::known_ptr> ask_custom_settings(query_parts session, server
                                                   query_purpose::catalog_lookup);
     const auto rows = std::exchange(own.rows, std::nullopt);
     if (!has_answer || !rows) co_return nullptr;
-    co_return settings.add_survey(*rows, began);
+    co_return settings.add_scan_result(*rows, began);
 }
 
 bool may_hide_names(const custom_settings::known& names, const server_link& link)
@@ -242,12 +243,12 @@ task<bool> confirm_names(check_parts session)
     co_return true;
 }
 
-task<> learn_names(replay_parts session, server_link& link)
+task<> discover_custom_settings(replay_parts session, server_link& link)
 {
     if (!link.unconfirmed_names.is_empty()) co_await confirm_names_on(session, link);
     const bool has_run_code = link.residue.remove(residue::names_by_code);
     if (!link.residue.remove(residue::names_by_triggers) && !has_run_code) co_return;
-    const auto known = co_await ask_custom_settings(session, link);
+    const auto known = co_await query_custom_settings(session, link);
     const std::string query = known ? known->names_sql : "";
     if (!known || known->are_too_many || may_hide_names(*known, link))
         add_defined(session, link, {});

@@ -25,7 +25,7 @@ constexpr std::string_view failing_statement =
 
 /// Returns true if the request commits and has further statements. It must then fail as a whole,
 /// because an error cannot be inserted between the server's replies.
-bool commits_and_goes_on(const unit_at_work& work)
+bool continues_after_commit(const unit_at_work& work)
 {
     const auto commits = [](const routing::statement_facts& facts) {
         return ends_transaction(facts) && facts.kind != statement_kind::rollback;
@@ -34,7 +34,7 @@ bool commits_and_goes_on(const unit_at_work& work)
         const auto& facts = work.facts;
         return facts && facts->is_multi() && std::ranges::any_of(facts->statements, commits);
     }
-    const auto end = std::ranges::find_if(work.items, [&commits](const unit_item& each) {
+    const auto end = std::ranges::find_if(work.items, [&commits](const request_message& each) {
         return each.type == 'E' && each.statement && each.statement->facts &&
                commits(each.statement->facts->first());
     });
@@ -55,7 +55,7 @@ task<bool> replace_lost_transaction(connection_parts session, unit& request)
     const bool is_rollback = end && end->kind == statement_kind::rollback;
     // A COMMIT must get an error, or the client could assume that it has succeeded.
     const bool must_report = transaction.has_unreported_loss() &&
-                             ((end && !is_rollback) || commits_and_goes_on(session.work()));
+                             ((end && !is_rollback) || continues_after_commit(session.work()));
     if (end || must_report) {
         client.log_received(client.input.bytes().first(request.bytes));
         const auto lost = transaction.take_unreported_loss();

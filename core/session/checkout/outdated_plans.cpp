@@ -43,7 +43,7 @@ runtime::task<bool> discard_outdated_plans(query_parts session, server_link& lin
     const bool has_ddl =
         link.node() == session.lease().main_node() ||
         has_replayed_ddl(session.client(), link, session.client().catalog().name_hidden_at());
-    run_within(session.home(), link, "DISCARD PLANS", internal_tag);
+    append_internal_statement(session.home(), link, "DISCARD PLANS", internal_tag);
     send_internal_sync(session.home(), link);
     if (!co_await finish_internal(session, link)) co_return false;
     link.note_plans_discarded();

@@ -37,10 +37,10 @@ rewrite_options rewrite_options_for(analysis_parts session, const server_link& l
 }
 
 /// Returns true if only one Execute follows the Bind in its request.
-bool is_last_statement(const std::vector<unit_item>& items, const unit_item& bind)
+bool is_last_statement(const std::vector<request_message>& items, const request_message& bind)
 {
     const auto at = std::ranges::find(items, &bind, [](const auto& each) { return &each; });
-    return std::ranges::count(at, items.end(), 'E', &unit_item::type) == 1 &&
+    return std::ranges::count(at, items.end(), 'E', &request_message::type) == 1 &&
            items.back().type == 'S';
 }
 
@@ -85,11 +85,11 @@ std::optional<std::string> rewrite_query(analysis_parts session, const server_li
 }
 
 std::optional<prepared_statement> rewrite_for_bind(analysis_parts session, const server_link& link,
-                                                   const unit_item& item)
+                                                   const request_message& item)
 {
     auto& state = session.work().use_process_ids();
     state.lookups.clear();
-    const auto bound = state.portals.find(item.as_run());
+    const auto bound = state.portals.find(item.bound_statement());
     if (bound == state.portals.end()) return std::nullopt;
     const auto& text = item.statement->text;
     const auto uses = routing::find_process_ids(text);
@@ -106,14 +106,14 @@ std::optional<prepared_statement> rewrite_for_bind(analysis_parts session, const
 }
 
 void send_signal_checks(session_home& home, const unit_at_work& work, server_link& link,
-                        const unit_item& item)
+                        const request_message& item)
 {
     if (!work.process_ids) return;
     const auto bound = work.process_ids->portals.find(item.statement);
     if (bound == work.process_ids->portals.end()) return;
     for (const auto& each : bound->second.signals) {
-        run_within(home, link, each.check, replay_tag);
-        send_built(home, link);
+        append_internal_statement(home, link, each.check, replay_tag);
+        send_buffered(home, link);
     }
 }
 

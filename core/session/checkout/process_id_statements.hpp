@@ -15,10 +15,10 @@ std::optional<std::string> rewrite_query(analysis_parts session, const server_li
                                          std::string_view sql);
 /// Returns the statement that replaces the client's on the server for one Bind, or nullopt.
 std::optional<prepared_statement> rewrite_for_bind(analysis_parts session, const server_link& link,
-                                                   const unit_item& item);
+                                                   const request_message& item);
 /// Sends the privilege checks before an Execute. The portal's own success proves nothing, because
 /// SQL may have replaced it by a cursor of the same name.
 void send_signal_checks(session_home& home, const unit_at_work& work, server_link& link,
-                        const unit_item& item);
+                        const request_message& item);
 
 }  // namespace pgtorii::core

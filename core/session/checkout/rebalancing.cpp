@@ -50,7 +50,7 @@ int choose_destination(connection_parts session, int assigned)
     const bool has_positions =
         client.settings->backend_clustering_mode == config::clustering_mode::streaming_replication;
     const auto excluded = routing::nodes_where(view, [&](const ha::node_view& node) {
-        if (!is_fit(cluster, session.lease(), node.id) || node.is_closed) return true;
+        if (!can_serve_reads(cluster, session.lease(), node.id) || node.is_closed) return true;
         if (node.id == from || node.id == view.primary) return false;
         return !has_positions || client.rules()->is_late(node) ||
                (!is_reader_endpoint(view, node.id) && is_far_behind(cluster, node.id, from));
@@ -109,8 +109,8 @@ task<> review_balanced_node(connection_parts session)
     const int from = lease.balanced_node;
     const int assigned = assigned_node(client);
     // The router replaces an unfit node by itself.
-    if (assigned == from || !is_fit(cluster, lease, from) || !has_fixed_node(*client.settings) ||
-        !client.rules()->is_balancing() || lease.is_exclusive)
+    if (assigned == from || !can_serve_reads(cluster, lease, from) ||
+        !has_fixed_node(*client.settings) || !client.rules()->is_balancing() || lease.is_exclusive)
         co_return review.settle(epoch);
     if (const auto earliest = earliest_move(client); cluster.loop.now() < earliest)
         co_return review.postpone(epoch, earliest);
@@ -121,7 +121,7 @@ task<> review_balanced_node(connection_parts session)
     if (to == from) co_return;
     // The position behind a reader endpoint is never known.
     if (to != cluster.view->primary && !is_reader_endpoint(*cluster.view, to)) {
-        const auto limit = review.has_waited_in_vain() ? move_wait_max : first_move_wait;
+        const auto limit = review.has_failed_wait() ? move_wait_max : first_move_wait;
         if (!co_await wait_until_caught_up(client, to, from, limit))
             co_return review.back_off(epoch, cluster.loop.now());
     }

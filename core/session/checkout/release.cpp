@@ -28,7 +28,7 @@ constexpr std::size_t drained_bytes_max = 256 * 1024;
 /// Returns true if the connection must not be reused: a reload has outdated it, or it has reached
 /// server_lifetime or child_max_connections. In Pgpool-II the latter ends a child process and its
 /// connections, which keeps backends from growing forever.
-bool is_worn(const client& client, const lease& lease, const server_link& link)
+bool must_retire(const client& client, const lease& lease, const server_link& link)
 {
     if (client.cluster().links.is_outdated(link)) return true;
     if (link.is_too_old(client.settings->server_lifetime, client.home.loop.now())) return true;
@@ -41,8 +41,8 @@ bool may_share(inspect_parts session)
 {
     auto& lease = session.lease();
     auto& record = session.record();
-    return lease.shares_links() && !lease.has_extra_turn() && !lease.links.empty() &&
-           session.transaction().status() == 'I' && !session.transaction().is_in_unit() &&
+    return lease.shares_links() && !lease.has_extra_slot() && !lease.links.empty() &&
+           session.transaction().status() == 'I' && !session.transaction().is_in_request() &&
            !session.pinning().has_state() && !session.pinning().is_pinned() &&
            !record.tracker.is_pinned() && !session.stream().drops_until_sync() &&
            record.settings.is_certain() && !record.settings.has_uncommitted() &&
@@ -63,7 +63,7 @@ task<> drain(connection_parts session, server_link& link)
     // A partly sent message cannot be completed. A missing Sync must not be added, because it would
     // commit work that the client never asked to commit. Closing the connection rolls that work
     // back.
-    bool can_continue = link.transport.is_open() && session.stream().passing_bytes() == 0 &&
+    bool can_continue = link.transport.is_open() && session.stream().streaming_bytes() == 0 &&
                         !link.ledger.awaits_sync();
     work.now.stop_sending();
     bool has_ended_copy = false;
@@ -73,7 +73,7 @@ task<> drain(connection_parts session, server_link& link)
         if (link.ledger.is_copying_in() && !std::exchange(has_ended_copy, true)) {
             session.home().replies.copy_fail("client disconnected");
             link.ledger.copy_ended();
-            send_built(session.home(), link);
+            send_buffered(session.home(), link);
         }
         can_continue = pump_internal(session, link) && !link.ledger.awaits_sync();
         // With a direct connection, the server would notice the disconnect at its next write.
@@ -124,7 +124,7 @@ task<bool> reset(replay_parts session, server_link& link)
         break;
     }
     // The names of custom settings survive every reset query.
-    if (is_clean) co_await learn_names(session, link);
+    if (is_clean) co_await discover_custom_settings(session, link);
     co_return is_clean;
 }
 
@@ -144,8 +144,8 @@ bool is_exchangeable(inspect_parts session, const server_link& link)
 
 bool must_leave(inspect_parts session, const server_link& link)
 {
-    const bool is_closed =
-        session.lease().lets_nobody_in(link.node()) && link.node() != session.lease().main_node();
+    const bool is_closed = session.lease().rejects_connections(link.node()) &&
+                           link.node() != session.lease().main_node();
     const auto& view = *session.cluster().view;
     if (view.is_current(link.node(), link.node_generation))
         return is_closed && is_exchangeable(session, link);
@@ -167,10 +167,10 @@ void release_links(connection_parts session)
 {
     auto& lease = session.lease();
     if (lease.links.empty() && lease.has_slot() && lease.shares_links() &&
-        session.transaction().status() == 'I' && !session.transaction().is_in_unit()) {
+        session.transaction().status() == 'I' && !session.transaction().is_in_request()) {
         // The session has no connection, so any state that it was pinned for is gone.
         session.pinning().unpin();
-        lease.return_turn();
+        lease.release_slots();
         return;
     }
     lease.return_unused_slots();
@@ -180,7 +180,7 @@ void release_links(connection_parts session)
     for (auto& link : lease.links) {
         const auto next = link->residue.after_transaction();
         if (next == disposal::keep || !is_quiet(*link)) return;
-        if (next == disposal::close || is_worn(session.client(), lease, *link)) {
+        if (next == disposal::close || must_retire(session.client(), lease, *link)) {
             drop_link(session.client(), lease, session.work(), *link);
             return release_links(session);
         }
@@ -201,7 +201,7 @@ void release_links(connection_parts session)
         link->settings_version = server_link::unknown_version;
         link->transaction_settings = 0;
     }
-    lease.hand_on();
+    lease.release_connections();
 }
 
 task<> reset_and_release_links(connection_parts session)
@@ -227,8 +227,9 @@ task<> reset_and_release_links(connection_parts session)
         timeout.stop();
         const bool is_wanted =
             client.settings->connection_cache && !is_template_database(client.database());
-        bool is_clean = is_wanted && link.residue.can_be_reset() && !is_worn(client, lease, link) &&
-                        !client.is_ending && link.transport.is_open();
+        bool is_clean = is_wanted && link.residue.can_be_reset() &&
+                        !must_retire(client, lease, link) && !client.is_ending &&
+                        link.transport.is_open();
         if (is_clean) is_clean = co_await reset(session, link);
         if (!is_clean || !link.is_at_rest()) {
             ++i;

@@ -50,7 +50,7 @@ bool resets(const unit_at_work& work, const std::vector<std::string>& names)
                (first.change == setting_change::reset && names == std::vector{first.name});
     };
     if (work.items.empty()) return is_reset(work.facts);
-    return std::ranges::all_of(work.items, [&is_reset](const unit_item& item) {
+    return std::ranges::all_of(work.items, [&is_reset](const request_message& item) {
         return !item.statement || is_reset(item.statement->facts);
     });
 }
@@ -74,7 +74,7 @@ bool is_served_without_setting(client& client, session_record& record, const uni
                          : "The setting could not be restored on another server "
                            "connection, and has been reset to its default.";
     }
-    client.send_refusal(error);
+    client.send_error_or_cancel(error);
     return false;
 }
 
@@ -89,7 +89,7 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
     const bool has_transaction = session.transaction().status() != 'I';
     const bool has_room = outcome.what != opening::outcome::no_room;
     if (!has_room && !has_transaction && (client.wants_cancel || !lease.can_use_primary())) {
-        client.send_refusal(outcome.error);
+        client.send_error_or_cancel(outcome.error);
         return false;
     }
     if (has_room && (is_standby || !has_transaction)) lease.avoid(route.node);
@@ -107,7 +107,7 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
         client.is_ending = true;
         return false;
     }
-    if (has_transaction && !is_bound(lease, session.pinning())) {
+    if (has_transaction && !has_unmovable_state(lease, session.pinning())) {
         client.send_error(rolled_back_error(route.node));
         lose_transaction(session);
         return false;
@@ -122,7 +122,7 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
         // Wait until the control plane has detected the failure, and perhaps found a new primary.
         // The request can move, because without a connection no part of it is on the old primary.
         route.node = -1;
-        session.transaction().move_unit(-1);
+        session.transaction().move_request(-1);
         return true;
     }
     error.severity = "ERROR";
@@ -130,10 +130,10 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
     return false;
 }
 
-bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
-                 readiness_of_link state, bool& must_be_unused)
+bool handle_unusable_connection(connection_parts session, unit_route& route, server_link& link,
+                                connection_readiness state, bool& must_be_unused)
 {
-    if (state == readiness_of_link::not_shareable) {
+    if (state == connection_readiness::not_shareable) {
         session.record().tracker.keep_transaction();
         route =
             resolve(session, {routing::target::primary, routing::reason::transaction_isolation});
@@ -153,7 +153,7 @@ bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
     opening failed;
     failed.error = {.sqlstate = "08006",
                     .message = fmt::format("connection to server {} was lost", route.node)};
-    if (is_main && is_bound(session.lease(), session.pinning())) {
+    if (is_main && has_unmovable_state(session.lease(), session.pinning())) {
         // Temporary tables, locks and similar state are lost. On another connection the client
         // would continue without noticing that.
         if (session.work().lost_error) failed.error = *session.work().lost_error;
@@ -174,13 +174,14 @@ bool leave_without_channels(connection_parts session, unit_route& route, server_
 {
     const auto error = std::move(session.work().own.error);
     const bool is_refused =
-        error && !link.is_broken() && !is_bound(session.lease(), session.pinning());
+        error && !link.is_broken() && !has_unmovable_state(session.lease(), session.pinning());
     link.residue.add(residue::broken);
     if (session.client().is_over()) return false;
     if (!is_refused)
-        return leave_unfit(session, route, link, readiness_of_link::lost, must_be_unused);
+        return handle_unusable_connection(session, route, link, connection_readiness::lost,
+                                          must_be_unused);
     drop_link(session.client(), session.lease(), session.work(), link);
-    session.client().send_refusal(*error);
+    session.client().send_error_or_cancel(*error);
     return false;
 }
 

@@ -12,8 +12,8 @@ namespace pgtorii::core {
 bool reroute(connection_parts session, unit_route& route, const opening& outcome);
 /// Handles a connection that cannot serve the request in its `state`. Sets `must_be_unused` if the
 /// next attempt needs a connection that no session has used.
-bool leave_unfit(connection_parts session, unit_route& route, server_link& link,
-                 readiness_of_link state, bool& must_be_unused);
+bool handle_unusable_connection(connection_parts session, unit_route& route, server_link& link,
+                                connection_readiness state, bool& must_be_unused);
 /// Closes a connection that did not take the session's LISTEN channels.
 bool leave_without_channels(connection_parts session, unit_route& route, server_link& link,
                             bool& must_be_unused);

@@ -27,7 +27,7 @@ namespace {
 task<> notice_lost_primary(connection_parts session, const unit_route& route)
 {
     auto* const link = session.lease().main_link();
-    if (!link || link->node() != route.node || session.transaction().is_in_unit() ||
+    if (!link || link->node() != route.node || session.transaction().is_in_request() ||
         !may_move_transaction(session))
         co_return;
     send_internal_sync(session.home(), *link);
@@ -45,7 +45,7 @@ bool has_check_failed_transaction(inspect_parts session)
 {
     const auto* const primary = session.lease().main_link();
     return primary && primary->status == 'E' && session.transaction().status() == 'T' &&
-           !session.transaction().is_in_unit() && session.work().own.error;
+           !session.transaction().is_in_request() && session.work().own.error;
 }
 
 /// Returns true for "invalid role OID" with the session's own role.
@@ -114,7 +114,7 @@ task<request_outcome> refuse_after_routing_wait(connection_parts session, const 
         client.is_ending = true;
         co_return co_await fail_if_canceled(session, request);
     }
-    client.send_refusal(error);
+    client.send_error_or_cancel(error);
     session.record().tracker.ready('E');
     co_return refuse_request(session, request);
 }

@@ -15,8 +15,8 @@ namespace {
 
 /// How a query may use sequences.
 struct sequence_use {
-    bool takes = false;
-    bool tells = false;  ///< The query may call currval() or lastval().
+    bool advances = false;
+    bool reads_values = false;  ///< The query may call currval() or lastval().
     /// A SELECT whose functions are known to advance sequences, and not to read their values.
     bool is_clean_call = false;
     bool is_unlikely = false;  ///< A read that merely cannot be proven not to call nextval().
@@ -27,27 +27,27 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
 {
     using routing::verdict;
     const auto found = verdict_now(session, routing::content_of(sent));
-    sequence_use use{.takes = found.leaves(verdict::sequence_values | verdict::anything),
-                     .tells = found.leaves(verdict::reads_sequences)};
+    sequence_use use{.advances = found.leaves(verdict::sequence_values | verdict::anything),
+                     .reads_values = found.leaves(verdict::reads_sequences)};
     use.is_likely = found.leaves(verdict::sequence_values);
     bool is_read = true;
     for (const auto& statement : sent->statements) {
         for_each_part(session.record(), session.work(), statement,
                       [&](const routing::statement_facts& each) {
-                          use.tells |= each.tells_numbers;
-                          use.is_likely |= use.takes && routing::inserts_rows(each);
+                          use.reads_values |= each.tells_numbers;
+                          use.is_likely |= use.advances && routing::inserts_rows(each);
                           is_read = is_read && each.is_read;
                       });
     }
     // The catalog facts of DDL may expire between Bind and Execute, and a discard at that point
     // would begin a pipeline.
-    use.takes |= !session.work().way.has_end && sent->first().changes_schema;
+    use.advances |= !session.work().way.has_end && sent->first().changes_schema;
     use.is_unlikely =
         is_read && !found.leaves(verdict::sequence_values) && routing::is_unlikely(found.doubt);
     use.is_clean_call = !sent->is_multi() &&
                         sent->first().kind == routing::statement_kind::select &&
                         !sent->first().takes_numbers && !sent->first().uses_defaults &&
-                        !use.tells && found.state == verdict::sequence_values;
+                        !use.reads_values && found.state == verdict::sequence_values;
     return use;
 }
 
@@ -62,7 +62,7 @@ bool are_values_unwanted(pin_parts session, const server_link& link)
     const auto& work = session.work();
     const bool is_alone = session.transaction().status() == 'I' && work.way.has_end &&
                           (work.items.empty() || !work.way.is_pipeline);
-    if (!is_alone || !link.residue.has(residue::foreign_sequences) || pool.keeps_numbers ||
+    if (!is_alone || !link.residue.has(residue::foreign_sequences) || pool.reserves_for_currval ||
         session.pinning().is_pinned())
         return false;
     return session.home().loop.now() - link.previous_holder_left < recently &&
@@ -83,40 +83,41 @@ bool must_discard_sequences(pin_parts session, server_link& link,
         (routing::begins_or_ends(first) || first.kind == routing::statement_kind::set))
         return false;
     const auto use = sequence_use_of(session, sent);
-    if (use.tells &&
+    if (use.reads_values &&
         (link.residue.has(residue::own_sequences) ? link.residue.has(residue::foreign_sequences)
-                                                  : lease.has_left_numbers()) &&
-        !session.client().pool->keeps_numbers)
-        lease.note_numbers_missed();
-    if (use.tells) lease.note_sequence_read();
+                                                  : lease.has_released_sequences()) &&
+        !session.client().pool->reserves_for_currval)
+        lease.note_late_currval();
+    if (use.reads_values) lease.note_sequence_read();
     if (use.is_likely) lease.note_sequence_advanced();
-    if (use.takes) {
+    if (use.advances) {
         link.residue.add(residue::own_sequences);
         if (session.client().settings->pin_sequence_numbers && !use.is_unlikely)
             pin(session, "numbers from sequences");
     }
     if (use.is_clean_call && are_values_unwanted(session, link)) return false;
-    return (use.takes || use.tells) && link.residue.remove(residue::foreign_sequences);
+    return (use.advances || use.reads_values) && link.residue.remove(residue::foreign_sequences);
 }
 
 void discard_sequences_before(pin_parts session, server_link& link)
 {
     if (session.work().way.is_single_statement && session.work().way.plain_read) return;
-    const bool is_needed = std::ranges::any_of(session.work().items, [&](const unit_item& item) {
-        const bool prepares = item.type == 'P' || item.type == 'B';
-        const bool may_run = item.type == 'E' || (prepares && !session.work().way.has_end);
-        return may_run && item.statement && item.statement->facts &&
-               must_discard_sequences(session, link, item.statement->facts);
-    });
+    const bool is_needed =
+        std::ranges::any_of(session.work().items, [&](const request_message& item) {
+            const bool prepares = item.type == 'P' || item.type == 'B';
+            const bool may_run = item.type == 'E' || (prepares && !session.work().way.has_end);
+            return may_run && item.statement && item.statement->facts &&
+                   must_discard_sequences(session, link, item.statement->facts);
+        });
     if (!is_needed) return;
-    run_within(session.home(), link, "DISCARD SEQUENCES", internal_tag);
+    append_internal_statement(session.home(), link, "DISCARD SEQUENCES", internal_tag);
     send_internal_sync(session.home(), link);
 }
 
 void discard_sequences_within(session_home& home, server_link& link)
 {
-    run_within(home, link, "DISCARD SEQUENCES", replay_tag);
-    send_built(home, link);
+    append_internal_statement(home, link, "DISCARD SEQUENCES", replay_tag);
+    send_buffered(home, link);
     link.note_sequences_discarded();
 }
 

@@ -180,7 +180,7 @@ bool may_use_channels(analysis_parts session)
     const auto& work = session.work();
     if (!work.way.has_end) return true;
     if (work.items.empty()) return !is_unrelated(work.facts);
-    return !std::ranges::all_of(work.items, [&](const unit_item& item) {
+    return !std::ranges::all_of(work.items, [&](const request_message& item) {
         return item.type == 'S' || item.type == 'C' ||
                (item.statement && is_unrelated(item.statement->facts));
     });
@@ -222,7 +222,7 @@ task<bool> reclaim_channels(check_parts session, server_link& link)
     listener.is_shared = false;
     listener.is_check_owed = listener.is_pin_brief = true;
     client.home.loop.arm(listener.delay, reclaimed_time);
-    if (!was_pinned) pins.note_asked();
+    if (!was_pinned) pins.clear_check_request();
     co_return true;
 }
 
@@ -234,18 +234,18 @@ void review_listener_pin(pin_parts session)
     if (listener.is_shared || session.transaction().is_open()) return;
     if (!pins.is_pinned()) return stop_listening(session.client(), session.lease());
     const bool is_wanted =
-        session.lease().is_awaited() || cluster.paused || cluster.view->primary < 0;
+        session.lease().has_waiting_clients() || cluster.paused || cluster.view->primary < 0;
     if (listener.is_pin_brief && is_wanted) listener.delay.disarm();
     if (listener.delay.is_armed()) return;
-    if (std::exchange(listener.is_check_owed, false)) pins.note_doubt();
-    if (!pins.must_be_asked_about()) listener.is_pin_brief = false;
+    if (std::exchange(listener.is_check_owed, false)) pins.request_check();
+    if (!pins.is_check_due()) listener.is_pin_brief = false;
 }
 
 bool deliver_notifications(client& client, lease& lease)
 {
     using enum subscription::status;
     const auto& listener = *lease.listener();
-    if (!listener.is_shared || client.is_over() || lease.is_message_under_way()) return true;
+    if (!listener.is_shared || client.is_over() || lease.has_partial_reply()) return true;
     const auto state = listener.subscribed->state();
     if (state != overflowed) {
         client.flush();

@@ -28,7 +28,7 @@ bool is_signal_request(const client& client, const unit_at_work& work, const uni
         return only_signals(work.facts, text.substr(0, text.find('\0')));
     }
     return !work.items.empty() && work.items.back().type == 'S' &&
-           std::ranges::all_of(work.items, [](const unit_item& item) {
+           std::ranges::all_of(work.items, [](const request_message& item) {
                return item.type == 'S' ||
                       (item.statement && only_signals(item.statement->facts, item.statement->text));
            });
@@ -43,8 +43,8 @@ bool take_slot_for_signal(connection_parts session, const unit& request)
         session.pinning().is_pinned() ||
         !is_signal_request(session.client(), session.work(), request))
         return false;
-    if (!lease.take_turn_now()) lease.take_extra_turn();
-    return lease.has_turn() || lease.has_extra_turn();
+    if (!lease.try_primary_slot()) lease.take_extra_slot();
+    return lease.has_primary_slot() || lease.has_extra_slot();
 }
 
 void release_signal_slot(connection_parts session)
@@ -53,7 +53,7 @@ void release_signal_slot(connection_parts session)
     while (!lease.links.empty())
         drop_link(session.client(), lease, session.work(), *lease.links.back());
     session.pinning().unpin();
-    lease.return_turn();
+    lease.release_slots();
 }
 
 }  // namespace pgtorii::core

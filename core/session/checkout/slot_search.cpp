@@ -47,7 +47,8 @@ bool is_at_node_limit(const client& client, int node)
 {
     auto& links = client.cluster().links;
     return !client.settings->node_connection_limit_list.items.empty() &&
-           links.bound_of(links.account_of(*client.pool, node)).what == turn_bound::kind::node;
+           links.bound_of(links.account_of(*client.pool, node)).what ==
+               reached_slot_limit::kind::node;
 }
 
 /// Takes an unused slot of the route's standby, or else of another. Otherwise returns false, and
@@ -76,14 +77,14 @@ task<bool> take_unused_slot(route_parts session, unit_route& route, std::vector<
     co_return false;
 }
 
-task<lease::turn_outcome> take_slot_for_standby(route_parts session, unit_route& route)
+task<lease::slot_outcome> take_slot_for_standby(route_parts session, unit_route& route)
 {
-    using enum lease::turn_outcome;
+    using enum lease::slot_outcome;
     auto& lease = session.lease();
     auto& client = session.client();
     // In session pooling the primary's slot admits the session, which then never queues again.
     if (!lease.shares_links()) {
-        if (const auto outcome = co_await lease.take_turn(true); outcome != taken)
+        if (const auto outcome = co_await lease.take_primary_slot(true); outcome != taken)
             co_return outcome;
     }
     // Anything else may be a write whose primary was replaced while it waited.
@@ -98,7 +99,7 @@ task<lease::turn_outcome> take_slot_for_standby(route_parts session, unit_route&
         if ((may_wait && !lease.has_slot()) || (is_read && !lease.can_use_primary())) {
             const auto outcome = co_await lease.wait_for_slot(route.node, true);
             if (outcome != withdrawn) co_return outcome;
-            if (is_fit(session.cluster(), lease, route.node)) continue;
+            if (can_serve_reads(session.cluster(), lease, route.node)) continue;
         } else {
             const clock::duration max_wait =
                 may_wait ? fixed_limits.standby_slot : clock::duration{};
@@ -108,7 +109,7 @@ task<lease::turn_outcome> take_slot_for_standby(route_parts session, unit_route&
         read_from_primary(session, route);
     }
     if (lease.has_slot_for(route.node)) co_return taken;
-    co_return co_await lease.take_turn(true);
+    co_return co_await lease.take_primary_slot(true);
 }
 
 }  // namespace
@@ -126,13 +127,13 @@ void avoid_congested_standby(route_parts session, unit_route& route)
         route.node = session.work().way.reader_node = node;
 }
 
-task<lease::turn_outcome> take_slot(route_parts session, unit_route& route)
+task<lease::slot_outcome> take_slot(route_parts session, unit_route& route)
 {
     // Writes that wait for a primary may hold all of its slots.
-    if (route.node < 0 && is_read_of_any(route.choice.reason))
-        (void)serve_elsewhere(session, route);
+    if (route.node < 0 && is_read_for_any_standby(route.choice.reason))
+        (void)reroute_to_standby(session, route);
     if (session.lease().budget_of(route.node) == primary_budget)
-        return session.lease().take_turn(true);
+        return session.lease().take_primary_slot(true);
     return take_slot_for_standby(session, route);
 }
 

@@ -14,6 +14,6 @@ namespace pgtorii::core {
 /// primary, so those on one slow standby would soon leave none for writes.
 void avoid_congested_standby(route_parts session, unit_route& route);
 /// Waits until lease::has_slot_for() is true of the route's node. May change `route`.
-runtime::task<lease::turn_outcome> take_slot(route_parts session, unit_route& route);
+runtime::task<lease::slot_outcome> take_slot(route_parts session, unit_route& route);
 
 }  // namespace pgtorii::core

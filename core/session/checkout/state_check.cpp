@@ -31,11 +31,11 @@ namespace {
 // of random(), loaded libraries) keeps its pin. The characteristics of an open transaction are
 // omitted.
 
-struct look {
-    pinning::trace what;
+struct state_probe {
+    pinning::state_kind what;
     std::string_view sql;
 };
-constexpr std::array<look, 4> looks{{
+constexpr std::array<state_probe, 4> state_probes{{
     {pinning::temporary_tables,
      ", (SELECT 'temporary tables' WHERE EXISTS (SELECT FROM pg_catalog.pg_depend WHERE"
      " refclassid OPERATOR(pg_catalog.=) 'pg_catalog.pg_namespace'::pg_catalog.regclass AND"
@@ -68,13 +68,14 @@ constexpr std::string_view settings_and_names =
     " pg_catalog.concat_ws(E'\\x01', (SELECT pg_catalog.string_agg(name, E'\\x01') FROM"
     " pg_catalog.pg_prepared_statement() WHERE from_sql))";
 
-/// Returns the query for the kinds of state in `traces`. The other parts of its result are empty.
-std::string state_query(std::uint8_t traces, std::string_view settings_sql)
+/// Returns the query for the kinds of state in `state_kinds`. The other parts of its result are
+/// empty.
+std::string state_query(std::uint8_t state_kinds, std::string_view settings_sql)
 {
-    const bool checks_all = (traces & pinning::anything) != 0;
+    const bool checks_all = (state_kinds & pinning::anything) != 0;
     std::string sql = "SELECT pg_catalog.concat_ws(', '";
-    for (const auto& each : looks) {
-        if (checks_all || (traces & each.what) != 0) sql += each.sql;
+    for (const auto& each : state_probes) {
+        if (checks_all || (state_kinds & each.what) != 0) sql += each.sql;
     }
     sql += ')';
     if (checks_all) return sql + fmt::format(fmt::runtime(settings_and_names), settings_sql);
@@ -99,7 +100,7 @@ state_report parts_of(const std::string& value)
 }
 
 /// Returns the cache key of the expected settings, which depend on the pool and on the query.
-std::string audited_identity(const client& client, const std::string& query)
+std::string expected_settings_key(const client& client, const std::string& query)
 {
     return fmt::format("{}\n{}\n{}", client.pool->key, client.pool->defaults_id.load(),
                        std::hash<std::string>{}(query));
@@ -160,8 +161,8 @@ learn_expected_settings(query_parts session, server_link& link,
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
     if (link.is_broken() || !co_await run_internal(session, link, end)) co_return std::nullopt;
     if (expected)
-        session.cluster().audited.learn(audited_identity(session.client(), query), *settings,
-                                        *expected);
+        session.cluster().expected_settings_cache.learn(
+            expected_settings_key(session.client(), query), *settings, *expected);
     co_return expected;
 }
 
@@ -186,8 +187,8 @@ task<std::optional<std::string>> expected_settings(replay_parts session, server_
             co_return plain;
         settings = std::make_shared<audited_settings::settings>();
     }
-    if (const auto* const known =
-            session.cluster().audited.find(audited_identity(session.client(), query), *settings))
+    if (const auto* const known = session.cluster().expected_settings_cache.find(
+            expected_settings_key(session.client(), query), *settings))
         co_return *known;
     co_return co_await learn_expected_settings(session, link, settings, query);
 }
@@ -205,7 +206,7 @@ bool has_foreign_statements(const server_link& link, std::string_view statements
 /// Returns true while the session has a statement that cannot be prepared on another connection.
 bool has_long_statement(const pinning& pinning, const session_record& record)
 {
-    if ((pinning.traces() & pinning::long_statement) == 0) return false;
+    if ((pinning.state_kinds() & pinning::long_statement) == 0) return false;
     const auto unnamed = record.prepared.find({});
     bool is_found = unnamed && unnamed->is_cut;
     record.prepared.for_each_named(
@@ -215,7 +216,7 @@ bool has_long_statement(const pinning& pinning, const session_record& record)
 
 bool has_lasting_tables(const pinning& pinning, const pending_effects& effects)
 {
-    return effects.may_have_temporary() && (pinning.traces() & pinning::temporary_tables) != 0;
+    return effects.may_have_temporary() && (pinning.state_kinds() & pinning::temporary_tables) != 0;
 }
 
 enum class finding : std::uint8_t {
@@ -230,7 +231,7 @@ enum class finding : std::uint8_t {
 /// recorded settings must have been replayed there.
 task<finding> check_all_state(check_parts session, server_link& link)
 {
-    const auto custom = co_await ask_custom_settings(session, link);
+    const auto custom = co_await query_custom_settings(session, link);
     if (!custom) co_return finding::no_answer;
     const bool is_standby = link.residue.has(residue::unknown_state)
                                 ? link.residue.has_unknown_standby_state()
@@ -263,7 +264,7 @@ task<finding> check_all_state(check_parts session, server_link& link)
 /// Checks only for the kinds of state that the session was pinned for.
 task<finding> check_pin_causes(replay_parts session, server_link& link)
 {
-    if (!co_await run_state_query(session, link, state_query(session.pinning().traces(), {})))
+    if (!co_await run_state_query(session, link, state_query(session.pinning().state_kinds(), {})))
         co_return finding::no_answer;
     const auto found = parts_of(session.work().own.value).found;
     if (found == "LISTEN") co_return finding::channels;
@@ -271,9 +272,9 @@ task<finding> check_pin_causes(replay_parts session, server_link& link)
 }
 
 /// If no connection has unknown state, the recorded settings determine name resolution again.
-void end_doubts(pin_parts session)
+void confirm_recorded_state(pin_parts session)
 {
-    if (is_in_doubt(session.lease(), session.effects())) return;
+    if (has_unknown_state(session.lease(), session.effects())) return;
     session.effects().confirm_state();
     if (session.transaction().status() == 'I') session.record().settings.observe_namespace({});
 }
@@ -283,12 +284,12 @@ task<> check_standby(check_parts session, server_link& link)
     auto found = finding::no_answer;
     // Try twice: a recovery conflict or a late cancel request may cancel the check.
     for (int tries = 0; tries < 2 && found == finding::no_answer && !link.is_broken(); ++tries) {
-        if (co_await replay_state(session, link) == readiness_of_link::lost) break;
+        if (co_await replay_state(session, link) == connection_readiness::lost) break;
         found = co_await check_all_state(session, link);
     }
     if (found < finding::state) {
-        co_await learn_names(session, link);
-        co_return session.pinning().note_doubt();
+        co_await discover_custom_settings(session, link);
+        co_return session.pinning().request_check();
     }
     if (!routing::is_unlikely(link.residue.doubt()) && !session.client().is_over()) {
         session.client().send_fatal(
@@ -306,14 +307,14 @@ task<> check_primary(check_parts session, server_link& link)
     // Only a checkout can handle the failure of a deferred BEGIN.
     if (session.transaction().is_deferred()) co_return;
     auto found = finding::no_answer;
-    if (co_await replay_state(session, link) == readiness_of_link::ready)
+    if (co_await replay_state(session, link) == connection_readiness::ready)
         found = co_await check_all_state(session, link);
     if (found >= finding::state) {
         using cause = routing::session_tracker::pin_cause;
         co_return session.record().tracker.confirm_pin(
             session.effects().may_have_temporary() ? cause::temporary_tables : cause::code);
     }
-    co_await learn_names(session, link);
+    co_await discover_custom_settings(session, link);
     if (session.lease().shares_links()) co_return;
     session.record().tracker.unpin();
     // The end of a transaction that has written may still add state, or bring some back.
@@ -326,9 +327,8 @@ task<> check_primary(check_parts session, server_link& link)
 bool is_state_check_due(inspect_parts session)
 {
     auto& lease = session.lease();
-    return session.pinning().must_be_asked_about() && lease.shares_links() &&
-           !lease.links.empty() && !session.transaction().is_open() &&
-           !session.stream().drops_until_sync() &&
+    return session.pinning().is_check_due() && lease.shares_links() && !lease.links.empty() &&
+           !session.transaction().is_open() && !session.stream().drops_until_sync() &&
            !has_long_statement(session.pinning(), session.record()) &&
            std::ranges::all_of(lease.links, [](const auto& link) {
                return link->ledger.is_idle() && link->status == 'I' && link->cancels_under_way == 0;
@@ -341,8 +341,8 @@ state_prefetch due_state_queries(check_parts session, const server_link& link)
     const auto& pinning = session.pinning();
     const bool is_wanted =
         session.lease().shares_links()
-            ? pinning.must_be_asked_about() && !session.effects().ddl_series.is_under_way() &&
-                  (pinning.traces() & pinning::anything) != 0
+            ? pinning.is_check_due() && !session.effects().ddl_series.is_under_way() &&
+                  (pinning.state_kinds() & pinning::anything) != 0
             : link.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
     const bool is_due = is_wanted && !has_lasting_tables(session.pinning(), session.effects()) &&
                         record.settings.is_certain() &&
@@ -397,9 +397,9 @@ task<> check_session_state(check_parts session)
 {
     auto& lease = session.lease();
     auto& record = session.record();
-    session.pinning().note_asked();
+    session.pinning().clear_check_request();
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
-    const bool checks_all = (session.pinning().traces() & pinning::anything) != 0;
+    const bool checks_all = (session.pinning().state_kinds() & pinning::anything) != 0;
     // While temporary tables keep the session pinned, the full check is not worth its cost.
     if (auto* const primary = lease.main_link();
         primary && checks_all && !session.effects().search_path_may_differ() &&
@@ -418,7 +418,7 @@ task<> check_session_state(check_parts session)
         if (link.settings_version != record.settings.version()) {
             // Replaying custom settings defines their names, which must be recorded for the
             // connection.
-            co_await replay_names(session, link);
+            co_await define_custom_settings(session, link);
             if (!co_await replay_settings(session, link)) co_return;
         }
         const bool is_untouched = !link.residue.has(residue::pinning_state) &&
@@ -430,10 +430,10 @@ task<> check_session_state(check_parts session)
                                            : co_await check_pin_causes(session, link));
         if (worst == finding::channels && !with_channels) with_channels = &link;
     }
-    end_doubts(session);
+    confirm_recorded_state(session);
     if (worst > finding::channels) co_return;
     for (std::size_t i = 0; i < lease.links.size(); ++i)
-        co_await learn_names(session, *lease.links[i]);
+        co_await discover_custom_settings(session, *lease.links[i]);
     if (with_channels) {
         session.pinning().note_state("LISTEN", with_channels->node());
         if (!co_await share_channels(session, *with_channels)) co_return;
@@ -452,18 +452,18 @@ task<> check_standby_state(check_parts session)
         auto& link = *lease.links[i - 1];
         if (link.residue.has_unknown_standby_state()) co_await check_standby(session, link);
     }
-    end_doubts(session);
+    confirm_recorded_state(session);
 }
 
 task<> check_state_for_request(check_parts session, const unit_route& route)
 {
     auto& lease = session.lease();
-    session.work().way.has_audited = true;
+    session.work().way.has_checked_state = true;
     co_await check_standby_state(session);
     if (session.client().is_over()) co_return;
     if (wants_primary_checked(session, route)) co_await check_primary(session, *lease.main_link());
     list_reads_pin(session.client(), session.record(), session.pinning());
-    end_doubts(session);
+    confirm_recorded_state(session);
 }
 
 }  // namespace pgtorii::core

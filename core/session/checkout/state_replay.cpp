@@ -47,7 +47,7 @@ bool is_standby_ready(const session_record& record, const transaction& transacti
 /// Returns true if the primary must take a snapshot before the request changes the transaction's
 /// characteristics. PostgreSQL rejects that after the first query (25001), but the earlier queries
 /// ran elsewhere.
-bool must_fix_transaction(const transaction& transaction, const unit_at_work& work)
+bool must_take_snapshot(const transaction& transaction, const unit_at_work& work)
 {
     if (transaction.status() != 'T' || transaction.has_snapshot() || !work.facts) return false;
     const auto& first = work.facts->first();
@@ -79,13 +79,13 @@ task<bool> learn_isolation(query_parts session, server_link& link)
 }
 
 /// Returns true if the connection will have another application_name than the client.
-bool lacks_name_after(const client& client, const server_link& link,
-                      const std::vector<std::string>& statements)
+bool lacks_application_name_after(const client& client, const server_link& link,
+                                  const std::vector<std::string>& statements)
 {
     const bool resets = std::ranges::any_of(statements, [](std::string_view each) {
         return each == "RESET ALL" || each == "DISCARD ALL";
     });
-    if (!resets) return lacks_name(client, link);
+    if (!resets) return lacks_application_name(client, link);
     return std::ranges::any_of(link.parameters, [&client](const auto& at_login) {
         return at_login.first == "application_name" && at_login.second != client.application_name();
     });
@@ -104,8 +104,8 @@ task<bool> replay_together(replay_parts session, server_link& link,
                                 link.node() != session.lease().main_node();
     link.is_corked = true;
     for (const auto& each : statements) send_internal_query(home, link, each);
-    if (lacks_name_after(session.client(), link, statements))
-        send_internal_query(home, link, name_statement(session.client()));
+    if (lacks_application_name_after(session.client(), link, statements))
+        send_internal_query(home, link, application_name_sql(session.client()));
     if (!defining.empty()) send_internal_query(home, link, defining);
     if (asks_isolation) send_internal_query(home, link, isolation_query);
     link.is_corked = false;
@@ -151,7 +151,7 @@ task<bool> close_foreign(replay_parts session, server_link& link)
 
 }  // namespace
 
-std::string name_statement(const client& client)
+std::string application_name_sql(const client& client)
 {
     return "SET application_name TO " + quote_literal(client.application_name());
 }
@@ -169,9 +169,10 @@ server_link* ready_link(connection_parts session, int node)
         // current.
         return nullptr;
     }
-    if (is_left_in_transaction(session.transaction(), lease, *link) || !suits_names(session, *link))
+    if (is_left_in_transaction(session.transaction(), lease, *link) ||
+        !has_suitable_custom_settings(session, *link))
         return nullptr;
-    if (lacks_run(session.client(), lease, *link)) return nullptr;
+    if (lacks_primary_run(session.client(), lease, *link)) return nullptr;
     if (must_reclaim_channels(session, node)) return nullptr;
     if (must_discard_plans(session.client(), lease, work, *link)) return nullptr;
     if (work.facts &&
@@ -180,11 +181,12 @@ server_link* ready_link(connection_parts session, int node)
     const bool is_on_standby = link->node() != lease.main_node();
     if (is_on_standby ? !is_standby_ready(session.record(), session.transaction(), work, *link)
                       : (session.transaction().is_deferred() && !work.way.carries_begin) ||
-                            must_fix_transaction(session.transaction(), work))
+                            must_take_snapshot(session.transaction(), work))
         return nullptr;
     if (!work.needed_statements.empty()) {
         // The Query that sets application_name drops the unnamed statement, which may be needed.
-        if (lacks_name(session.client(), *link) || lacks_statements(session.record(), work, *link))
+        if (lacks_application_name(session.client(), *link) ||
+            lacks_statements(session.record(), work, *link))
             return nullptr;
     }
     return link;
@@ -224,7 +226,7 @@ task<bool> replay_settings(replay_parts session, server_link& link)
     co_return true;
 }
 
-task<readiness_of_link> replay_state(replay_parts session, server_link& link)
+task<connection_readiness> replay_state(replay_parts session, server_link& link)
 {
     auto& work = session.work();
     auto& lease = session.lease();
@@ -232,7 +234,7 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     work.own.error.reset();
     work.own.refused_setting.clear();
     // Wait for pending internal work, such as a ROLLBACK or a cancel request.
-    const bool serves_request = session.transaction().is_in_unit() && link.ledger.awaits_sync();
+    const bool serves_request = session.transaction().is_in_request() && link.ledger.awaits_sync();
     const auto is_free = [&link, serves_request] {
         const bool has_answered = serves_request ? link.ledger.is_settled() : link.ledger.is_idle();
         return has_answered && link.cancels_under_way == 0;
@@ -240,55 +242,55 @@ task<readiness_of_link> replay_state(replay_parts session, server_link& link)
     while (!is_free()) {
         const bool can_continue =
             serves_request ? pump_replies(session, link) : pump_internal(session, link);
-        if (!can_continue || client.is_over()) co_return readiness_of_link::lost;
+        if (!can_continue || client.is_over()) co_return connection_readiness::lost;
         if (is_free()) break;
         client.note(co_await client.wait());
     }
     // A connection that has served a part of this request already has the session's state.
-    if (serves_request) co_return readiness_of_link::ready;
+    if (serves_request) co_return connection_readiness::ready;
     if (is_left_in_transaction(session.transaction(), session.lease(), link)) {
         (void)co_await run_internal(session, link, "ROLLBACK");
-        if (link.is_broken() || link.status != 'I') co_return readiness_of_link::lost;
+        if (link.is_broken() || link.status != 'I') co_return connection_readiness::lost;
     }
     if (must_discard_plans(client, lease, work, link) &&
         !co_await discard_outdated_plans(session, link))
-        co_return readiness_of_link::lost;
-    if (lacks_run(client, lease, link) && !co_await learn_run(session, link))
-        co_return readiness_of_link::lost;
+        co_return connection_readiness::lost;
+    if (lacks_primary_run(client, lease, link) && !co_await query_primary_run(session, link))
+        co_return connection_readiness::lost;
     if (!lease.is_exclusive && link.settings_version != session.record().settings.version() &&
         !co_await replay_settings(session, link)) {
-        co_return readiness_of_link::lost;
+        co_return connection_readiness::lost;
     }
-    if (lacks_name(session.client(), link) &&
-        !co_await run_internal(session, link, name_statement(session.client())))
-        co_return readiness_of_link::lost;
-    if (!lease.is_exclusive) co_await replay_names(session, link);
-    if (!co_await close_foreign(session, link)) co_return readiness_of_link::lost;
+    if (lacks_application_name(session.client(), link) &&
+        !co_await run_internal(session, link, application_name_sql(session.client())))
+        co_return connection_readiness::lost;
+    if (!lease.is_exclusive) co_await define_custom_settings(session, link);
+    if (!co_await close_foreign(session, link)) co_return connection_readiness::lost;
     if (link.node() == lease.main_node()) {
         if (session.transaction().is_deferred() && !co_await replay_transaction(session, link))
-            co_return readiness_of_link::lost;
-        if (must_fix_transaction(session.transaction(), session.work())) {
+            co_return connection_readiness::lost;
+        if (must_take_snapshot(session.transaction(), session.work())) {
             if (co_await run_internal(session, link, "SELECT 1"))
                 session.transaction().note_snapshot();
-            if (link.is_broken()) co_return readiness_of_link::lost;
+            if (link.is_broken()) co_return connection_readiness::lost;
         }
-        co_return readiness_of_link::ready;
+        co_return connection_readiness::ready;
     }
     const bool is_known = co_await learn_isolation(session, link);
     const bool is_healthy = !link.is_broken() && link.ledger.is_idle();
     if (!is_known || !is_healthy)
-        co_return is_healthy ? readiness_of_link::not_shareable : readiness_of_link::lost;
+        co_return is_healthy ? connection_readiness::not_shareable : connection_readiness::lost;
     const bool may_join = link.isolation == link_isolation::read_committed;
     // A setting that fails there keeps the rest of the transaction on the primary.
     if ((link.residue.has(residue::read_transaction) ||
          (session.transaction().status() != 'I' && may_join)) &&
         !co_await replay_transaction(session, link))
-        co_return link.is_broken() || !link.ledger.is_idle() ? readiness_of_link::lost
-                                                             : readiness_of_link::not_shareable;
+        co_return link.is_broken() || !link.ledger.is_idle() ? connection_readiness::lost
+                                                             : connection_readiness::not_shareable;
     if (is_standby_ready(session.record(), session.transaction(), session.work(), link))
-        co_return readiness_of_link::ready;
-    co_return link.is_broken() || !link.ledger.is_idle() ? readiness_of_link::lost
-                                                         : readiness_of_link::not_shareable;
+        co_return connection_readiness::ready;
+    co_return link.is_broken() || !link.ledger.is_idle() ? connection_readiness::lost
+                                                         : connection_readiness::not_shareable;
 }
 
 }  // namespace pgtorii::core

@@ -17,12 +17,12 @@ using runtime::task;
 
 namespace {
 
-using statement_numbers = std::vector<std::uint64_t>;
+using statement_id_list = std::vector<std::uint64_t>;
 
 /// Returns true if the request also has a Describe for the statement of this Bind.
-bool is_described_in_request(const unit_at_work& work, const unit_item& bind)
+bool is_described_in_request(const unit_at_work& work, const request_message& bind)
 {
-    return std::ranges::any_of(work.items, [&bind](const unit_item& item) {
+    return std::ranges::any_of(work.items, [&bind](const request_message& item) {
         return item.type == 'D' && item.statement && item.statement->name == bind.statement->name;
     });
 }
@@ -30,8 +30,9 @@ bool is_described_in_request(const unit_at_work& work, const unit_item& bind)
 /// Returns a statement of the request whose result type on `link` may differ from the description
 /// that the client received, or null. `renewed` lists the statements already prepared again for
 /// this request.
-const prepared_statement* other_shape(const unit_at_work& work, const server_link& link,
-                                      const statement_numbers& renewed)
+const prepared_statement* find_changed_result_type(const unit_at_work& work,
+                                                   const server_link& link,
+                                                   const statement_id_list& renewed)
 {
     for (const auto& item : work.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
@@ -47,10 +48,11 @@ const prepared_statement* other_shape(const unit_at_work& work, const server_lin
     return nullptr;
 }
 
-/// Works like other_shape(), but also finds a described statement that `link` lacks, because
-/// preparing it again may change its result type.
-const prepared_statement* unsure_shape(session_record& record, const unit_at_work& work,
-                                       server_link& link, const statement_numbers& renewed = {})
+/// Works like find_changed_result_type(), but also finds a described statement that `link` lacks,
+/// because preparing it again may change its result type.
+const prepared_statement* find_unverified_result_type(session_record& record,
+                                                      const unit_at_work& work, server_link& link,
+                                                      const statement_id_list& renewed = {})
 {
     for (const auto& item : work.items) {
         if (item.type != 'B' || !item.statement || item.statement->shape == 0) continue;
@@ -62,7 +64,7 @@ const prepared_statement* unsure_shape(session_record& record, const unit_at_wor
             return item.statement.get();
         }
     }
-    return other_shape(work, link, renewed);
+    return find_changed_result_type(work, link, renewed);
 }
 
 /// Prepares a statement under the client's name for it. With `is_guarded`, a savepoint keeps a
@@ -70,17 +72,19 @@ const prepared_statement* unsure_shape(session_record& record, const unit_at_wor
 void prepare_by_name(session_home& home, session_record& record, const transaction& transaction,
                      server_link& link, const prepared_statement& wanted, bool is_guarded)
 {
-    const auto detour = detour_for(record, transaction, link, wanted);
-    if (is_guarded) run_within(home, link, "SAVEPOINT pgtorii", internal_tag);
-    for (const auto& sql : detour.there) run_within(home, link, sql, internal_tag);
+    const auto switching = settings_switch_for(record, transaction, link, wanted);
+    if (is_guarded) append_internal_statement(home, link, "SAVEPOINT pgtorii", internal_tag);
+    for (const auto& sql : switching.apply)
+        append_internal_statement(home, link, sql, internal_tag);
     if (wanted.is_replayed_as_sql()) {
-        run_within(home, link, wanted.text, internal_tag);
+        append_internal_statement(home, link, wanted.text, internal_tag);
     } else {
         home.replies.parse(wanted.name, wanted.query(), wanted.parameter_types());
         link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
     }
-    for (const auto& sql : detour.back) run_within(home, link, sql, internal_tag);
-    if (is_guarded) run_within(home, link, "RELEASE pgtorii", internal_tag);
+    for (const auto& sql : switching.restore)
+        append_internal_statement(home, link, sql, internal_tag);
+    if (is_guarded) append_internal_statement(home, link, "RELEASE pgtorii", internal_tag);
     send_internal_sync(home, link);
 }
 
@@ -101,14 +105,17 @@ void prepare_and_describe(analysis_parts session, server_link& link,
 {
     const auto& name = wanted.link_name();
     if (!name.empty() && link.statements.contains(name)) close_on_link(session.home(), link, name);
-    const auto detour = detour_for(session.record(), session.transaction(), link, wanted);
-    for (const auto& sql : detour.there) run_within(session.home(), link, sql, internal_tag);
+    const auto switching =
+        settings_switch_for(session.record(), session.transaction(), link, wanted);
+    for (const auto& sql : switching.apply)
+        append_internal_statement(session.home(), link, sql, internal_tag);
     session.home()
         .replies.parse(name, wanted.text, wanted.parameter_types())
         .describe_statement(name);
     link.ledger.expect(protocol::expected_kind::parse, internal_tag, true);
     link.ledger.expect(protocol::expected_kind::describe_statement, internal_tag, true);
-    for (const auto& sql : detour.back) run_within(session.home(), link, sql, internal_tag);
+    for (const auto& sql : switching.restore)
+        append_internal_statement(session.home(), link, sql, internal_tag);
     send_internal_sync(session.home(), link);
     session.work().own.shape = 0;
 }
@@ -121,7 +128,7 @@ task<bool> replay_statements(loss_parts session, server_link& link)
     const auto facts = session.work().facts;
     const bool is_single = facts && !facts->is_multi();
     const bool is_execute = is_single && facts->first().kind == statement_kind::execute;
-    const bool only_names = is_single && only_names_one(*facts);
+    const bool only_names = is_single && needs_only_name(*facts);
     const auto needed = session.work().needed_statements;
     const bool are_listed = is_single && facts->first().lists_statements;
     const bool replays_all = must_replay_all(session.record(), link, needed, are_listed);
@@ -183,22 +190,22 @@ task<bool> describe_sql_statements(check_parts session)
 bool must_check_result_type(analysis_parts session, const unit& request, server_link& link)
 {
     if (request.type != unit::kind::extended) return false;
-    const auto is_from_elsewhere = [&link](const unit_item& item) {
+    const auto is_from_elsewhere = [&link](const request_message& item) {
         return item.type == 'B' && item.statement && item.statement->shape != 0 &&
                item.statement->described_on != link.connected_at;
     };
     return (session.lease().shares_links() ||
             std::ranges::any_of(session.work().items, is_from_elsewhere)) &&
            session.transaction().status() != 'E' &&
-           unsure_shape(session.record(), session.work(), link) != nullptr;
+           find_unverified_result_type(session.record(), session.work(), link) != nullptr;
 }
 
 task<bool> replay_and_describe(loss_parts session, server_link& link)
 {
     auto& client = session.client();
-    statement_numbers renewed;
+    statement_id_list renewed;
     while (const auto* const wanted =
-               unsure_shape(session.record(), session.work(), link, renewed)) {
+               find_unverified_result_type(session.record(), session.work(), link, renewed)) {
         // Another session may have prepared the statement before the table changed, so prepare it
         // again once before reporting an error.
         const bool is_new = std::ranges::find(renewed, wanted->id) != renewed.end();

@@ -22,7 +22,7 @@ namespace {
 /// Returns true for statement kinds that PostgreSQL may reject after another statement of the same
 /// request, even an internal one (25001: CREATE DATABASE, VACUUM and others). Their literals are
 /// not evaluated before execution.
-bool may_run_alone(const routing::statement_facts& facts)
+bool may_need_own_request(const routing::statement_facts& facts)
 {
     return facts.kind == statement_kind::discard || facts.kind == statement_kind::maintenance ||
            facts.kind == statement_kind::commit_prepared ||
@@ -32,7 +32,7 @@ bool may_run_alone(const routing::statement_facts& facts)
 /// Returns a placeholder that occupies a statement's name, so that the server can reject a
 /// duplicate or deallocate it. The placeholder never runs. The real statement may no longer be
 /// valid, and ROLLBACK can be prepared even in a failed transaction.
-prepared_statement taken_name(session_record& record, const prepared_statement& named)
+prepared_statement placeholder_for(session_record& record, const prepared_statement& named)
 {
     prepared_statement taken = named;
     taken.text = "ROLLBACK";
@@ -50,22 +50,22 @@ prepared_statement taken_name(session_record& record, const prepared_statement& 
 /// Prepares the missing statements that a message names in SQL. They are sent just before the
 /// message in the same request, so no wait is needed. The client receives any error.
 void replay_named(session_home& home, session_record& record, const transaction& transaction,
-                  server_link& link, const unit_item& item)
+                  server_link& link, const request_message& item)
 {
     if (!names_statements(item)) return;
     const bool are_listed =
         item.statement->facts && item.statement->facts->first().lists_statements;
-    const auto needed = item.statement->is_sql ? std::vector{item.statement} : item.more().named;
+    const auto needed = item.statement->is_sql ? std::vector{item.statement} : item.extra().named;
     const bool replays_all = must_replay_all(record, link, needed, are_listed);
-    const bool runs_them = item.statement->is_sql || !only_names_one(*item.statement->facts);
+    const bool runs_them = item.statement->is_sql || !needs_only_name(*item.statement->facts);
     for (const auto& each : needed) {
         if (!replays_all && !lacks_statement(record, link, *each, each->name)) continue;
         replay_within(home, record, transaction, link,
-                      runs_them ? *each : taken_name(record, *each));
+                      runs_them ? *each : placeholder_for(record, *each));
     }
 }
 
-bool needs_statement(session_record& record, server_link& link, const unit_item& item)
+bool needs_statement(session_record& record, server_link& link, const request_message& item)
 {
     const auto* const wanted = item_statement(item);
     if (!wanted || wanted->is_cut) return false;
@@ -75,15 +75,15 @@ bool needs_statement(session_record& record, server_link& link, const unit_item&
 
 /// Returns a name that the message uses and that is free in the session, but still has an old
 /// statement on `link`. That statement must be closed first. Returns null if there is none.
-const std::string* stale_name(const server_link& link, const unit_item& item)
+const std::string* stale_name(const server_link& link, const request_message& item)
 {
     if (link.statements.empty() || item.is_broken) return nullptr;
     const std::string* name = nullptr;
     if (item.type == 'P') {
-        const bool may_be_there = item.name_bytes > 0 && item.statement && !item.more().conflict;
+        const bool may_be_there = item.name_bytes > 0 && item.statement && !item.extra().conflict;
         if (may_be_there) name = &item.statement->link_name();
     } else if (item.type == 'B' || (item.type == 'D' && !item.names_portal)) {
-        if (!item.statement) name = &item.more().unknown_name;
+        if (!item.statement) name = &item.extra().unknown_name;
     }
     return name && link.statements.contains(*name) ? name : nullptr;
 }
@@ -99,31 +99,34 @@ void replay_statement(analysis_parts session, server_link& link,
         out.close_statement(name);
         link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
     }
-    const auto detour = detour_for(session.record(), session.transaction(), link, statement);
-    for (const auto& each : detour.there) run_within(session.home(), link, each, replay_tag);
+    const auto switching =
+        settings_switch_for(session.record(), session.transaction(), link, statement);
+    for (const auto& each : switching.apply)
+        append_internal_statement(session.home(), link, each, replay_tag);
     out.parse(name, statement.text, statement.parameter_types());
     link.ledger.expect(protocol::expected_kind::parse,
                        session.work().parses.add(std::make_shared<prepared_statement>(statement)),
                        true);
-    for (const auto& each : detour.back) run_within(session.home(), link, each, replay_tag);
-    send_built(session.home(), link);
+    for (const auto& each : switching.restore)
+        append_internal_statement(session.home(), link, each, replay_tag);
+    send_buffered(session.home(), link);
     link.statements[name] = placed_statement::replayed(statement);
 }
 
 /// Makes the statement or portal that the message names on `link` match the session's.
-void prepare_place(analysis_parts session, server_link& link, const unit_item& item)
+void synchronize_object(analysis_parts session, server_link& link, const request_message& item)
 {
     auto& home = session.home();
     if (item.is_lost_portal) {
         // A Query on another server has closed the client's unnamed portal. Source: PostgreSQL,
         // protocol-flow, Extended Query.
         home.replies.close_portal({});
-        send_built(home, link);
+        send_buffered(home, link);
         link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
     } else if (const auto* const name = stale_name(link, item)) {
         close_on_link(home, link, *name);
-    } else if (item.more().conflict) {
-        replay_statement(session, link, taken_name(session.record(), *item.more().conflict));
+    } else if (item.extra().conflict) {
+        replay_statement(session, link, placeholder_for(session.record(), *item.extra().conflict));
     } else {
         replay_statement(session, link, *item.statement);
     }
@@ -131,29 +134,30 @@ void prepare_place(analysis_parts session, server_link& link, const unit_item& i
 
 /// Used if code may have changed settings on the connection. The values to restore are then
 /// unknown, so the server saves them until the end of the transaction.
-settings_detour detour_with_saved_values(const session_settings::text_settings_ptr& from,
+settings_switch switch_with_saved_values(const session_settings::text_settings_ptr& from,
                                          const session_settings::text_settings_ptr& to,
                                          bool is_local)
 {
-    settings_detour detour;
-    if (session_settings::are_equal(from, to)) return detour;
+    settings_switch switching;
+    if (session_settings::are_equal(from, to)) return switching;
     session_settings::text_settings named;
     for (const auto& each : {from, to}) {
         if (each) named.insert(each->begin(), each->end());
     }
     for (const auto& [name, sql] : named) {
-        detour.there.push_back(fmt::format("SELECT pg_catalog.set_config('pgtorii.saved_{0}',"
-                                           " pg_catalog.current_setting('{0}'), true)",
-                                           name));
-        detour.back.push_back(fmt::format("SELECT pg_catalog.set_config('{0}',"
-                                          " pg_catalog.current_setting('pgtorii.saved_{0}'), {1})",
-                                          name, is_local));
+        switching.apply.push_back(fmt::format("SELECT pg_catalog.set_config('pgtorii.saved_{0}',"
+                                              " pg_catalog.current_setting('{0}'), true)",
+                                              name));
+        switching.restore.push_back(
+            fmt::format("SELECT pg_catalog.set_config('{0}',"
+                        " pg_catalog.current_setting('pgtorii.saved_{0}'), {1})",
+                        name, is_local));
     }
     const auto until =
         is_local ? session_settings::reach::transaction : session_settings::reach::session;
     std::ranges::move(session_settings::statements_between(from, to, until),
-                      std::back_inserter(detour.there));
-    return detour;
+                      std::back_inserter(switching.apply));
+    return switching;
 }
 
 }  // namespace
@@ -187,37 +191,39 @@ bool must_replay_all(session_record& record, server_link& link,
            });
 }
 
-settings_detour detour_for(session_record& record, const transaction& transaction,
-                           const server_link& link, const prepared_statement& wanted)
+settings_switch settings_switch_for(session_record& record, const transaction& transaction,
+                                    const server_link& link, const prepared_statement& wanted)
 {
-    if (wanted.facts && !wanted.facts->is_multi() && may_run_alone(wanted.facts->first()))
+    if (wanted.facts && !wanted.facts->is_multi() && may_need_own_request(wanted.facts->first()))
         return {};
     const auto& current = record.settings.text_settings_now();
     // After a change of search_path, PostgreSQL would parse the text again under the current
     // settings.
     if (wanted.search_path != record.settings.search_path_now()) return {};
     if (!routing::is_unlikely(link.residue.doubt()))
-        return detour_with_saved_values(current, wanted.text_settings, transaction.status() != 'I');
+        return switch_with_saved_values(current, wanted.text_settings, transaction.status() != 'I');
     const auto until = record.settings.has_uncommitted() ? session_settings::reach::transaction
                                                          : session_settings::reach::session;
-    return {.there = session_settings::statements_between(current, wanted.text_settings, until),
-            .back = session_settings::statements_between(wanted.text_settings, current, until)};
+    return {.apply = session_settings::statements_between(current, wanted.text_settings, until),
+            .restore = session_settings::statements_between(wanted.text_settings, current, until)};
 }
 
 void replay_within(session_home& home, session_record& record, const transaction& transaction,
                    server_link& link, const prepared_statement& wanted)
 {
     close_on_link(home, link, wanted.name);
-    const auto detour = detour_for(record, transaction, link, wanted);
-    for (const auto& each : detour.there) run_within(home, link, each, replay_tag);
+    const auto switching = settings_switch_for(record, transaction, link, wanted);
+    for (const auto& each : switching.apply)
+        append_internal_statement(home, link, each, replay_tag);
     if (wanted.is_replayed_as_sql()) {
-        run_within(home, link, wanted.text, replay_tag);
+        append_internal_statement(home, link, wanted.text, replay_tag);
     } else {
         home.replies.parse(wanted.name, wanted.query(), wanted.parameter_types());
         link.ledger.expect(protocol::expected_kind::parse, replay_tag, true);
     }
-    for (const auto& each : detour.back) run_within(home, link, each, replay_tag);
-    send_built(home, link);
+    for (const auto& each : switching.restore)
+        append_internal_statement(home, link, each, replay_tag);
+    send_buffered(home, link);
     link.statements[wanted.name] = placed_statement::replayed(wanted);
     link.note_brought(wanted.name);
 }
@@ -227,7 +233,7 @@ void close_stale_names(session_home& home, const session_record& record, const u
 {
     bool is_closed = false;
     for (const auto& each : work.facts->statements) {
-        if (!names_one(each.kind)) continue;
+        if (!names_prepared_statement(each.kind)) continue;
         if (record.prepared.find(each.name) || !link.statements.contains(each.name)) continue;
         close_on_link(home, link, each.name);
         is_closed = true;
@@ -252,7 +258,7 @@ void close_forgotten(session_home& home, const session_record& record, server_li
     send_internal_sync(home, link);
 }
 
-bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
+bool prepare_item(pin_parts session, server_link& link, const request_message& item,
                   std::span<const std::byte> before)
 {
     bool is_written = false;
@@ -290,9 +296,9 @@ bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
     if (needs_statement(session.record(), link, item) || stale_name(link, item) ||
         item.is_lost_portal) {
         write_before();
-        prepare_place(session, link, item);
+        synchronize_object(session, link, item);
     }
-    if (const auto& arguments = item.more().cached_arguments) {
+    if (const auto& arguments = item.extra().cached_arguments) {
         write_before();
         replay_portal(session.home(), link, *item.statement, *arguments);
     }

@@ -7,13 +7,13 @@ namespace pgtorii::core {
 // Replays missing prepared statements inside the request that needs them.
 
 /// Holds the statements that switch to the settings under which a text was parsed, and back.
-struct settings_detour {
-    std::vector<std::string> there;
-    std::vector<std::string> back;
+struct settings_switch {
+    std::vector<std::string> apply;
+    std::vector<std::string> restore;
 };
 
 /// Returns true for a lone PREPARE or DEALLOCATE, which needs the name but not the content.
-inline bool only_names_one(const routing::query_facts& facts)
+inline bool needs_only_name(const routing::query_facts& facts)
 {
     return !facts.is_multi() && (facts.first().kind == routing::statement_kind::prepare ||
                                  facts.first().kind == routing::statement_kind::deallocate);
@@ -29,8 +29,8 @@ bool must_replay_all(session_record& record, server_link& link,
                      const std::vector<prepared_ptr>& wanted, bool are_listed);
 /// Returns the SET commands for replaying a statement under the settings of its original Parse.
 /// Uses SET LOCAL if the transaction has uncommitted settings, which SET could not restore as such.
-settings_detour detour_for(session_record& record, const transaction& transaction,
-                           const server_link& link, const prepared_statement& wanted);
+settings_switch settings_switch_for(session_record& record, const transaction& transaction,
+                                    const server_link& link, const prepared_statement& wanted);
 /// Prepares a statement on `link` in the middle of a request.
 void replay_within(session_home& home, session_record& record, const transaction& transaction,
                    server_link& link, const prepared_statement& wanted);
@@ -43,7 +43,7 @@ void close_forgotten(session_home& home, const session_record& record, server_li
                      bool needs_sync);
 /// Prepares `link` so that the message behaves as on a dedicated connection. If that takes any
 /// internal message, first sends `before`, the client's preceding bytes, and returns true.
-bool prepare_item(pin_parts session, server_link& link, const unit_item& item,
+bool prepare_item(pin_parts session, server_link& link, const request_message& item,
                   std::span<const std::byte> before);
 
 }  // namespace pgtorii::core

@@ -44,19 +44,19 @@ void suspend_idle_timeout(connection_parts session)
     auto* const primary = waiting_primary(session);
     if (!primary || std::exchange(work.is_timeout_suspended, true)) return;
     home.replies.flush();
-    send_built(home, *primary);
+    send_buffered(home, *primary);
 }
 
 void suspend_session_timeout(session_home& home, server_link& primary)
 {
     if (!needs_keepalive(home, primary)) return;
     home.replies.flush();
-    send_built(home, primary);
+    send_buffered(home, primary);
 }
 
 void restart_idle_timeout(connection_parts session)
 {
-    if (session.transaction().is_in_unit()) return;
+    if (session.transaction().is_in_request()) return;
     auto& home = session.home();
     auto* const primary = session.lease().main_link();
     const bool was_suspended = std::exchange(session.work().is_timeout_suspended, false);

@@ -57,7 +57,7 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
     };
     constexpr std::string_view unanswered = "The primary did not report the transaction's status.";
     if (!co_await ask_primary(session, link, primary_run::sql())) co_return failure(unanswered);
-    const auto current_run = take_run(session, link);
+    const auto current_run = read_primary_run(session, link);
     // The report takes a transaction ID, and must not wait for standbys.
     auto sql = "BEGIN; " + xid_report::sql(work.commit.mark().xid) + "; ROLLBACK";
     if (!current_run || !co_await ask_primary(session, link, std::move(sql)))

@@ -30,7 +30,7 @@ void forget_transaction(loss_parts session)
     session.work().portals.close_all();
     for (const auto& each : session.lease().links) {
         if (each->residue.has(residue::read_transaction))
-            leave_shared_transaction(session.home(), *each);
+            roll_back_on_standby(session.home(), *each);
     }
     session.transaction().forget();
     end_writes(session.client(), session.effects(), session.caching());
@@ -66,7 +66,7 @@ task<bool> fail_transaction(replay_parts session)
 bool is_answered_already(const client& client, const client_stream& stream,
                          const unit_at_work& work, const server_link& link)
 {
-    return work.now.is_open_ended() && stream.passing_bytes() == 0 &&
+    return work.now.is_open_ended() && stream.streaming_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.ledger.is_settled() &&
            client.input.bytes().empty() && !client.socket.is_readable();
 }
@@ -106,7 +106,7 @@ task<bool> is_gone(client& client, lease& lease, int node)
     client.cluster().report_trouble(node);
     const auto is_down = [&, node] {
         const auto& view = *client.cluster().view;
-        return !view.is_valid(node) || lease.lets_nobody_in(node) ||
+        return !view.is_valid(node) || lease.rejects_connections(node) ||
                view.nodes[static_cast<std::size_t>(node)].is_doubtful;
     };
     runtime::deadline pause{client.events, event_pause};
@@ -125,7 +125,7 @@ protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, 
             .message = fmt::format("connection to server {} was lost", node),
             .detail = lease.is_exclusive ? "The client had authenticated directly with that server."
                                          : fmt::format("Session state on that server was lost: {}.",
-                                                       pinning.words())};
+                                                       pinning.state_description())};
 }
 
 void lose_transaction(loss_parts session, std::optional<int> unreported)
@@ -146,12 +146,13 @@ void lose_idle_transaction(connection_parts session, server_link& link)
         lose_transaction(session, node);
 }
 
-task<bool> fail_for_certain(loss_parts session)
+task<bool> ensure_transaction_failed(loss_parts session)
 {
     if (co_await fail_transaction(session)) co_return true;
     auto* const primary = session.lease().main_link();
     if (session.client().is_over() || session.transaction().status() == 'I' ||
-        is_bound(session.lease(), session.pinning()) || !primary || !primary->is_broken())
+        has_unmovable_state(session.lease(), session.pinning()) || !primary ||
+        !primary->is_broken())
         co_return false;
     drop_link(session.client(), session.lease(), session.work(), *primary);
     lose_transaction(session);
@@ -163,7 +164,7 @@ task<> fail_own_transaction(loss_parts session)
     if (session.transaction().status() != 'T' || session.transaction().is_lost()) co_return;
     // The transaction must not move to the next primary as if nothing had failed.
     if (!session.lease().main_link()) co_return lose_transaction(session);
-    if (co_await fail_for_certain(session)) {
+    if (co_await ensure_transaction_failed(session)) {
         if (!session.transaction().is_lost()) session.record().tracker.ready('E');
     } else {
         session.client().is_gone = true;  // the transaction's state is unknown, so disconnect
@@ -198,19 +199,20 @@ task<bool> lose_link(connection_parts session, server_link& link)
     if (is_conflict) remember_interrupted_fetch(client, session.record(), work);
     const auto lost_at = session.home().loop.now();
     leave_writes(session, link);
-    bool is_by_hand = false;
+    bool is_terminated_by_admin = false;
     if (!server_error) {
         session.cluster().report_trouble(node);
     } else if (is_main) {
-        is_by_hand = !co_await is_gone(client, session.lease(), node);
+        is_terminated_by_admin = !co_await is_gone(client, session.lease(), node);
         if (client.is_over()) co_return false;
     }
     // The warning also reveals the commit of a statement that was taken for a read.
     const bool has_committed =
         std::exchange(work.now.commit_wait, {}).strongest() == commit_wait::sign::warning;
     loss_situation situation{.is_main = is_main,
-                             .is_bound = is_bound(session.lease(), session.pinning()),
-                             .is_by_hand = is_by_hand,
+                             .has_unmovable_state =
+                                 has_unmovable_state(session.lease(), session.pinning()),
+                             .is_terminated_by_admin = is_terminated_by_admin,
                              .in_transaction = transaction.status() != 'I' || is_open,
                              .may_be_committed = has_committed || tracker.unit_may_commit()};
     const bool ends = loss_of(situation) == loss::session_ends;
@@ -262,8 +264,8 @@ task<bool> lose_link(connection_parts session, server_link& link)
         error.detail += fmt::format(" The standby reported: {}.", server_error->message);
     }
     if (ends) {
-        const bool is_doubtful =
-            situation.may_be_committed && (!is_by_hand || !situation.why_unknown.empty());
+        const bool is_doubtful = situation.may_be_committed &&
+                                 (!is_terminated_by_admin || !situation.why_unknown.empty());
         client.send_fatal(is_doubtful ? error : server_error ? *server_error : state_lost);
         co_return false;
     }
@@ -284,8 +286,8 @@ task<bool> lose_link(connection_parts session, server_link& link)
 const routing::statement_facts* sole_end(const unit_at_work& work)
 {
     if (work.items.empty()) return plain_end(work);
-    if (std::ranges::count(work.items, 'E', &unit_item::type) != 1) return nullptr;
-    const auto& run = std::ranges::find(work.items, 'E', &unit_item::type)->statement;
+    if (std::ranges::count(work.items, 'E', &request_message::type) != 1) return nullptr;
+    const auto& run = std::ranges::find(work.items, 'E', &request_message::type)->statement;
     const auto* const facts = run && run->facts ? &run->facts->first() : nullptr;
     return facts && ends_transaction(*facts) && !facts->chain ? facts : nullptr;
 }

@@ -31,7 +31,7 @@ void lose_transaction(loss_parts session, std::optional<int> unreported = {});
 void lose_idle_transaction(connection_parts session, server_link& link);
 /// Fails the transaction after the client has received an error; a lost one has failed already.
 /// Returns false if the outcome is unknown.
-runtime::task<bool> fail_for_certain(loss_parts session);
+runtime::task<bool> ensure_transaction_failed(loss_parts session);
 /// Fails the transaction after an error from pgtorii, as an error from a server would.
 runtime::task<> fail_own_transaction(loss_parts session);
 /// Returns the current statement if it is alone in its text and only ends a transaction, or null.

@@ -21,8 +21,8 @@ bool may_move_transaction(inspect_parts session)
                                         node < nodes.size() && !nodes[node].has_strict_isolation);
     return may_be_read_committed && !tracker.modes().has_snapshot && !work.portals.has_named() &&
            !tracker.is_pinned() && !session.pinning().is_pinned() &&
-           !is_bound(session.lease(), session.pinning()) &&
-           !is_in_doubt(session.lease(), session.effects()) &&
+           !has_unmovable_state(session.lease(), session.pinning()) &&
+           !has_unknown_state(session.lease(), session.effects()) &&
            session.record().settings.is_certain();
 }
 
@@ -38,7 +38,7 @@ void displace_transaction(loss_parts session, int node)
     // One of the standbys may be the next primary.
     for (const auto& each : session.lease().links) {
         if (!each->residue.has(residue::read_transaction)) continue;
-        leave_shared_transaction(session.home(), *each);
+        roll_back_on_standby(session.home(), *each);
         session.work().portals.lose({.node = each->node()});
     }
     session.work().reads.lost_node = node;

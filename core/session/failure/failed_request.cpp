@@ -65,7 +65,7 @@ void end_request_elsewhere(read_parts session, const server_link* at)
         }
         home.replies.sync();
         each->ledger.expect(protocol::expected_kind::sync, internal_tag, true);
-        send_built(home, *each);
+        send_buffered(home, *each);
     }
 }
 
@@ -110,7 +110,7 @@ bool refuses_statements(client& client, const session_record& record)
 
 void report_shutdown(refusal_parts session)
 {
-    if (session.lease().is_message_under_way()) return;
+    if (session.lease().has_partial_reply()) return;
     const bool has_queued_writes =
         has_queued(session.work()) && session.work().pipeline->has_writes();
     const bool is_in_doubt = (session.record().tracker.unit_may_commit() || has_queued_writes) &&

@@ -19,7 +19,7 @@ task<request_outcome> fail_if_canceled(connection_parts session, const unit& req
     if (!client.is_over()) {
         if (!client.wants_cancel) co_return request_outcome::pending;
         client.log_received(client.input.bytes().first(request.bytes));
-        client.send_refusal({});
+        client.send_error_or_cancel({});
     }
     co_return co_await fail_request(session, request);
 }

@@ -44,7 +44,7 @@ runtime::task<> abandon_pipeline(connection_parts session)
     auto& transaction = session.transaction();
     auto* const link = session.lease().link_to(work.pipeline->node());
     if (!link) co_return;
-    if (!transaction.is_in_unit()) transaction.begin_unit(work.pipeline->main_node());
+    if (!transaction.is_in_request()) transaction.enter_request(work.pipeline->main_node());
     while (has_queued(work) && has_unanswered_writes(session, *link) && !client.is_ending &&
            !link->is_broken() && work.drained_bytes <= discarded_bytes_max &&
            pump_internal(session, *link)) {
@@ -52,14 +52,14 @@ runtime::task<> abandon_pipeline(connection_parts session)
             client.note(co_await client.wait());
             continue;
         }
-        transaction.end_unit();
+        transaction.exit_request();
         work.timer.discard();
         (void)resume_queued(session, *link);
         work.repair.forget();
         apply_kept_replies(session, *link);
     }
     if (has_queued(work)) co_await abort_queued(session, *link);
-    transaction.end_unit();
+    transaction.exit_request();
 }
 
 }  // namespace pgtorii::core

@@ -75,7 +75,7 @@ task<> confirm_commit(loss_parts session, server_link* link)
 {
     auto& work = session.work();
     auto& client = session.client();
-    if (client.has_said_goodbye && client.is_over()) co_return;
+    if (client.has_sent_fatal && client.is_over()) co_return;
     if (link && (link != session.lease().main_link() || !link->ledger.is_idle())) link = nullptr;
     const char status = link ? link->status : 'I';
     const bool is_confirmed = co_await is_commit_confirmed(session, link);
@@ -87,7 +87,7 @@ task<> confirm_commit(loss_parts session, server_link* link)
     if (client.is_over() ||
         (!is_confirmed && (!link || work.now.commit_wait.has_later_replies()))) {
         // A FATAL error of the server may be among the held replies.
-        client.has_said_goodbye = false;
+        client.has_sent_fatal = false;
         if (!client.is_gone) end_unconfirmed(client, work);
         co_return;
     }

@@ -36,7 +36,7 @@ task<bool> abort_on_primary(connection_parts session)
     auto& transaction = session.transaction();
     session.work().now.begin_abort();
     // Disconnect if the state of the transaction on the primary is unknown.
-    if (!co_await fail_for_certain(session) || session.client().is_over()) co_return false;
+    if (!co_await ensure_transaction_failed(session) || session.client().is_over()) co_return false;
     const auto* const primary = session.lease().main_link();
     if (!primary && !transaction.is_lost()) co_return false;
     if (primary) {
@@ -55,14 +55,14 @@ task<bool> abort_on_primary(connection_parts session)
 bool leave_request(session_state& session)
 {
     session.idle_time.end();
-    session.transaction.end_unit();
+    session.transaction.exit_request();
     if (refuses_transaction(session.client, session.transaction) ||
         refuses_statements(session.client, session.record))
         return false;
-    if (session.work->repair.has_shown_write())
+    if (session.work->repair.was_rejected_as_write())
         remember_refusal(session.client, session.record, *session.work);
     session.work->repair.forget();
-    return !is_session_over(session) && !session.client.has_said_goodbye;
+    return !is_session_over(session) && !session.client.has_sent_fatal;
 }
 
 std::uint64_t microseconds_of(clock::duration length)

@@ -33,7 +33,7 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
     const prepared_statement* parsed = nullptr;
     const prepared_statement* described = nullptr;
     for (const auto& item : work.items) {
-        const bool is_plain = !item.is_broken && !item.more().conflict && !item.is_lost_portal;
+        const bool is_plain = !item.is_broken && !item.extra().conflict && !item.is_lost_portal;
         if (!is_plain) return std::nullopt;
         found.has_named_portal |= item.names_portal && item.name_bytes > 0;
         switch (item.type) {
@@ -143,13 +143,13 @@ void note_cached_types(const client& client, const lease& lease, const cacheable
 void settle_portals(local_parts session, const cacheable_read& read)
 {
     auto& work = session.work();
-    work.portals.go_back();  // no server gets the Bind
+    work.portals.rewind();  // no server gets the Bind
     if (session.transaction().status() == 'I') return work.portals.close_all();
     session.transaction().note_read_elsewhere();  // SET TRANSACTION must fail from now on
     work.reads.before_read(session.cluster().view->loss_count);
     work.reads.note_result();
     if (!read.statement) return;
-    const auto bind = std::ranges::find(work.items, 'B', &unit_item::type);
+    const auto bind = std::ranges::find(work.items, 'B', &request_message::type);
     work.portals.open_cached(bind->statement, read.arguments, session.lease().main_node());
 }
 
@@ -194,7 +194,7 @@ std::optional<cacheable_read> cacheable_read_of(const client& client, const unit
     return is_read ? read : std::nullopt;
 }
 
-cache_refusal judge_session(local_parts session, const cacheable_read& read)
+cache_refusal check_session_cacheable(local_parts session, const cacheable_read& read)
 {
     auto& record = session.record();
     if (const auto& transaction = session.transaction(); transaction.is_open()) {
@@ -212,7 +212,7 @@ cache_refusal judge_session(local_parts session, const cacheable_read& read)
     if (record.tracker.is_pinned() || session.pinning().has_state() ||
         !record.settings.is_certain() || record.settings.has_uncommitted() ||
         session.effects().catalog.has_ddl() || session.effects().facts_may_be_stale() ||
-        is_in_doubt(session.lease(), session.effects()))
+        has_unknown_state(session.lease(), session.effects()))
         return cache_refusal::session_state;
     if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))
         return cache_refusal::catalog_unknown;
@@ -282,7 +282,7 @@ bool build_cached_reply(local_parts session, const cacheable_read& read,
     if (read.statement && (read.wants_description || read.needs_types))
         note_cached_types(session.client(), session.lease(), read, cached.description);
     settle_portals(session, read);
-    if (!session.transaction().is_in_unit())
+    if (!session.transaction().is_in_request())
         home.replies.ready_for_query(session.transaction().status());
     return true;
 }
@@ -292,9 +292,10 @@ void send_cached_reply(local_parts session, const unit& request, const cacheable
     auto& client = session.client();
     client.send_replies();
     if (client.settings->log_per_node_statement)
-        client.log_asked(fmt::format("query result fetched from cache. statement: {}", read.sql));
-    client.input.consume(session.transaction().is_in_unit() ? session.work().items.back().offset
-                                                            : request.bytes);
+        client.log_requested(
+            fmt::format("query result fetched from cache. statement: {}", read.sql));
+    client.input.consume(session.transaction().is_in_request() ? session.work().items.back().offset
+                                                               : request.bytes);
 }
 
 }  // namespace pgtorii::core

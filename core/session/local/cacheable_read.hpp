@@ -27,7 +27,7 @@ struct cacheable_read {
 std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
                                                 const unit& request);
 /// Returns `none` if key_of() covers all session state that the result depends on, else the reason.
-routing::cache_refusal judge_session(local_parts session, const cacheable_read& read);
+routing::cache_refusal check_session_cacheable(local_parts session, const cacheable_read& read);
 /// Returns the cache key of a read. It ends with pool::cache_version. The view is valid until the
 /// next call on this worker.
 /// It is empty if the catalog facts of the read are not known.

@@ -21,10 +21,10 @@ namespace {
 constexpr std::size_t other_reply_bytes = 64;
 
 /// Returns the current versions of the read's tables, or nullopt if one of them is being written.
-std::optional<std::vector<seen_table>> read_table_versions(const client& client,
-                                                           const routing::catalog_facts& catalog)
+std::optional<std::vector<table_dependency>>
+read_table_versions(const client& client, const routing::catalog_facts& catalog)
 {
-    std::vector<seen_table> seen;
+    std::vector<table_dependency> seen;
     auto& tables = client.cluster().cache->tables;
     const auto& database = client.database();
     const auto add = [&](std::string_view where, std::string_view name) {
@@ -42,7 +42,7 @@ std::optional<std::vector<seen_table>> read_table_versions(const client& client,
     return seen;
 }
 
-std::uint64_t last_write_of(const std::vector<seen_table>& seen)
+std::uint64_t last_write_of(const std::vector<table_dependency>& seen)
 {
     std::uint64_t last = 0;
     for (const auto& each : seen) last = std::max(last, each.version->ticket());
@@ -113,7 +113,7 @@ bool is_recent_enough(const causal_reads& causal, const cached_result& cached)
         return cached.snapshot != 0 && cached.snapshot == causal.sample().snapshot;
     // A result without automatic invalidation may be older than the writes that this session must
     // see.
-    return !cached.made_from.empty() || cached.ticket >= causal.ticket();
+    return !cached.dependencies.empty() || cached.ticket >= causal.ticket();
 }
 
 runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
@@ -148,7 +148,7 @@ bool send_if_cached(local_parts session, const unit& request, const cacheable_re
     return is_found;
 }
 
-bool executes_select(const unit_item& item)
+bool executes_select(const request_message& item)
 {
     return item.type == 'E' && item.statement && item.statement->facts &&
            item.statement->facts->first().kind == routing::statement_kind::select;
@@ -168,7 +168,7 @@ std::optional<cacheable_read> begin_lookup(local_parts session, const unit& requ
     return std::nullopt;
 }
 
-judged_read judge_read(analysis_parts session, const cacheable_read& read)
+cacheability check_read_cacheable(analysis_parts session, const cacheable_read& read)
 {
     const auto& settings = *session.client().settings;
     const auto content = routing::content_of(*read.facts);
@@ -176,14 +176,15 @@ judged_read judge_read(analysis_parts session, const cacheable_read& read)
     const routing::cache_lists lists{settings.cache_safe_memqcache_table_list.get(),
                                      settings.cache_unsafe_memqcache_table_list.get()};
     auto refusal = routing::judge_caching(**read.facts, read.sql, catalog, lists);
-    const bool is_forced = routing::wish_of(read.sql) == routing::cache_wish::force;
-    if (refusal == cache_refusal::none && !is_forced && routing::may_name_moment(read.arguments))
+    const bool is_forced = routing::cache_hint_of(read.sql) == routing::cache_hint::force;
+    if (refusal == cache_refusal::none && !is_forced &&
+        routing::may_have_relative_time(read.arguments))
         refusal = cache_refusal::changing;
     return {refusal, catalog};
 }
 
 cache_refusal begin_recording(local_parts session, const cacheable_read& read,
-                              wanted_read key_and_node, const routing::catalog_facts& catalog)
+                              expected_result key_and_node, const routing::catalog_facts& catalog)
 {
     const auto& client = session.client();
     auto& caching = session.caching();
@@ -212,7 +213,7 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read,
             if (!may_wait_for(client, key_and_node.node)) return cache_refusal::not_replayed;
             awaited = last;
         }
-        result.made_from = std::move(*seen);
+        result.dependencies = std::move(*seen);
     }
     caching.recorded = std::make_unique<recording>(
         std::move(key_and_node.key), key_and_node.node, std::move(result),
@@ -225,8 +226,8 @@ runtime::task<> wait_for_snapshot(local_parts session, const unit& request)
 {
     if (session.causal().sample().snapshot != 0) co_return;
     const auto read = cacheable_read_of(session.client(), session.work(), request);
-    if (read && judge_session(session, *read) == cache_refusal::none &&
-        judge_read(session, *read).why == cache_refusal::none)
+    if (read && check_session_cacheable(session, *read) == cache_refusal::none &&
+        check_read_cacheable(session, *read).why == cache_refusal::none)
         co_await wait_for_primary_sample(session.client(), session.causal().ticket());
 }
 
@@ -268,21 +269,21 @@ bool answer_from_cache(local_parts session, const unit& request, const unit_rout
     const auto key = key_of(session, *read);
     const auto hash = cache.results.hash_of(key);
     // Under load most queries run only once, and caching them all would cost more than it saves.
-    const bool is_admitted = cache.has_met(home.loop.index(), hash) ||
-                             routing::wish_of(read->sql) == routing::cache_wish::force ||
+    const bool is_admitted = cache.note_seen(home.loop.index(), hash) ||
+                             routing::cache_hint_of(read->sql) == routing::cache_hint::force ||
                              cache.admission(home.loop.index()).admit_first_run(home.loop.now());
     if (!is_admitted && !cache.results.may_have(hash)) {
         cache.count_miss(home.loop.index(), cache_refusal::none);
         return false;
     }
-    auto refusal = judge_session(session, *read);
+    auto refusal = check_session_cacheable(session, *read);
     if (refusal == cache_refusal::none &&
-        routing::wish_of(read->sql) == routing::cache_wish::forbid)
+        routing::cache_hint_of(read->sql) == routing::cache_hint::forbid)
         refusal = cache_refusal::forbidden;
     if (refusal == cache_refusal::none) {
         if (send_if_cached(session, request, *read, key, hash)) return true;
         if (is_admitted) {
-            const auto judged = judge_read(session, *read);
+            const auto judged = check_read_cacheable(session, *read);
             refusal = judged.why;
             if (refusal == cache_refusal::none) {
                 refusal = begin_recording(session, *read, {std::string{key}, route.node},
@@ -300,7 +301,7 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
     auto* const cache = session.cluster().cache;
     if (!cache) return "memory_cache_enabled is off";
     const cacheable_read read{.facts = &facts, .sql = sql};
-    auto refusal = judge_session(session, read);
+    auto refusal = check_session_cacheable(session, read);
     if (refusal == cache_refusal::none) {
         const bool is_known = cache->results.find(
             static_cast<std::size_t>(session.home().loop.index()), key_of(session, read),
@@ -309,7 +310,7 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
             return "its result is in the cache, and is used unless a transaction has ended since "
                    "(causal_reads = cluster)";
         if (is_known) return "its result is in the cache";
-        refusal = judge_read(session, read).why;
+        refusal = check_read_cacheable(session, read).why;
     }
     return std::string{routing::text_of(refusal)};
 }
@@ -326,7 +327,7 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
         return cache.count_miss(client.home.loop.index(), cache_refusal::too_large);
     // A result whose tables were written meanwhile would never be served.
     auto result = recorded->finish();
-    if (!result || !result->holds()) return;
+    if (!result || !result->is_valid()) return;
     // After concurrent DDL, the key may refer to a definition that the server no longer had.
     if (client.catalog().altered_at() > work.way.catalog_revision) return;
     const bool is_standby = link.node() != client.cluster().view->primary;

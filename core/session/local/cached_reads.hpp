@@ -33,19 +33,19 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
 /// Begins the cache's work on a request or segment. Returns the result of cacheable_read_of().
 std::optional<cacheable_read> begin_lookup(local_parts session, const unit& request);
 /// `catalog` is not null if the read is cacheable.
-struct judged_read {
+struct cacheability {
     routing::cache_refusal why = routing::cache_refusal::none;
     const routing::catalog_facts* catalog = nullptr;
 };
-judged_read judge_read(analysis_parts session, const cacheable_read& read);
+cacheability check_read_cacheable(analysis_parts session, const cacheable_read& read);
 /// Identifies the result that is expected from a node.
-struct wanted_read {
+struct expected_result {
     std::string key;
     int node = -1;
 };
 /// Starts to record a result, or returns the reason why it could be older than its tables.
 routing::cache_refusal begin_recording(local_parts session, const cacheable_read& read,
-                                       wanted_read key_and_node,
+                                       expected_result key_and_node,
                                        const routing::catalog_facts& catalog);
 
 }  // namespace pgtorii::core

@@ -47,10 +47,10 @@ std::optional<sole_statement> sole_statement_of(const client& client, const unit
                               work.facts->first().assignments};
     }
     auto next = work.items.begin();
-    const auto take = [&](char type) -> const unit_item* {
+    const auto take = [&](char type) -> const request_message* {
         const bool fits =
             next != work.items.end() && next->type == type && !next->is_broken &&
-            !next->more().conflict &&
+            !next->extra().conflict &&
             (type == 'P' || type == 'S' || (next->names_portal && next->name.empty()));
         return fits ? &*next++ : nullptr;
     };
@@ -59,7 +59,7 @@ std::optional<sole_statement> sole_statement_of(const client& client, const unit
     take('D');
     if (!bind || !take('E') || !take('S') || (parse && parse->statement != bind->statement))
         return std::nullopt;
-    const auto& run = bind->as_run();
+    const auto& run = bind->bound_statement();
     if (!run || !run->facts || run->is_sql) return std::nullopt;
     const auto values =
         protocol::read_bind(bytes.subspan(bind->offset + header_bytes, bind->total - header_bytes));
@@ -139,7 +139,7 @@ void route_setting_to_standby(route_parts session, const unit& request, unit_rou
     auto& lease = session.lease();
     const int node = session.work().way.reader_node;
     if (route.choice.target != routing::target::primary || node == lease.main_node() ||
-        !is_fit(session.cluster(), lease, node) ||
+        !can_serve_reads(session.cluster(), lease, node) ||
         !session.record().tracker.traits().transaction_shareable) {
         return;
     }

@@ -47,10 +47,10 @@ bool has_second_statement(std::string_view sql)
     return false;
 }
 
-command_error parse_command(local_parts session, const unit_item& item)
+command_error parse_command(local_parts session, const request_message& item)
 {
     const auto& statement = item.statement;
-    if (item.more().conflict) {
+    if (item.extra().conflict) {
         return message_error(
             "42P05", fmt::format("prepared statement \"{}\" already exists", statement->name));
     }
@@ -62,7 +62,7 @@ command_error parse_command(local_parts session, const unit_item& item)
     return std::nullopt;
 }
 
-command_error bind_command(local_parts session, const unit_item& item)
+command_error bind_command(local_parts session, const request_message& item)
 {
     auto& portals = session.work().portals;
     if (!item.name.empty() && portals.find(item.name))
@@ -93,7 +93,7 @@ command_error bind_command(local_parts session, const unit_item& item)
     return std::nullopt;
 }
 
-command_error describe_command_item(local_parts session, const unit_item& item)
+command_error describe_command_item(local_parts session, const request_message& item)
 {
     auto& out = session.home().replies;
     if (item.names_portal) {
@@ -117,13 +117,13 @@ task<> look_up_explained(local_parts session)
     const auto& command = work.facts->first();
     const auto until = session.home().loop.now() + session.client().settings->catalog_wait_timeout;
     while (!session.client().is_over() && !session.client().wants_cancel) {
-        (void)judge(session, command.inner, command.value, false);
+        (void)decide_route(session, command.inner, command.value, false);
         const auto question = std::exchange(work.question, nullptr);
         if (!question || !co_await wait_for_facts(session, question, until)) break;
     }
 }
 
-task<command_error> execute_command(local_parts session, const unit_item& item)
+task<command_error> execute_command(local_parts session, const request_message& item)
 {
     auto& client = session.client();
     const auto opened = session.work().portals.find(item.name)->command;
@@ -142,7 +142,7 @@ task<command_error> execute_command(local_parts session, const unit_item& item)
     co_return std::nullopt;
 }
 
-task<command_error> answer_command_item(local_parts session, const unit_item& item)
+task<command_error> answer_command_item(local_parts session, const request_message& item)
 {
     auto& work = session.work();
     if (item.type == 'H') co_return std::nullopt;
@@ -153,14 +153,15 @@ task<command_error> answer_command_item(local_parts session, const unit_item& it
     // PostgreSQL makes these checks before it tests for a failed transaction.
     if (!item.statement) {
         co_return message_error("26000", fmt::format("prepared statement \"{}\" does not exist",
-                                                     item.more().unknown_name));
+                                                     item.extra().unknown_name));
     }
     if (item.type == 'P' && item.name_bytes == 0) session.record().prepared.remove(std::string{});
     if (item.type == 'P' && has_second_statement(item.statement->text))
         co_return message_error("42601",
                                 "cannot insert multiple commands into a prepared statement");
     const auto& transaction = session.transaction();
-    if (transaction.status() == 'E' && !(transaction.is_in_unit() && work.now.may_end_refusal))
+    if (transaction.status() == 'E' &&
+        !(transaction.is_in_request() && work.now.may_end_failed_state))
         co_return failed_transaction_error();
     work.facts = item.statement->facts;
     switch (item.type) {
@@ -178,7 +179,7 @@ task<bool> answer_command_messages(local_parts session, const unit& request)
     auto& client = session.client();
     bool must_pause = false;
     for (auto left = request.bytes; left > 0;) {
-        unit_item item;
+        request_message item;
         read_item(session, *protocol::peek_header(client.input.bytes()), 0, item);
         const bool needs_no_server =
             item.type == 'H' || is_for_command(session.work(), item) ||
@@ -190,7 +191,7 @@ task<bool> answer_command_messages(local_parts session, const unit& request)
         client.send_replies();
         client.input.consume(item.total);
         left -= item.total;
-        if (error) client.send_refusal(*error);
+        if (error) client.send_error_or_cancel(*error);
         if (item.type == 'P' && refuses_statements(client, session.record()))
             client.is_ending = true;
         must_pause |= item.type == 'E' || !client.output.is_empty();

@@ -92,7 +92,7 @@ task<command_error> collect_for_command(local_parts session, census& snapshot)
     if (scope == census_scope::none) co_return std::nullopt;
 
     const auto wake = [&services, asker = home.loop.index(), id = client.id] {
-        services.run_on(asker, [id](session_home& back) { back.wake(id, event_census); });
+        services.run_on(asker, [id](session_home& back) { back.wake(id, event_session_list); });
     };
     const auto collector = start_census(services, wake, scope);
     const scoped_timeout timeout{client, census_wait_limit};
@@ -141,7 +141,7 @@ command_error run_local_command(local_parts session, const census& snapshot,
     return std::nullopt;
 }
 
-void close_locally(local_parts session, const unit_item& item)
+void close_locally(local_parts session, const request_message& item)
 {
     if (item.names_portal) {
         session.work().portals.close(item.name);

@@ -24,7 +24,7 @@ command_error run_local_command(local_parts session, const census& snapshot,
 /// The command takes no effect.
 command_error describe_command(local_parts session, protocol::message_buffer& out);
 /// Applies a Close, and appends CloseComplete to the worker's replies.
-void close_locally(local_parts session, const unit_item& item);
+void close_locally(local_parts session, const request_message& item);
 /// Answers a Query that is a command or DEALLOCATE, or a request of only Close and Sync.
 void answer_locally(local_parts session, const unit& request, const census& snapshot);
 

@@ -18,8 +18,8 @@ using runtime::task;
 namespace {
 
 /// Fetches the cached result and the versions of its tables from memcached.
-task<shared_results::sight> look(cache_parts session, const routing::catalog_facts& catalog,
-                                 std::string item)
+task<shared_results::lookup_result>
+fetch_result(cache_parts session, const routing::catalog_facts& catalog, std::string item)
 {
     auto& cache = *session.cluster().cache;
     const auto& database = session.client().database();
@@ -34,8 +34,8 @@ task<shared_results::sight> look(cache_parts session, const routing::catalog_fac
     auto found = co_await look_up_in_memcached(session, std::move(tables), std::move(item));
     // The standbys may not have replayed the writes of another pgtorii yet.
     for (std::size_t i = 0; i < found.versions.size(); ++i) {
-        if (known[i]->is_new_elsewhere(std::hash<std::string>{}(found.versions[i])))
-            known[i]->note_written_elsewhere(session.cluster().causal.request());
+        if (known[i]->note_remote_version(std::hash<std::string>{}(found.versions[i])))
+            known[i]->note_remote_write(session.cluster().causal.request());
     }
     co_return found;
 }
@@ -46,17 +46,18 @@ task<cache_refusal> answer(local_parts session, const unit& request, const unit_
 {
     auto& cache = *session.cluster().cache;
     auto read = *cacheable_read_of(session.client(), session.work(), request);
-    const auto judged = judge_read(session, read);
+    const auto judged = check_read_cacheable(session, read);
     if (judged.why != cache_refusal::none) co_return judged.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
     const auto catalog = *judged.catalog;  // a copy: the entry may be evicted during the wait
 
     std::string key{key_of(session, read)};
     const auto item = short_name(key);
-    auto seen = co_await look(session, catalog, item);
+    auto seen = co_await fetch_result(session, catalog, item);
     if (session.client().is_over()) co_return cache_refusal::none;
-    if (seen.what == shared_results::sight::kind::unreachable) co_return cache_refusal::unreachable;
-    if (seen.what == shared_results::sight::kind::being_written)
+    if (seen.what == shared_results::lookup_result::kind::unreachable)
+        co_return cache_refusal::unreachable;
+    if (seen.what == shared_results::lookup_result::kind::being_written)
         co_return cache_refusal::being_written;
     // The client's input may have moved, and memcached may have revealed DDL.
     read = *cacheable_read_of(session.client(), session.work(), request);
@@ -84,10 +85,10 @@ task<bool> answer_from_memcached(local_parts session, const unit& request, const
 {
     const auto read = begin_lookup(session, request);
     if (!read) co_return false;
-    auto refusal = judge_session(session, *read);
+    auto refusal = check_session_cacheable(session, *read);
     bool is_hit = false;
     if (refusal == cache_refusal::none) refusal = co_await answer(session, request, route, is_hit);
-    if (refusal == cache_refusal::catalog_unknown && session.work().way.has_looked_at_shared) {
+    if (refusal == cache_refusal::catalog_unknown && session.work().way.has_checked_memcached) {
         // memcached has revealed DDL through another pgtorii.
         const auto text = *cacheable_read_of(session.client(), session.work(), request)->facts;
         const auto until =

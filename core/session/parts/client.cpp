@@ -43,12 +43,13 @@ const rules_ptr& client::rules() const
     return changed ? changed->rules() : cluster().rules;
 }
 
-void client::join(std::shared_ptr<core::pool> new_pool, std::string_view start_name)
+void client::join(std::shared_ptr<core::pool> new_pool, std::string_view startup_application_name)
 {
-    auto names = start_name == new_pool->application_name
-                     ? nullptr
-                     : std::make_unique<application_names>(
-                           application_names{std::string{start_name}, std::string{start_name}});
+    auto names =
+        startup_application_name == new_pool->application_name
+            ? nullptr
+            : std::make_unique<application_names>(application_names{
+                  std::string{startup_application_name}, std::string{startup_application_name}});
     pool = std::move(new_pool);
     names_ = std::move(names);
 }
@@ -192,7 +193,7 @@ void client::send_error(const protocol::pg_error& error)
     send_replies();
 }
 
-void client::send_refusal(const protocol::pg_error& otherwise)
+void client::send_error_or_cancel(const protocol::pg_error& otherwise)
 {
     if (is_over()) return;
     const protocol::pg_error cancelled{.sqlstate = "57014",
@@ -202,8 +203,8 @@ void client::send_refusal(const protocol::pg_error& otherwise)
 
 void client::send_fatal(const protocol::pg_error& error)
 {
-    if (has_said_goodbye) return;
-    has_said_goodbye = true;
+    if (has_sent_fatal) return;
+    has_sent_fatal = true;
     auto fatal = error;
     fatal.severity = "FATAL";
     send_error(fatal);

@@ -16,7 +16,7 @@
 #include "core/session/worker/hosted_session.hpp"
 #include "core/session/worker/session_home.hpp"
 #include "core/settings/own_settings.hpp"
-#include "core/statistics/session_figures.hpp"
+#include "core/statistics/session_stats.hpp"
 #include "protocol/message.hpp"
 #include "protocol/pg_error.hpp"
 #include "routing/sql/fact_cache.hpp"
@@ -69,7 +69,7 @@ public:
     runtime::transport socket;
 
     input_buffer input;  ///< Bytes received and not yet processed.
-    rare_output output;
+    lazy_output output;
 
     // Events.
     bool is_gone = false;
@@ -78,9 +78,9 @@ public:
     bool is_finishing = false;  ///< The session ends after its transaction.
     bool wants_cancel = false;  ///< A cancel request with the client's key has arrived.
 
-    bool has_said_goodbye = false;  ///< The client has received a FATAL error.
-    bool is_in_message = false;     ///< A server's message is only partly forwarded.
-    bool is_served = false;         ///< True from login to the end; notices may be sent.
+    bool has_sent_fatal = false;  ///< The client has received a FATAL error.
+    bool is_mid_message = false;  ///< A server's message is only partly forwarded.
+    bool is_served = false;       ///< True from login to the end; notices may be sent.
 
     // Identity.
     bool has_key = false;
@@ -93,13 +93,14 @@ public:
     const std::uint64_t id;
     const clock::time_point began = clock::now();
     std::string peer_host;  ///< A PROXY protocol header overrides the host and port.
-    std::unique_ptr<const std::string> known_name;  ///< The host name; if null, peer_host applies.
+    std::unique_ptr<const std::string>
+        resolved_host_name;  ///< The host name; if null, peer_host applies.
     int peer_port;
     std::uint32_t pid = 0;             ///< Part of the registered cancel key.
     std::shared_ptr<core::pool> pool;  ///< Null before the startup message.
     settings_ptr settings;
     std::unique_ptr<own_settings> changed;  ///< Null until the client uses PGPOOL SET.
-    pool_figures* figures = nullptr;        ///< Null before the login.
+    pool_stats* figures = nullptr;          ///< Null before the login.
     std::uint64_t query_owner = 0;          ///< See query_table::owner_of().
     clock::time_point state_since = began;  ///< When the activity or the current request began.
 
@@ -116,18 +117,27 @@ public:
     std::unique_ptr<const login_names> login;  ///< Null if the servers get the same names.
     std::string_view login_user() const { return login ? login->user : user(); }
     std::string_view login_database() const { return login ? login->database : database(); }
-    std::string_view login_application() const { return login ? login->application : start_name(); }
+    std::string_view login_application() const
+    {
+        return login ? login->application : startup_application_name();
+    }
     /// Return application_name as the client knows it now, and as it was at login.
     std::string_view application_name() const { return names_ ? names_->now : pool_name(); }
-    std::string_view start_name() const { return names_ ? names_->at_start : pool_name(); }
+    std::string_view startup_application_name() const
+    {
+        return names_ ? names_->at_start : pool_name();
+    }
     void set_application_name(std::string_view value);
     /// Applies a ParameterStatus. Some settings change how SQL is parsed.
     void note_parameter(std::string_view name, std::string_view value);
     /// Returns the host for log lines and SHOW: its name if log_hostname is on.
-    const std::string& peer_name() const { return known_name ? *known_name : peer_host; }
+    const std::string& peer_name() const
+    {
+        return resolved_host_name ? *resolved_host_name : peer_host;
+    }
     session_key identity() const;
     /// Makes the client a member of a pool.
-    void join(std::shared_ptr<core::pool> new_pool, std::string_view start_name);
+    void join(std::shared_ptr<core::pool> new_pool, std::string_view startup_application_name);
     const rules_ptr& rules() const;
     /// Takes the worker's settings, and applies the client's own changes.
     void take_settings();
@@ -201,7 +211,7 @@ public:
     }
     /// Fails a request that was waiting: with 57014 if the client canceled it, else with
     /// `otherwise`.
-    void send_refusal(const protocol::pg_error& otherwise);
+    void send_error_or_cancel(const protocol::pg_error& otherwise);
     /// Rejects an invalid, unexpected or oversized message. The next message cannot be located.
     void refuse_message(protocol::frame_header header);
 
@@ -216,8 +226,9 @@ public:
                    std::source_location where = std::source_location::current()) const;
     /// Logs at level LOG on behalf of a parameter such as log_statement. Such entries are never
     /// suppressed.
-    [[gnu::noinline]] void log_asked(std::string_view message, std::string_view detail = {},
-                                     std::source_location where = std::source_location::current());
+    [[gnu::noinline]] void
+    log_requested(std::string_view message, std::string_view detail = {},
+                  std::source_location where = std::source_location::current());
     /// Sends a notice from pgtorii if client_min_messages allows it.
     void notify(config::message_level level, protocol::pg_error notice);
     /// Sends the notices that have waited for the end of a server's message.
@@ -247,12 +258,12 @@ private:
     {
         return pool ? std::string_view{pool->application_name} : "";
     }
-    tally& session_count(session_activity activity) const
+    relaxed_counter& session_count(session_activity activity) const
     {
         return (figures ? figures->sessions
                         : home.figures.sessions)[static_cast<std::size_t>(activity)];
     }
-    bool is_told_of(config::message_level level) const;
+    bool wants_notice(config::message_level level) const;
     void log_messages(std::span<const std::byte> bytes);
     void log_message(char type, std::span<const std::byte> body, bool is_whole);
     void log_copy_data();

@@ -38,8 +38,8 @@ void client::log(config::message_level level, std::string_view message, std::str
     log(level, {.message = message, .detail = detail}, where);
 }
 
-void client::log_asked(std::string_view message, std::string_view detail,
-                       std::source_location where)
+void client::log_requested(std::string_view message, std::string_view detail,
+                           std::source_location where)
 {
     log(config::message_level::log, {.message = message, .detail = detail, .is_asked_for = true},
         where);
@@ -62,7 +62,7 @@ void client::log(config::message_level level, const runtime::log::entry& entry,
                  std::source_location where)
 {
     write_log(level, entry, where);
-    if (!is_told_of(level)) return;
+    if (!wants_notice(level)) return;
     const auto code = level < config::message_level::warning
                           ? protocol::sqlstate::successful_completion
                           : protocol::sqlstate::warning;
@@ -72,30 +72,30 @@ void client::log(config::message_level level, const runtime::log::entry& entry,
 }
 
 /// Returns true if pgtorii may send the client a notice of this level now.
-bool client::is_told_of(config::message_level level) const
+bool client::wants_notice(config::message_level level) const
 {
     // Errors reach the client as ErrorResponse, not as notices.
     const bool is_wanted = level < config::message_level::error &&
                            config::is_sent_to_client(level, settings->client_min_messages);
     // Clients expect no notices during login, and a replication stream is forwarded without being
     // parsed.
-    return is_wanted && is_served && !is_over() && !has_said_goodbye;
+    return is_wanted && is_served && !is_over() && !has_sent_fatal;
 }
 
 void client::notify(config::message_level level, protocol::pg_error notice)
 {
-    if (!is_told_of(level)) return;
+    if (!wants_notice(level)) return;
     notice.severity = runtime::log::severity_word(level);
     protocol::message_buffer out;
     out.notice_response(notice);
-    if (!is_in_message) return send(out.bytes());
+    if (!is_mid_message) return send(out.bytes());
     if (!held_notices_) held_notices_ = std::make_unique<std::string>();
     if (held_notices_->size() < held_bytes_max) *held_notices_ += protocol::as_text(out.bytes());
 }
 
 void client::release_notices()
 {
-    if (is_in_message || !held_notices_) return;
+    if (is_mid_message || !held_notices_) return;
     const auto held = std::move(held_notices_);
     send(std::as_bytes(std::span{*held}));
 }
@@ -120,7 +120,7 @@ void client::log_statement(std::string_view sql)
 {
     const bool is_long = std::cmp_greater(sql.size(), settings->analyze_bytes_max);
     const auto beginning = is_long ? runtime::log::beginning_of(sql) : std::string{};
-    log_asked(fmt::format("statement: {}", is_long ? std::string_view{beginning} : sql));
+    log_requested(fmt::format("statement: {}", is_long ? std::string_view{beginning} : sql));
 }
 
 void client::log_message(char type, std::span<const std::byte> body, bool is_whole)
@@ -161,9 +161,9 @@ void client::log_message(char type, std::span<const std::byte> body, bool is_who
     case 'f': log_copy_data(); break;
     default: break;
     }
-    log_asked(fmt::format("{} message from frontend.",
-                          protocol::name_of(protocol::direction::from_client, type)),
-              detail);
+    log_requested(fmt::format("{} message from frontend.",
+                              protocol::name_of(protocol::direction::from_client, type)),
+                  detail);
 }
 
 /// Logs the number of CopyData messages at the end of a COPY.
@@ -171,7 +171,7 @@ void client::log_copy_data()
 {
     const auto count = std::exchange(copy_data_count, 0);
     if (count == 0) return;
-    log_asked("CopyData message from frontend.", fmt::format("count: {}", count));
+    log_requested("CopyData message from frontend.", fmt::format("count: {}", count));
 }
 
 }  // namespace pgtorii::core

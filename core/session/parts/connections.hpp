@@ -9,7 +9,7 @@ namespace pgtorii::core {
 
 /// Returns true if the session certainly has state on the primary that cannot be replayed. State
 /// that is merely suspected after user code does not count.
-inline bool is_bound(const lease& lease, const pinning& pinning)
+inline bool has_unmovable_state(const lease& lease, const pinning& pinning)
 {
     return lease.is_exclusive || pinning.is_certain();
 }
@@ -25,7 +25,7 @@ inline void drop_link(client& client, lease& lease, unit_at_work& work, server_l
     }
     work.portals.lose(std::move(loss));
     lease.drop(link);
-    client.is_in_message = lease.is_message_under_way();
+    client.is_mid_message = lease.has_partial_reply();
 }
 
 }  // namespace pgtorii::core

@@ -19,23 +19,23 @@ void idle_time::stop()
 
 bool idle_time::report_limit(bool is_open)
 {
-    tell(idle_limit_of(*client_.settings, is_open));
+    report_timeout(idle_limit_of(*client_.settings, is_open));
     return true;
 }
 
 void idle_time::evict()
 {
-    tell({idle_limit::kind::recovery, client_.settings->client_idle_limit_in_recovery});
+    report_timeout({idle_limit::kind::recovery, client_.settings->client_idle_limit_in_recovery});
     client_.is_ending = true;
 }
 
-void idle_time::tell(const idle_limit& passed)
+void idle_time::report_timeout(const idle_limit& passed)
 {
     const auto error = idle_limit_error(passed);
     client_.log(config::message_level::log,
                 {.message = error.message, .detail = error.detail, .sqlstate = error.sqlstate});
     // An error cannot be inserted into a partly forwarded message, such as a notification.
-    if (!client_.is_in_message) client_.send_fatal(error);
+    if (!client_.is_mid_message) client_.send_fatal(error);
 }
 
 }  // namespace pgtorii::core

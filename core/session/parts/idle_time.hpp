@@ -14,29 +14,29 @@ public:
     /// Starts the idle time before a wait. A client with unread replies is slow, not idle.
     void begin(bool is_open)
     {
-        if (!is_now() && client_.output.is_empty()) start(is_open);
+        if (!is_counting() && client_.output.is_empty()) start(is_open);
     }
     /// Ends the idle time, because the client has sent something.
     void end()
     {
-        if (is_now()) stop();
+        if (is_counting()) stop();
     }
-    bool is_now() const { return since_ != clock::time_point{}; }
+    bool is_counting() const { return since_ != clock::time_point{}; }
     clock::time_point since() const { return since_; }
     bool is_limited(bool is_open) const
     {
         return idle_limit_of(*client_.settings, is_open).what != idle_limit::kind::none;
     }
     /// Returns true if the limit has passed. The client then has the error, and the session ends.
-    bool is_too_long(bool is_open)
+    bool has_expired(bool is_open)
     {
-        return is_now() && client_.is_timed_out() && report_limit(is_open);
+        return is_counting() && client_.is_timed_out() && report_limit(is_open);
     }
     /// Ends the session for client_idle_limit_in_recovery.
     void evict();
 
 private:
-    void tell(const idle_limit& passed);
+    void report_timeout(const idle_limit& passed);
     void start(bool is_open);
     void stop();
     bool report_limit(bool is_open);

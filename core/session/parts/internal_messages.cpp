@@ -13,7 +13,7 @@ constexpr std::string_view internal_name = "pgtorii: internal statement";
 
 }  // namespace
 
-void send_built(session_home& home, server_link& link)
+void send_buffered(session_home& home, server_link& link)
 {
     auto& built = home.replies;
     link.send(built.bytes());
@@ -24,7 +24,7 @@ void send_internal_query(session_home& home, server_link& link, std::string_view
 {
     always_assert(home.replies.is_empty());
     home.replies.query(sql);
-    send_built(home, link);
+    send_buffered(home, link);
     link.statements.erase(std::string{});
     link.ledger.expect(protocol::expected_kind::query, internal_tag, true);
 }
@@ -32,11 +32,12 @@ void send_internal_query(session_home& home, server_link& link, std::string_view
 void send_internal_sync(session_home& home, server_link& link)
 {
     home.replies.sync();
-    send_built(home, link);
+    send_buffered(home, link);
     link.ledger.expect(protocol::expected_kind::sync, internal_tag, true);
 }
 
-void run_within(session_home& home, server_link& link, std::string_view sql, std::uint32_t tag)
+void append_internal_statement(session_home& home, server_link& link, std::string_view sql,
+                               std::uint32_t tag)
 {
     using protocol::expected_kind;
     auto& out = home.replies;
@@ -49,8 +50,8 @@ void run_within(session_home& home, server_link& link, std::string_view sql, std
         link.ledger.expect(kind, tag, true);
 }
 
-void run_prepared_within(session_home& home, server_link& link, const std::string& name,
-                         std::string_view sql, std::uint32_t tag)
+void append_prepared_query(session_home& home, server_link& link, const std::string& name,
+                           std::string_view sql, std::uint32_t tag)
 {
     using protocol::expected_kind;
     auto& out = home.replies;
@@ -67,7 +68,7 @@ void run_prepared_within(session_home& home, server_link& link, const std::strin
         link.ledger.expect(kind, tag, true);
 }
 
-void parse_within(session_home& home, server_link& link, std::string_view sql)
+void append_internal_parse(session_home& home, server_link& link, std::string_view sql)
 {
     using protocol::expected_kind;
     home.replies.close_statement(internal_name)
@@ -91,25 +92,25 @@ void replay_portal(session_home& home, server_link& link, const prepared_stateme
     for (const auto kind : {expected_kind::close, expected_kind::parse, expected_kind::bind,
                             expected_kind::execute, expected_kind::close})
         link.ledger.expect(kind, replay_tag, true);
-    send_built(home, link);
+    send_buffered(home, link);
 }
 
 void close_on_link(session_home& home, server_link& link, const std::string& name)
 {
     home.replies.close_statement(name);
-    send_built(home, link);
+    send_buffered(home, link);
     link.note_close_sent(name);
     link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
 }
 
-void ask_for_replies(session_home& home, unit_at_work& work, server_link& link)
+void send_flush(session_home& home, unit_at_work& work, server_link& link)
 {
     if (!work.now.take_flush()) return;
     home.replies.flush();
-    send_built(home, link);
+    send_buffered(home, link);
 }
 
-void leave_shared_transaction(session_home& home, server_link& link)
+void roll_back_on_standby(session_home& home, server_link& link)
 {
     link.residue.remove(residue::read_transaction);
     link.transaction_settings = 0;

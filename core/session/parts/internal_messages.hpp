@@ -26,18 +26,20 @@ inline constexpr std::uint32_t converted_tag = 0xffff'fffb;
 inline constexpr std::uint32_t baseline_tag = 0xffff'fffa;
 
 /// Sends and clears the reply buffer.
-void send_built(session_home& home, server_link& link);
+void send_buffered(session_home& home, server_link& link);
 /// Sends a Query. That drops the unnamed statement on the server, but not in the session.
 void send_internal_query(session_home& home, server_link& link, std::string_view sql);
 /// Ends internal messages on an idle connection.
 void send_internal_sync(session_home& home, server_link& link);
 /// Adds an internal statement to the reply buffer, as part of an extended request.
-void run_within(session_home& home, server_link& link, std::string_view sql, std::uint32_t tag);
-/// Works like run_within(), but keeps the statement prepared as a catalog query under `name`.
-void run_prepared_within(session_home& home, server_link& link, const std::string& name,
-                         std::string_view sql, std::uint32_t tag);
-/// Works like run_within(), but only parses the statement.
-void parse_within(session_home& home, server_link& link, std::string_view sql);
+void append_internal_statement(session_home& home, server_link& link, std::string_view sql,
+                               std::uint32_t tag);
+/// Works like append_internal_statement(), but keeps the statement prepared as a catalog query
+/// under `name`.
+void append_prepared_query(session_home& home, server_link& link, const std::string& name,
+                           std::string_view sql, std::uint32_t tag);
+/// Works like append_internal_statement(), but only parses the statement.
+void append_internal_parse(session_home& home, server_link& link, std::string_view sql);
 /// Opens the unnamed portal and runs it to its end, as part of an extended request. `arguments` are
 /// the parameters and formats of a Bind.
 void replay_portal(session_home& home, server_link& link, const prepared_statement& statement,
@@ -45,9 +47,9 @@ void replay_portal(session_home& home, server_link& link, const prepared_stateme
 /// Closes a prepared statement, as part of an extended request.
 void close_on_link(session_home& home, server_link& link, const std::string& name);
 /// Sends a Flush, so that the server sends the replies that it has buffered.
-void ask_for_replies(session_home& home, unit_at_work& work, server_link& link);
+void send_flush(session_home& home, unit_at_work& work, server_link& link);
 /// Rolls back a standby's part of a transaction that has ended on the primary, without waiting.
 /// Settings that the transaction has committed are replayed there later.
-void leave_shared_transaction(session_home& home, server_link& link);
+void roll_back_on_standby(session_home& home, server_link& link);
 
 }  // namespace pgtorii::core

@@ -29,7 +29,7 @@ lease::~lease()
 {
     if (waiting_) leave_queue();
     close();
-    return_turn();
+    release_slots();
 }
 
 void lease::drop(server_link& link)
@@ -44,7 +44,7 @@ void lease::drop(server_link& link)
 
 void lease::close()
 {
-    if (seldom_) seldom_->cancels.clear();
+    if (rare_) rare_->cancels.clear();
     links.clear();
 }
 
@@ -75,7 +75,7 @@ void lease::note_role(int node, std::string_view parameter, std::string_view val
     if (server && server->pg_role == ha::node_role::standby) cluster_->report_trouble(node);
 }
 
-void lease::log_foreign_names() const
+void lease::log_foreign_settings() const
 {
     constexpr auto interval = std::chrono::minutes{1};
     auto& due = client_.pool->next_names_report;
@@ -101,7 +101,7 @@ task<std::unique_ptr<server_link>> lease::make_link(int node)
     for (;;) {
         auto new_link = cluster_->links.make(client_.pool, node);
         const bool has_fallback =
-            has_extra_turn_ ||
+            has_extra_slot_ ||
             (client_.is_logged_in && budget_of(node) != primary_budget && can_use_primary());
         if (new_link || has_fallback || client_.is_over() || client_.wants_cancel ||
             client_.is_timed_out() || cluster_->loop.now() >= until)
@@ -123,7 +123,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
         if (!idle_link &&
             (ignores_custom_settings || client_.settings->allow_empty_custom_settings))
             idle_link = cluster_->links.take(*client_.pool, node);
-        if (was_skipped && !idle_link) log_foreign_names();
+        if (was_skipped && !idle_link) log_foreign_settings();
     }
     // The pool mode has changed since the connection was last used.
     if (idle_link && !shares_links() && !idle_link->is_fresh()) idle_link.reset();
@@ -138,7 +138,7 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
         note_taken_over(link);
         co_return outcome;
     }
-    if (lets_nobody_in(node)) {
+    if (rejects_connections(node)) {
         outcome.error = {.sqlstate = "57P03",
                          .message = "the database system is not accepting connections",
                          .detail = fmt::format("Server {} does not accept new connections.", node)};
@@ -162,7 +162,8 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
     if (outcome.what == opening::outcome::ready) {
         for (const auto& [name, value] : link.parameters) note_role(node, name, value);
         const bool is_known = outcome.is_proven || !client_.pool->credential;
-        if (is_known && node == cluster_->view->primary) keep_welcome(welcome_by(link));
+        if (is_known && node == cluster_->view->primary)
+            cache_startup_parameters(startup_parameters_of(link));
         co_return outcome;
     }
     drop(link);
@@ -174,16 +175,16 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
     co_return outcome;
 }
 
-task<> lease::open_ahead(bool needs_proof)
+task<> lease::connect_during_login(bool needs_proof)
 {
     auto& pool = cluster_->links;
     const int node = cluster_->view->primary;
-    if (has_turn_ || !cluster_->view->is_valid(node) || lets_nobody_in(node) || is_held_back() ||
-        cluster_->idle.has(*client_.pool) || pool.has_parked(*client_.pool, node) ||
-        is_slot_contended())
+    if (has_primary_slot_ || !cluster_->view->is_valid(node) || rejects_connections(node) ||
+        is_blocked_by_pause() || cluster_->idle.has(*client_.pool) ||
+        pool.has_parked(*client_.pool, node) || is_slot_contended())
         co_return;
-    has_turn_ = pool.take_slot(slot_in(primary_budget));
-    auto new_link = has_turn_ ? pool.make(client_.pool, node) : nullptr;
+    has_primary_slot_ = pool.take_slot(slot_in(primary_budget));
+    auto new_link = has_primary_slot_ ? pool.make(client_.pool, node) : nullptr;
     if (new_link) {
         links.push_back(std::move(new_link));
         auto& link = *links.back();
@@ -193,12 +194,12 @@ task<> lease::open_ahead(bool needs_proof)
         if (is_accepted && !is_main_in_recovery(link)) co_return;
         drop(link);
     }
-    return_turn();
+    release_slots();
 }
 
 /// Returns true, and sets `outcome`, if the client no longer waits for this connection or the
 /// server is down. A hung server sends nothing, so the cluster view decides.
-bool lease::is_given_up(const server_link& link, opening& outcome) const
+bool lease::must_abandon(const server_link& link, opening& outcome) const
 {
     if (client_.is_over() || client_.is_timed_out()) {
         outcome.what = opening::outcome::abandoned;
@@ -223,14 +224,15 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
     // During login, authentication_timeout is already running and is the shorter limit.
     const bool uses_timer = !client_.has_timeout();
     scoped_timeout timeout{client_};
-    auto outcome = co_await reach_server(link, relay, limit, uses_timer ? &timeout : nullptr);
+    auto outcome = co_await connect_and_log_in(link, relay, limit, uses_timer ? &timeout : nullptr);
     if (outcome.error.sqlstate == "53300" && !link.residue.has(residue::client_secret) &&
-        co_await make_room_on_server(link.node())) {
+        co_await close_idle_on_server(link.node())) {
         link.restart_login();
-        outcome = co_await reach_server(link, relay, limit,
-                                        uses_timer && !client_.has_timeout() ? &timeout : nullptr);
+        outcome = co_await connect_and_log_in(
+            link, relay, limit, uses_timer && !client_.has_timeout() ? &timeout : nullptr);
     }
-    if (link.home() != client_.pool) client_.join(link.home(), std::string{client_.start_name()});
+    if (link.home() != client_.pool)
+        client_.join(link.home(), std::string{client_.startup_application_name()});
     if (uses_timer && client_.is_timed_out()) {
         outcome.what = opening::outcome::unreachable;
         outcome.error.message = "timeout";
@@ -243,11 +245,12 @@ task<opening> lease::open(server_link& link, const challenge_relay& relay)
 
 /// `limit` is the connect timeout, or zero for none. `login_timeout`, unless null, is started once
 /// the socket is connected.
-task<opening> lease::reach_server(server_link& link, const challenge_relay& relay,
-                                  std::chrono::milliseconds limit, scoped_timeout* login_timeout)
+task<opening> lease::connect_and_log_in(server_link& link, const challenge_relay& relay,
+                                        std::chrono::milliseconds limit,
+                                        scoped_timeout* login_timeout)
 {
     const auto& pool = *client_.pool;
-    const auto name = client_.start_name();
+    const auto name = client_.startup_application_name();
     auto packet = name == pool.application_name
                       ? pool.key
                       : protocol::with_startup_value(pool.key, "application_name", name);
@@ -270,13 +273,13 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
             if (login_timeout) login_timeout->start(link_login_limit);
         }
         if (reached != step::waits) {
-            if (co_await relay(link, opener.message(), reached == step::asks)) continue;
+            if (co_await relay(link, opener.message(), reached == step::prompt_client)) continue;
             outcome.what = opening::outcome::abandoned;
             co_return outcome;
         }
         client_.note(co_await client_.wait());
         client_.flush();
-        if (is_given_up(link, outcome)) co_return outcome;
+        if (must_abandon(link, outcome)) co_return outcome;
         if (connect_deadline.has_passed()) {
             outcome.error.message = "timeout";
             co_return outcome;
@@ -286,7 +289,7 @@ task<opening> lease::reach_server(server_link& link, const challenge_relay& rela
 
 /// The client's writes go to the primary even if a standby has authenticated it. Drivers recognize
 /// a primary by these parameters (target_session_attrs, targetServerType).
-welcome lease::welcome_by(const server_link& link) const
+welcome lease::startup_parameters_of(const server_link& link) const
 {
     welcome startup{link.parameters, cluster_->loop.now()};
     const auto& view = *cluster_->view;
@@ -307,7 +310,7 @@ welcome lease::welcome_by(const server_link& link) const
     return startup;
 }
 
-void lease::keep_welcome(welcome startup)
+void lease::cache_startup_parameters(welcome startup)
 {
     protocol::message_buffer messages;
     for (const auto& [name, value] : startup.parameters) {
@@ -341,7 +344,7 @@ void lease::cancel_now(server_link& link)
         }
         client_.events.raise(event_cancel_sent);
     };
-    auto& cancels = seldom().cancels;
+    auto& cancels = rare().cancels;
     cancels.push_front(std::make_unique<cancel_sender>(cluster_->loop, cluster_->place_of(link),
                                                        std::move(request), std::move(done)));
     cancels.front()->start();
@@ -349,7 +352,7 @@ void lease::cancel_now(server_link& link)
 
 void lease::forget_cancels()
 {
-    if (seldom_) seldom_->cancels.remove_if([](const auto& each) { return each->is_done(); });
+    if (rare_) rare_->cancels.remove_if([](const auto& each) { return each->is_done(); });
 }
 
 }  // namespace pgtorii::core

@@ -56,10 +56,10 @@ public:
     }
 
     // Pool slots: lease_pool_slot.cpp and lease_queue.cpp
-    bool has_turn() const { return has_turn_; }
+    bool has_primary_slot() const { return has_primary_slot_; }
     bool has_slot() const
     {
-        return has_turn_ || unused_slot_ >= 0 || (!links.empty() && !has_extra_turn_);
+        return has_primary_slot_ || unused_slot_ >= 0 || (!links.empty() && !has_extra_slot_);
     }
     /// Returns the slot budget that a connection to `node` counts against. Node -1 means the next
     /// primary.
@@ -71,25 +71,25 @@ public:
     /// no slot for the primary, because the slot could come with a different connection.
     bool has_slot_for(int node) const
     {
-        if (has_extra_turn_ || link_to(node)) return true;
+        if (has_extra_slot_ || link_to(node)) return true;
         if (budget_of(node) != primary_budget) return unused_slot_ == node;
-        return has_turn_ || transaction_.status() != 'I';
+        return has_primary_slot_ || transaction_.status() != 'I';
     }
     /// Returns true if clients wait for a slot that the session holds. Takes no lock.
-    bool is_awaited() const
+    bool has_waiting_clients() const
     {
-        return (has_turn_ && is_slot_contended()) ||
+        return (has_primary_slot_ && is_slot_contended()) ||
                std::ranges::any_of(links, [](const auto& link) {
                    return link->slot && link->slot.account->is_contended();
                });
     }
     /// `missed`: canceled, timed out, or the session is over. `refused`: the queue is full.
     /// `withdrawn`, only for a standby: it is down, or the primary has changed.
-    enum class turn_outcome : std::uint8_t { taken, missed, refused, withdrawn };
+    enum class slot_outcome : std::uint8_t { taken, missed, refused, withdrawn };
     /// Waits for a slot in the budget `server`, in order of arrival.
-    runtime::task<turn_outcome> wait_for_slot(int server, bool may_notify,
+    runtime::task<slot_outcome> wait_for_slot(int server, bool may_notify,
                                               bool is_unauthenticated = false);
-    runtime::task<turn_outcome> take_turn(bool may_notify, bool is_unauthenticated = false)
+    runtime::task<slot_outcome> take_primary_slot(bool may_notify, bool is_unauthenticated = false)
     {
         return wait_for_slot(primary_budget, may_notify, is_unauthenticated);
     }
@@ -97,22 +97,22 @@ public:
     /// `max_wait`.
     runtime::task<bool> try_standby_slot(int node, clock::duration max_wait);
     /// Takes the primary's slot if that needs no wait.
-    bool take_turn_now() { return take_slot_now(primary_budget); }
+    bool try_primary_slot() { return take_slot_now(primary_budget); }
     /// Takes an extra slot for a login or a signal, which needs a connection only briefly. An
     /// administrator can then log in to inspect the sessions that hold all slots.
-    void take_extra_turn();
-    bool has_extra_turn() const { return has_extra_turn_; }
+    void take_extra_slot();
+    bool has_extra_slot() const { return has_extra_slot_; }
     /// Takes a connection and its slot that a session of this worker and pool has released. The
     /// session must have no slot in the budget `server`.
     bool take_idle(int server);
     /// Releases all slots that no connection owns.
-    void return_turn();
+    void release_slots();
     /// Releases the slots that the session does not need.
     void return_unused_slots();
     /// Records that a server has authenticated the client.
-    void end_being_stranger();
+    void note_authenticated();
     /// Releases all connections to other sessions.
-    void hand_on();
+    void release_connections();
     /// Releases the login's connection to the first session that needs one. The session keeps it to
     /// the end if the client authenticated on it, or if a login event trigger ran on it.
     void keep_login_link();
@@ -157,7 +157,7 @@ public:
     runtime::task<opening> obtain(int node, bool must_be_unused, bool ignores_custom_settings);
     /// Opens the connection to the primary during login, if a pool slot is free. On failure the
     /// session has neither. With `needs_proof`, a server that asks for no password is a failure.
-    runtime::task<> open_ahead(bool needs_proof);
+    runtime::task<> connect_during_login(bool needs_proof);
     /// Relays a server's challenge and the client's answer. Returns false if the login is over.
     using challenge_relay = std::function<runtime::task<bool>(
         server_link& link, std::span<const std::byte> challenge, bool wants_answer)>;
@@ -177,36 +177,36 @@ public:
     /// Inspects a ParameterStatus. A standby that reports its promotion is probed at once.
     void note_role(int node, std::string_view parameter, std::string_view value) const;
     /// Returns true if a connection has input or unsent output, or its node's status has changed.
-    bool has_news() const
+    bool has_server_events() const
     {
         return std::ranges::any_of(links, [this](const auto& link) {
             return link->transport.is_readable() || !link->output.is_empty() ||
                    !cluster_->view->is_current(link->node(), link->node_generation) ||
-                   lets_nobody_in(link->node());
+                   rejects_connections(link->node());
         });
     }
     /// Returns true if a message to the client is incomplete, so that nothing else may be sent.
-    bool is_message_under_way() const
+    bool has_partial_reply() const
     {
         return std::ranges::any_of(links, [](const auto& link) {
             return link->skip_bytes > 0 && link->skip_is_forwarded;
         });
     }
     /// Returns a server's startup parameters as the client is to receive them.
-    welcome welcome_by(const server_link& link) const;
+    welcome startup_parameters_of(const server_link& link) const;
     /// Caches the startup parameters of a successful login for the pool's next clients.
-    void keep_welcome(welcome startup);
+    void cache_startup_parameters(welcome startup);
 
     // Nodes: lease_nodes.cpp
     /// Avoids an unreachable node until the cluster view changes.
     void avoid(int node);
     bool avoids(int node) const
     {
-        return seldom_ && seldom_->avoided_epoch == cluster_->view->epoch &&
-               std::ranges::find(seldom_->avoided, node) != seldom_->avoided.end();
+        return rare_ && rare_->avoided_epoch == cluster_->view->epoch &&
+               std::ranges::find(rare_->avoided, node) != rare_->avoided.end();
     }
     /// Returns true if the control plane has found that the node rejects connections.
-    bool lets_nobody_in(int node) const
+    bool rejects_connections(int node) const
     {
         const auto id = static_cast<std::size_t>(node);
         return id < cluster_->view->nodes.size() && cluster_->view->nodes[id].is_closed;
@@ -216,7 +216,7 @@ public:
     {
         const int node = main_node();
         return transaction_.status() != 'I' ||
-               (node >= 0 && !avoids(node) && !lets_nobody_in(node));
+               (node >= 0 && !avoids(node) && !rejects_connections(node));
     }
     /// Waits for a primary that the session does not avoid, or for `or_else`. An avoided primary is
     /// tried again after a second, since one refused connection proves little. Returns false if
@@ -232,98 +232,99 @@ public:
     bool waits_for_view = false;
     /// Returns true if PAUSE blocks the session. A session that holds connections continues, and
     /// PAUSE waits for it.
-    bool is_held_back() const { return cluster_->paused && links.empty() && is_paused(); }
+    bool is_blocked_by_pause() const { return cluster_->paused && links.empty() && is_paused(); }
     runtime::task<> wait_for_resume();
     /// Returns when PAUSE began to block the session, or the clock's epoch.
-    clock::time_point held_since() const
+    clock::time_point paused_since() const
     {
-        return seldom_ ? seldom_->held_since : clock::time_point{};
+        return rare_ ? rare_->paused_since : clock::time_point{};
     }
 
     // Reservation of a released connection for currval(): lease_sequences.cpp
-    bool keeps_numbers() const { return reservation_.is_active(); }
+    bool reserves_for_currval() const { return reservation_.is_active(); }
     void note_sequence_advanced();
     void note_sequence_read() { reservation_.note_call(); }
     /// Returns true if clients wait, and the session's slot of the primary might serve one.
     bool is_slot_contended() const { return link_pool::has_waiters(*client_.pool); }
-    bool has_left_numbers() const { return has_left_numbers_; }
-    void note_numbers_missed();
+    bool has_released_sequences() const { return has_released_sequences_; }
+    void note_late_currval();
     /// Counts a function call that needs DISCARD SEQUENCES. Returns true if there have been many.
     bool count_discard_for_call();
     /// Logs, at a bounded rate, that a connection is replaced because another session has defined
     /// custom settings on it.
-    void log_foreign_names() const;
+    void log_foreign_settings() const;
     void end_reservation();
-    void forget_numbers();
+    void forget_sequence_values();
 
     // LISTEN: checkout/shared_channels.cpp
     /// Returns null unless a state check has found channels that the session still has.
-    listener_state* listener() { return seldom_ ? seldom_->listener.get() : nullptr; }
-    const listener_state* listener() const { return seldom_ ? seldom_->listener.get() : nullptr; }
+    listener_state* listener() { return rare_ ? rare_->listener.get() : nullptr; }
+    const listener_state* listener() const { return rare_ ? rare_->listener.get() : nullptr; }
     listener_state& become_listener()
     {
-        if (!listener()) seldom().listener = std::make_unique<listener_state>(client_.events);
+        if (!listener()) rare().listener = std::make_unique<listener_state>(client_.events);
         return *listener();
     }
-    void forget_listener() { seldom().listener.reset(); }
+    void forget_listener() { rare().listener.reset(); }
 
     /// After DDL, only the server process that ran it has the new definitions in its caches.
     void prefer_last_links() { prefers_last_links_ = true; }
 
 private:
     /// Holds rarely used state, which is allocated on demand.
-    struct seldom_needed {
-        std::unique_ptr<runtime::deadline> keeping;  // ends the reservation if clients wait
+    struct rare_state {
+        std::unique_ptr<runtime::deadline>
+            reservation_timer;  // ends the reservation if clients wait
         std::vector<int> avoided;
         std::uint64_t avoided_epoch = 0;  // the view in which `avoided` were unreachable
         std::forward_list<std::unique_ptr<cancel_sender>> cancels;
-        clock::time_point told_of_wait_at{};  // the last notice that the pool is exhausted
-        clock::time_point held_since{};
+        clock::time_point wait_notice_at{};  // the last notice that the pool is exhausted
+        clock::time_point paused_since{};
         std::unique_ptr<listener_state> listener;
     };
-    seldom_needed& seldom()
+    rare_state& rare()
     {
-        if (!seldom_) seldom_ = std::make_unique<seldom_needed>();
-        return *seldom_;
+        if (!rare_) rare_ = std::make_unique<rare_state>();
+        return *rare_;
     }
 
-    void tell_of_wait();
+    void send_wait_notice();
     pool_slot slot_in(int server) const;
     bool take_slot_now(int server);
     void note_slot(int server);
     void return_standby_slot();
     server_link& add_link(std::unique_ptr<server_link> link);
     bool join_queue(int server, bool is_unauthenticated, bool is_brief);
-    turn_outcome leave_queue();
+    slot_outcome leave_queue();
     void count_wait();
     bool is_paused() const;
     void take_over(std::unique_ptr<server_link> link);
     void note_taken_over(server_link& link);
-    runtime::task<opening> reach_server(server_link& link, const challenge_relay& relay,
-                                        std::chrono::milliseconds limit,
-                                        scoped_timeout* login_timeout);
-    runtime::task<bool> make_room_on_server(int node);
-    bool is_given_up(const server_link& link, opening& outcome) const;
+    runtime::task<opening> connect_and_log_in(server_link& link, const challenge_relay& relay,
+                                              std::chrono::milliseconds limit,
+                                              scoped_timeout* login_timeout);
+    runtime::task<bool> close_idle_on_server(int node);
+    bool must_abandon(const server_link& link, opening& outcome) const;
     bool is_main_in_recovery(const server_link& link) const;
-    session_key keeper_of_numbers();
-    void bound_keeping();
+    session_key reservation_owner();
+    void arm_reservation_timer();
 
     client& client_;
     cluster_context* cluster_ = nullptr;  // copied from the client to save a memory load
     session_record& record_;
     const transaction& transaction_;
     std::unique_ptr<waiting_session> waiting_;  // null unless the session is queued
-    std::unique_ptr<seldom_needed> seldom_;
+    std::unique_ptr<rare_state> rare_;
     bool prefers_last_links_ = false;
-    bool has_turn_ = false;
+    bool has_primary_slot_ = false;
     std::int16_t unused_slot_ = -1;  // a standby with a slot but no connection, or -1
-    bool has_strangers_turn_ = false;
-    bool has_extra_turn_ = false;    // for a login or a signal
-    bool has_left_numbers_ = false;  // sequence values are on a released connection
+    bool has_unauthenticated_slot_ = false;
+    bool has_extra_slot_ = false;          // for a login or a signal
+    bool has_released_sequences_ = false;  // sequence values are on a released connection
     sequence_reservation reservation_;
     std::uint8_t discards_for_calls_ = 0;
     // Identifies the connection with the latest sequence values.
-    std::uint16_t numbers_version_ = 0;
+    std::uint16_t sequence_version_ = 0;
 };
 
 }  // namespace pgtorii::core

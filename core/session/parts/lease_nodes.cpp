@@ -22,7 +22,7 @@ void lease::avoid(int node)
 {
     cluster_->report_trouble(node);
     const auto epoch = cluster_->view->epoch;
-    auto& state = seldom();
+    auto& state = rare();
     if (std::exchange(state.avoided_epoch, epoch) != epoch) state.avoided.clear();
     state.avoided.push_back(node);
 }
@@ -34,14 +34,14 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
     waits_for_view = true;
     while (!client_.is_over() && !client_.wants_cancel && !client_.is_timed_out()) {
         const auto node = cluster_->view->primary;
-        is_found = node >= 0 && !avoids(node) && !lets_nobody_in(node);
+        is_found = node >= 0 && !avoids(node) && !rejects_connections(node);
         is_found = is_found || (or_else && or_else());
         if (is_found || cluster_->loop.now() >= until) break;
         if (until != clock::time_point::max() && cluster_->loop.now() >= outage_wait_end()) break;
         if (!pause.is_armed()) cluster_->loop.arm(pause, primary_retry_pause);
         client_.note(co_await client_.wait());
         client_.flush();
-        if (pause.has_passed() && seldom_) seldom_->avoided.clear();
+        if (pause.has_passed() && rare_) rare_->avoided.clear();
     }
     waits_for_view = false;
 
@@ -70,18 +70,18 @@ bool lease::is_paused() const
 task<> lease::wait_for_resume()
 {
     waits_for_view = true;
-    seldom().held_since = cluster_->loop.now();
-    while (is_held_back() && !client_.is_over() && !client_.wants_cancel) {
+    rare().paused_since = cluster_->loop.now();
+    while (is_blocked_by_pause() && !client_.is_over() && !client_.wants_cancel) {
         client_.note(co_await client_.wait());
         client_.flush();
     }
-    seldom().held_since = {};
+    rare().paused_since = {};
     waits_for_view = false;
 }
 
 /// Idle connections that the session cannot use may have exhausted max_connections or a CONNECTION
 /// LIMIT. Returns true if one was closed.
-runtime::task<bool> lease::make_room_on_server(int node)
+runtime::task<bool> lease::close_idle_on_server(int node)
 {
     runtime::deadline pause{client_.events, event_pause};
     cluster_->recall_idle();

@@ -20,7 +20,8 @@ void lease::note_taken_over(server_link& link)
         link.previous_holder_left = link.returned_at;
         link.residue.change_client();
         needs_reset |= link.residue.remove(residue::foreign_settings);
-    } else if (link.last_holder == client_.identity() && link.numbers_version != numbers_version_) {
+    } else if (link.last_holder == client_.identity() &&
+               link.numbers_version != sequence_version_) {
         link.residue.add(
             residue::foreign_sequences);  // the session has obtained later values elsewhere
     }
@@ -42,9 +43,9 @@ pool_slot lease::slot_in(int server) const
 
 void lease::note_slot(int server)
 {
-    always_assert(server == primary_budget ? !has_turn_ : unused_slot_ < 0);
+    always_assert(server == primary_budget ? !has_primary_slot_ : unused_slot_ < 0);
     if (server == primary_budget)
-        has_turn_ = true;
+        has_primary_slot_ = true;
     else
         unused_slot_ = static_cast<std::int16_t>(server);
 }
@@ -76,12 +77,12 @@ bool lease::take_idle(int server)
 {
     auto& idle = cluster_->idle;
     // The reserved connection is held during reads on a standby too, or it could be lost meanwhile.
-    if (keeps_numbers() && !has_turn_ && transaction_.status() == 'I') {
+    if (reserves_for_currval() && !has_primary_slot_ && transaction_.status() == 'I') {
         if (auto kept = idle.take_kept(*client_.pool, client_.identity()))
             take_over(std::move(kept));
         else
             reservation_.end();
-        if (has_turn_ && server == primary_budget) return true;
+        if (has_primary_slot_ && server == primary_budget) return true;
     }
     std::unique_ptr<server_link> found;
     if (prefers_last_links_) [[unlikely]]
@@ -98,7 +99,7 @@ bool lease::take_idle(int server)
 
 bool lease::take_slot_now(int server)
 {
-    if (server == primary_budget ? has_turn_ : unused_slot_ == server) return true;
+    if (server == primary_budget ? has_primary_slot_ : unused_slot_ == server) return true;
     return_standby_slot();
     if (shares_links() && client_.is_logged_in && take_idle(server)) return true;
     const auto slot = slot_in(server);
@@ -119,50 +120,52 @@ void lease::return_standby_slot()
 void lease::return_unused_slots()
 {
     return_standby_slot();
-    if (has_turn_ && links.empty() && shares_links() && !transaction_.is_open()) return_turn();
+    if (has_primary_slot_ && links.empty() && shares_links() && !transaction_.is_open())
+        release_slots();
 }
 
-void lease::end_being_stranger()
+void lease::note_authenticated()
 {
-    if (std::exchange(has_strangers_turn_, false)) cluster_->links.end_strangers_turn();
+    if (std::exchange(has_unauthenticated_slot_, false)) cluster_->links.end_strangers_turn();
 }
 
-void lease::return_turn()
+void lease::release_slots()
 {
-    end_being_stranger();
+    note_authenticated();
     return_standby_slot();
-    if (std::exchange(has_extra_turn_, false)) {
+    if (std::exchange(has_extra_slot_, false)) {
         cluster_->links.return_look_up_turn(*client_.pool, cluster_->loop.index(),
                                             link_pool::look_up_turn::extra);
     }
-    if (std::exchange(has_turn_, false)) cluster_->links.return_slot(slot_in(primary_budget));
+    if (std::exchange(has_primary_slot_, false))
+        cluster_->links.return_slot(slot_in(primary_budget));
 }
 
 void lease::keep_login_link()
 {
     const bool is_own =
         is_exclusive || (!links.empty() && links.back()->residue.has(residue::login_trigger));
-    if (has_extra_turn_ || (!is_own && client_.settings->connection_cache)) {
+    if (has_extra_slot_ || (!is_own && client_.settings->connection_cache)) {
         for (auto& link : std::exchange(links, {}))
             cluster_->links.put(std::move(link), cluster_->loop.now());
-        return_turn();
+        release_slots();
     }
     if (links.empty()) return;
     links.back()->note_leased(cluster_->loop.now());
     links.back()->note_sharer(client_.began);
 }
 
-void lease::take_extra_turn()
+void lease::take_extra_slot()
 {
     using look_up_turn = link_pool::look_up_turn;
     const auto taken = cluster_->links.take_look_up_turn(*client_.pool, cluster_->loop.index());
-    has_turn_ = taken == look_up_turn::session;
-    has_extra_turn_ = taken == look_up_turn::extra;
+    has_primary_slot_ = taken == look_up_turn::session;
+    has_extra_slot_ = taken == look_up_turn::extra;
 }
 
-void lease::hand_on()
+void lease::release_connections()
 {
-    const auto reserved_for = keeper_of_numbers();
+    const auto reserved_for = reservation_owner();
     const int primary = cluster_->view->primary;
     // The primary's connection is released last, so that the next transaction finds the standby's
     // slot free.
@@ -170,7 +173,7 @@ void lease::hand_on()
     for (auto& link : links) {
         if (link->slot && link->node() != primary)
             cluster_->idle.put(std::move(link));
-        else if (!link->slot && has_turn_ && link->node() == primary)
+        else if (!link->slot && has_primary_slot_ && link->node() == primary)
             main = std::move(link);
         else  // its server has changed roles
             cluster_->links.put(std::move(link), cluster_->loop.now());
@@ -178,12 +181,12 @@ void lease::hand_on()
     links.clear();
     cluster_->idle.return_list(std::exchange(links, {}));
     if (main) {
-        has_turn_ = false;
+        has_primary_slot_ = false;
         main->slot = slot_in(primary_budget);
         cluster_->idle.put(std::move(main), reserved_for);
     }
-    return_turn();
-    bound_keeping();
+    release_slots();
+    arm_reservation_timer();
 }
 
 }  // namespace pgtorii::core

@@ -21,27 +21,28 @@ constexpr std::chrono::seconds long_wait{2};
 constexpr std::chrono::seconds long_wait_reminder{60};
 
 /// The message texts for each kind of connection limit.
-struct bound_words {
-    turn_bound::kind what;
-    std::string_view whose;
+struct limit_text {
+    reached_slot_limit::kind what;
+    std::string_view qualifier;
     std::string_view hint;
 };
-constexpr bound_words all_bound_words[] = {
-    {turn_bound::kind::all, "",
+constexpr limit_text limit_texts[] = {
+    {reached_slot_limit::kind::all, "",
      "The connections to a server are limited to num_init_children * max_pool."},
-    {turn_bound::kind::pool, " for this user, database and set of startup parameters",
+    {reached_slot_limit::kind::pool, " for this user, database and set of startup parameters",
      "The limit is set by num_init_children."},
-    {turn_bound::kind::user, " for this user", "The limit is set by user_connection_limit_list."},
-    {turn_bound::kind::database, " for this database",
+    {reached_slot_limit::kind::user, " for this user",
+     "The limit is set by user_connection_limit_list."},
+    {reached_slot_limit::kind::database, " for this database",
      "The limit is set by database_connection_limit_list."},
-    {turn_bound::kind::node, " that clients may have",
+    {reached_slot_limit::kind::node, " that clients may have",
      "The limit is set by node_connection_limit_list."},
 };
 
 /// Warns if pinned sessions are the reason for a long wait.
-void log_pinned_pool(const client& client, turn_bound bound)
+void log_pinned_pool(const client& client, reached_slot_limit bound)
 {
-    using kind = turn_bound::kind;
+    using kind = reached_slot_limit::kind;
     const bool is_pool = bound.what == kind::pool;
     const auto detail = client.cluster().pins.report_shortage(
         is_pool || bound.what == kind::user ? client.user() : "",
@@ -57,22 +58,22 @@ void log_pinned_pool(const client& client, turn_bound bound)
 
 }  // namespace
 
-void lease::tell_of_wait()
+void lease::send_wait_notice()
 {
-    seldom().told_of_wait_at = cluster_->loop.now();
+    rare().wait_notice_at = cluster_->loop.now();
     const auto& pool = cluster_->links;
     const auto bound = pool.bound_of(*waiting_->slot.account);
     if (shares_links()) log_pinned_pool(client_, bound);
-    const auto& words = *std::ranges::find(all_bound_words, bound.what, &bound_words::what);
+    const auto& words = *std::ranges::find(limit_texts, bound.what, &limit_text::what);
     std::string where;
-    if (bound.what == turn_bound::kind::node)
+    if (bound.what == reached_slot_limit::kind::node)
         where = bound.standby < 0 ? " to the primary" : fmt::format(" to server {}", bound.standby);
     client_.notify(
         config::message_level::notice,
         {.sqlstate = "53300",
          .message = "waiting for a server connection",
          .detail = fmt::format("The limit of {}{}{} is reached, with {} ahead in the queue.",
-                               counted(bound.count, "server connection"), words.whose, where,
+                               counted(bound.count, "server connection"), words.qualifier, where,
                                counted(pool.count_ahead_of(*waiting_), "client")),
          .hint = std::string{words.hint}});
 }
@@ -90,49 +91,50 @@ bool lease::join_queue(int server, bool is_unauthenticated, bool is_brief)
     // The capture is small enough for std::function not to allocate. `this` stays valid, because
     // the session leaves the queue before it ends.
     waiting_->wake = [this](bool is_same_worker) {
-        if (is_same_worker) return client_.events.raise(event_turn);
+        if (is_same_worker) return client_.events.raise(event_slot);
         cluster_->loop.post(
-            [&owner = client_.home, session = client_.id] { owner.wake(session, event_turn); });
+            [&owner = client_.home, session = client_.id] { owner.wake(session, event_slot); });
     };
     return cluster_->links.take_slot_or_queue(*waiting_) == pool_budget::outcome::queued;
 }
 
 /// A slot that has been granted meanwhile is kept for the next statement, or until the session goes
 /// idle.
-lease::turn_outcome lease::leave_queue()
+lease::slot_outcome lease::leave_queue()
 {
     const auto request = std::move(waiting_);
-    if (cluster_->links.leave_queue(*request)) return turn_outcome::missed;
-    if (request->is_rejected) return turn_outcome::refused;
-    has_strangers_turn_ = request->is_unauthenticated;
+    if (cluster_->links.leave_queue(*request)) return slot_outcome::missed;
+    if (request->is_rejected) return slot_outcome::refused;
+    has_unauthenticated_slot_ = request->is_unauthenticated;
     if (request->link)
         take_over(std::move(request->link));
     else
         note_slot(request->slot.account->server());
-    return turn_outcome::taken;
+    return slot_outcome::taken;
 }
 
 void lease::count_wait()
 {
     const auto waited = cluster_->loop.now() - waiting_->since;
-    client_.home.figures.turn_waits.add(waited);
+    client_.home.figures.slot_waits.add(waited);
     if (!client_.figures) return;
     client_.figures->wait_time.add(static_cast<std::uint64_t>(
         std::chrono::duration_cast<std::chrono::microseconds>(waited).count()));
 }
 
-task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_notify, bool is_unauthenticated)
+task<lease::slot_outcome> lease::wait_for_slot(int server, bool may_notify, bool is_unauthenticated)
 {
-    if (is_unauthenticated ? has_turn_ : take_slot_now(server)) co_return turn_outcome::taken;
+    if (is_unauthenticated ? has_primary_slot_ : take_slot_now(server))
+        co_return slot_outcome::taken;
     if (!join_queue(server, is_unauthenticated, false)) co_return leave_queue();
     runtime::deadline pause{client_.events, event_pause};
     scoped_timeout timeout{client_};
     if (may_notify) {
         // Short waits are normal when connections are shared, so the notice is delayed.
         if (!shares_links()) {
-            tell_of_wait();
-        } else if (!seldom_ || seldom_->told_of_wait_at == clock::time_point{} ||
-                   cluster_->loop.now() - seldom_->told_of_wait_at >= long_wait_reminder) {
+            send_wait_notice();
+        } else if (!rare_ || rare_->wait_notice_at == clock::time_point{} ||
+                   cluster_->loop.now() - rare_->wait_notice_at >= long_wait_reminder) {
             cluster_->loop.arm(pause, long_wait);
         }
         timeout.start(client_.settings->query_wait_timeout);
@@ -148,11 +150,11 @@ task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_notify, bool
            !is_withdrawn()) {
         const auto events = co_await client_.wait();
         // The event may be left over from an earlier wait that was abandoned.
-        if (events & event_turn) is_decided = !cluster_->links.is_queued(*waiting_);
+        if (events & event_slot) is_decided = !cluster_->links.is_queued(*waiting_);
         client_.note(events);
         if (pause.has_passed() && !is_decided) {
             pause.disarm();
-            tell_of_wait();
+            send_wait_notice();
         }
         client_.flush();
     }
@@ -160,9 +162,9 @@ task<lease::turn_outcome> lease::wait_for_slot(int server, bool may_notify, bool
     count_wait();
     const auto outcome = leave_queue();
     // If the client has just disconnected, the session ends and passes the slot to the next waiter.
-    if (client_.is_over()) co_return turn_outcome::missed;
+    if (client_.is_over()) co_return slot_outcome::missed;
     if (is_decided) co_return outcome;
-    co_return is_withdrawn() ? turn_outcome::withdrawn : turn_outcome::missed;
+    co_return is_withdrawn() ? slot_outcome::withdrawn : slot_outcome::missed;
 }
 
 task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
@@ -175,7 +177,7 @@ task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
         const auto recall_count = cluster_->links.recall_for(
             *waiting_, [answered, &owner = client_.home, session = client_.id] {
                 ++*answered;
-                owner.loop.post([&owner, session] { owner.wake(session, event_turn); });
+                owner.loop.post([&owner, session] { owner.wake(session, event_slot); });
             });
         while ((*answered < recall_count || pause.is_armed()) &&
                cluster_->links.is_queued(*waiting_) && !client_.is_over() &&
@@ -185,7 +187,7 @@ task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
         }
         if (max_wait > clock::duration{}) count_wait();
     }
-    co_return leave_queue() == turn_outcome::taken;
+    co_return leave_queue() == slot_outcome::taken;
 }
 
 }  // namespace pgtorii::core

@@ -12,7 +12,7 @@ namespace pgtorii::core {
 
 /// Called when currval() or lastval() runs in a later transaction than nextval(). Another session
 /// may have used the connection in between, so the pool reserves connections from now on.
-void lease::note_numbers_missed()
+void lease::note_late_currval()
 {
     if (!cluster_->links.keep_numbers(*client_.pool)) return;
     client_.log(config::message_level::log,
@@ -28,7 +28,8 @@ void lease::note_sequence_advanced()
 {
     constexpr unsigned trial_count = 16;
     auto& trials = client_.pool->sequence_trials;
-    if (client_.pool->keeps_numbers || trials >= trial_count || reservation_.is_new()) return;
+    if (client_.pool->reserves_for_currval || trials >= trial_count || reservation_.is_new())
+        return;
     ++trials;
     reservation_.begin(false);
 }
@@ -43,41 +44,42 @@ bool lease::count_discard_for_call()
 
 /// Called when the connections are released. Returns this session's key if they are reserved for
 /// its currval() calls, which usually follow soon. Otherwise returns an empty key.
-session_key lease::keeper_of_numbers()
+session_key lease::reservation_owner()
 {
     for (const auto& link : links) {
         if (!link->residue.remove(residue::own_sequences)) continue;
-        has_left_numbers_ = true;
-        link->numbers_version = ++numbers_version_;
-        if (client_.pool->keeps_numbers) reservation_.begin(true);
+        has_released_sequences_ = true;
+        link->numbers_version = ++sequence_version_;
+        if (client_.pool->reserves_for_currval) reservation_.begin(true);
     }
-    if (!keeps_numbers()) return {};
+    if (!reserves_for_currval()) return {};
     reservation_.note_release(is_slot_contended());
     if (cluster_->paused && is_paused()) reservation_.end();
-    return keeps_numbers() ? client_.identity() : session_key{};
+    return reserves_for_currval() ? client_.identity() : session_key{};
 }
 
 /// Starts the timer that ends the reservation if other clients are waiting.
-void lease::bound_keeping()
+void lease::arm_reservation_timer()
 {
-    if (!keeps_numbers()) return;
-    auto& keeping = seldom().keeping;
-    if (!keeping) keeping = std::make_unique<runtime::deadline>(client_.events, event_keeping);
-    cluster_->loop.arm(*keeping, fixed_limits.currval_reservation);
+    if (!reserves_for_currval()) return;
+    auto& reservation_timer = rare().reservation_timer;
+    if (!reservation_timer)
+        reservation_timer = std::make_unique<runtime::deadline>(client_.events, event_reservation);
+    cluster_->loop.arm(*reservation_timer, fixed_limits.currval_reservation);
 }
 
 void lease::end_reservation()
 {
-    if (keeps_numbers()) cluster_->idle.end_keeping(*client_.pool, client_.identity());
+    if (reserves_for_currval()) cluster_->idle.end_keeping(*client_.pool, client_.identity());
     reservation_.end();
-    if (seldom_) seldom_->keeping.reset();
+    if (rare_) rare_->reservation_timer.reset();
 }
 
 /// Called after DISCARD ALL and at the end of the session.
-void lease::forget_numbers()
+void lease::forget_sequence_values()
 {
     end_reservation();
-    has_left_numbers_ = false;
+    has_released_sequences_ = false;
     for (const auto& link : links) link->residue.remove(residue::own_sequences);
 }
 

@@ -36,7 +36,7 @@ public:
         postpone(epoch, now + std::chrono::seconds{1 << failure_count_});
         failure_count_ = static_cast<std::uint8_t>(std::min(failure_count_ + 1, 6));
     }
-    bool has_waited_in_vain() const { return failure_count_ > 0; }
+    bool has_failed_wait() const { return failure_count_ > 0; }
 
 private:
     /// The ticks wrap around, and can be compared for eight months.

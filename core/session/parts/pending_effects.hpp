@@ -10,7 +10,7 @@
 namespace pgtorii::core {
 
 /// Records what a transaction must publish to other pgtorii instances that share a memcached.
-class shared_cache_duties {
+class shared_cache_state {
 public:
     /// Keeps the first cluster-wide cache version that the transaction has seen.
     void note_version(std::uint32_t version, bool begins_transaction)
@@ -74,7 +74,7 @@ public:
     {
         return catalog.has_unknown_change() || search_path_may_differ_;
     }
-    /// Returns true if the end of the transaction must call close_verdicts().
+    /// Returns true if the end of the transaction must call review_transaction_effects().
     bool need_review() const
     {
         return catalog.needs_review() || search_path_may_differ_ || commit_may_run_code_;
@@ -82,7 +82,7 @@ public:
 
     [[no_unique_address]] catalog_changes catalog;
     core::ddl_series ddl_series;
-    [[no_unique_address]] shared_cache_duties shared_cache;
+    [[no_unique_address]] shared_cache_state shared_cache;
 
 private:
     bool may_have_unknown_state_ = false;

@@ -9,11 +9,11 @@
 
 namespace pgtorii::core {
 
-void pinning::pin(const char* reason, pin_end until, std::uint8_t traces)
+void pinning::pin(const char* reason, pin_end until, std::uint8_t state_kinds)
 {
-    traces_ |= traces;
+    state_kinds_ |= state_kinds;
     is_by_standbys_ = false;
-    is_doubtful_ = true;  // the statement may fail, or leave no lasting state
+    is_check_due_ = true;  // the statement may fail, or leave no lasting state
     if (until == pin_end::discard) is_lasting_ = true;
     if (pin_) return;
     pin_ = reason;
@@ -51,7 +51,7 @@ void pinning::list(const char* reason)
 void pinning::unpin()
 {
     is_lasting_ = false;
-    traces_ = 0;
+    state_kinds_ = 0;
     pin_ = nullptr;
     unlist();
 }

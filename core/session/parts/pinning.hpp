@@ -20,7 +20,7 @@ public:
     enum class pin_end : std::uint8_t { discard, audit };
 
     /// Lists the kinds of state as bits. A state check looks only for the recorded kinds.
-    enum trace : std::uint8_t {
+    enum state_kind : std::uint8_t {
         temporary_tables = 1,
         listening = 2,
         advisory_locks = 4,
@@ -38,7 +38,7 @@ public:
     pinning(const pinning&) = delete;
     pinning& operator=(const pinning&) = delete;
 
-    void pin(const char* reason, pin_end until, std::uint8_t traces);
+    void pin(const char* reason, pin_end until, std::uint8_t state_kinds);
     void unpin();
     /// Records that the client has authenticated to one server, and keeps that connection.
     void note_unpooled();
@@ -46,7 +46,7 @@ public:
     void list_unless_pinned(const char* reason);
     bool is_listed() const { return listed_ != nullptr; }
     /// Returns the reason that SHOW POOL_PINS displays, or null.
-    const char* listed_for() const { return listed_; }
+    const char* listed_reason() const { return listed_; }
     /// Returns why the session keeps its connections in any pool mode, or null.
     const char* pinned_by() const { return pin_; }
     bool is_pinned() const { return pin_ != nullptr; }
@@ -56,11 +56,11 @@ public:
     /// Returns true if no state check can end the pin.
     bool is_lasting() const { return is_lasting_; }
     /// Records that the cause of the pin may be gone, so that a state check is due.
-    void note_doubt() { is_doubtful_ = true; }
-    void note_asked() { is_doubtful_ = false; }
-    bool must_be_asked_about() const { return is_doubtful_ && pin_ && !is_lasting_; }
+    void request_check() { is_check_due_ = true; }
+    void clear_check_request() { is_check_due_ = false; }
+    bool is_check_due() const { return is_check_due_ && pin_ && !is_lasting_; }
     /// Returns all kinds of state recorded since the session was last unpinned.
-    std::uint8_t traces() const { return traces_; }
+    std::uint8_t state_kinds() const { return state_kinds_; }
 
     /// Records state that is certainly on the primary's connection.
     void note_state(const char* description, int node)
@@ -77,7 +77,7 @@ public:
     /// suspected after user code does not count.
     bool is_certain() const { return state_ || is_lasting_; }
     /// Describes the state, for the error that reports its loss.
-    std::string_view words() const { return pin_ ? pin_ : state_ ? state_ : ""; }
+    std::string_view state_description() const { return pin_ ? pin_ : state_ ? state_ : ""; }
 
 private:
     void list(const char* reason);
@@ -88,9 +88,9 @@ private:
     const char* state_ = nullptr;
     const char* listed_ = nullptr;
     int state_node_ = -1;
-    std::uint8_t traces_ = 0;
+    std::uint8_t state_kinds_ = 0;
     bool is_lasting_ = false;
-    bool is_doubtful_ = false;
+    bool is_check_due_ = false;
     bool is_by_standbys_ = false;
     bool is_unpooled_ = false;
 };

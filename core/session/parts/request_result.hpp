@@ -3,7 +3,7 @@
 #include "core/base/always_assert.hpp"
 #include "core/base/clock.hpp"
 #include "core/session/request/unit_at_work.hpp"
-#include "core/statistics/session_figures.hpp"
+#include "core/statistics/session_stats.hpp"
 
 #include <cstdint>
 #include <optional>
@@ -42,7 +42,8 @@ struct request_result {
     request_outcome outcome = request_outcome::pending;
     unit_route route;
     bool was_in_transaction = false;  ///< At the time the request was sent.
-    std::optional<unit_watch> watch;  ///< Measures the time since the request was sent to a server.
+    std::optional<request_timer>
+        watch;  ///< Measures the time since the request was sent to a server.
 
     bool is_pending() const { return outcome == request_outcome::pending; }
     /// Sets the outcome that a stage has returned. A request ends only once.

@@ -19,15 +19,15 @@ void log_replies(client& client, const unit_at_work& work, server_link& link,
         bytes = bytes.subspan(std::min(header->total(), bytes.size()));
         if (how == config::message_detail::terse) {
             auto& repeats = link.logged_replies;
-            if (repeats.takes(header->type)) continue;
+            if (repeats.try_extend(header->type)) continue;
             if (repeats.repeat_count() > 0) {
-                client.log_asked(fmt::format("last {} message from backend {} repeated {} times",
-                                             name_of(repeats.type()), link.node(),
-                                             repeats.repeat_count()));
+                client.log_requested(
+                    fmt::format("last {} message from backend {} repeated {} times",
+                                name_of(repeats.type()), link.node(), repeats.repeat_count()));
             }
             repeats.begin(header->type);
         }
-        client.log_asked(
+        client.log_requested(
             fmt::format("{} message from backend {}", name_of(header->type), link.node()));
     }
 }
@@ -40,9 +40,9 @@ void write_node_statement(client& client, const unit_at_work& work, const server
         text = beginning = prefix.empty() ? "(statement longer than analyze_bytes_max)"
                                           : runtime::log::beginning_of(text);
     if (client.settings->log_per_node_statement) {
-        client.log_asked(fmt::format("DB node id: {} backend pid: {} statement: {}{}", link.node(),
-                                     link.backend_pid, prefix, text),
-                         fmt::format("route: {}", routing::text_of(work.way.reason)));
+        client.log_requested(fmt::format("DB node id: {} backend pid: {} statement: {}{}",
+                                         link.node(), link.backend_pid, prefix, text),
+                             fmt::format("route: {}", routing::text_of(work.way.reason)));
     }
     if (client.settings->notice_per_node_statement) {
         const auto message =

@@ -149,7 +149,7 @@ std::string describe_batch(const statement_timer& timer)
                                                             : "node: none";
     detail += fmt::format(", waited for a connection: {:.3f} ms", milliseconds_of(timer.wait_time));
     if (batch.size() > 1) detail += fmt::format(", statements: {}", batch.size());
-    client.log_asked(
+    client.log_requested(
         fmt::format("duration: {:.3f} ms  {}", milliseconds_of(time), describe_batch(timer)),
         detail);
 }
@@ -203,12 +203,12 @@ void time_execute(const client& client, const session_record& record, unit_at_wo
 }
 
 void time_item(const client& client, const session_record& record, unit_at_work& work,
-               const unit_item& item, int node, int main_node)
+               const request_message& item, int node, int main_node)
 {
     if (item.type == 'B') work.timer.forget_portal(item.portal_hash);
     // Parse and Bind may wait for locks. An Execute that is sent with them includes that time.
     if (item.type != 'E' && (!item.statement || !item.is_after_executes)) return;
-    const auto by = run_by(node, main_node, item.reason.value_or(work.way.reason));
+    const auto by = target_on(node, main_node, item.reason.value_or(work.way.reason));
     auto sent = timed_prepared(client, record, work, item.statement, by);
     if (item.type != 'E') {
         sent.part = item.type == 'P' ? part::parse : part::bind;
@@ -260,7 +260,7 @@ void record_without_server(client& client, const session_record& record, unit_at
         work.timer.complete_sole(rows);
         return work.timer.record_sole(client.home.loop.now());
     }
-    const auto execute = std::ranges::find(work.items, 'E', &unit_item::type);
+    const auto execute = std::ranges::find(work.items, 'E', &request_message::type);
     if (execute == work.items.end())
         time_query(client, record, work, sql, {.counts_as = kind});
     else

@@ -18,7 +18,7 @@ struct statement_target {
     execution_kind counts_as = execution_kind::local;
 };
 
-inline statement_target run_by(int node, int main_node, routing::reason reason)
+inline statement_target target_on(int node, int main_node, routing::reason reason)
 {
     return {node, node == main_node ? on_primary(reason) : execution_kind::standby};
 }
@@ -53,7 +53,7 @@ void time_execute(const client& client, const session_record& record, unit_at_wo
                   const prepared_ptr& statement, statement_target target);
 /// Starts timing a Parse, Bind or Execute that is about to be sent.
 void time_item(const client& client, const session_record& record, unit_at_work& work,
-               const unit_item& item, int node, int main_node);
+               const request_message& item, int node, int main_node);
 
 /// Returns the row count at the end of a CommandComplete, or zero.
 inline std::uint64_t rows_in(std::string_view completion)

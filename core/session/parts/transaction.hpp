@@ -35,33 +35,33 @@ public:
     void set_node(int node) { node_ = node; }
 
     // A request outside a transaction block is a transaction of its own.
-    void begin_unit(int main)
+    void enter_request(int main)
     {
-        always_assert(!is_in_unit_);
-        is_in_unit_ = true;
-        unit_node_ = main;
+        always_assert(!is_in_request_);
+        is_in_request_ = true;
+        request_node_ = main;
     }
-    void end_unit()
+    void exit_request()
     {
-        always_assert(is_in_unit_);
-        is_in_unit_ = false;
+        always_assert(is_in_request_);
+        is_in_request_ = false;
     }
-    bool is_in_unit() const { return is_in_unit_; }
+    bool is_in_request() const { return is_in_request_; }
     /// Returns true if a transaction block or a request is open.
-    bool is_open() const { return status() != 'I' || is_in_unit_; }
+    bool is_open() const { return status() != 'I' || is_in_request_; }
     /// Moves a request that has left nothing on its first node. -1 means not yet known.
-    void move_unit(int node) { unit_node_ = node; }
+    void move_request(int node) { request_node_ = node; }
     /// Returns the node that has the writes of the current or last request.
-    int unit_node() const { return unit_node_; }
+    int request_node() const { return request_node_; }
 
     /// Returns the node that has the latest writes.
-    int writing_node() const { return status() == 'I' ? unit_node_ : node_; }
+    int writing_node() const { return status() == 'I' ? request_node_ : node_; }
 
     /// Returns the node for the next write. `primary` is from the view, which may have changed.
     int main_node(int primary) const
     {
         if (status() != 'I') return node_;
-        return is_in_unit_ && unit_node_ >= 0 ? unit_node_ : primary;
+        return is_in_request_ && request_node_ >= 0 ? request_node_ : primary;
     }
 
     core::placement placement() const
@@ -81,7 +81,7 @@ public:
     void begin_move()
     {
         apply(placement_event::begin_move);
-        unit_node_ = -1;
+        request_node_ = -1;
     }
     void finish_move(int node)
     {
@@ -221,11 +221,11 @@ private:
     bool may_have_written_ = false;
     bool has_read_elsewhere_ = false;
     bool has_snapshot_ = false;
-    bool is_in_unit_ = false;
+    bool is_in_request_ = false;
     std::uint8_t standby_score_ : 6 = 0;
     std::uint8_t ended_count_ : 2 = 0;
     int node_ = -1;
-    int unit_node_ = -1;
+    int request_node_ = -1;
     std::optional<int> unreported_loss_;
     std::optional<int> lost_node_;  // kept until the client ends the transaction
     const routing::session_tracker& tracker_;

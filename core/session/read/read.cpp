@@ -21,11 +21,11 @@ unit read_request(read_parts session)
     auto& client = session.client();
     // Start no request while the client has unread replies, so that the output buffer stays
     // bounded.
-    if (!client.output.is_empty() || session.lease().is_message_under_way()) return {};
+    if (!client.output.is_empty() || session.lease().has_partial_reply()) return {};
     for (;;) {
         const auto buffered = client.input.bytes();
-        const auto next =
-            session.stream().next(buffered, *client.settings, session.transaction().is_in_unit());
+        const auto next = session.stream().next(buffered, *client.settings,
+                                                session.transaction().is_in_request());
         using enum client_stream::step::kind;
         switch (next.what) {
         case serve: return next.found;
@@ -70,7 +70,7 @@ unit next_segment(read_parts session, server_link& link)
             const bool may_copy =
                 link.node() == session.lease().main_node() && !link.ledger.is_skipping();
             if (is_copy_rest && may_copy && !link.ledger.is_settled()) {
-                ask_for_replies(session.home(), session.work(), link);
+                send_flush(session.home(), session.work(), link);
                 return {};
             }
             if (is_copy_rest || (link.ledger.is_skipping() && header->type != 'S')) {
@@ -89,10 +89,10 @@ void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::u
 {
     if (events & event_cancel_sent) lease.forget_cancels();
     // A client that starts waiting later ends the reservation itself: see idle_leases.
-    if (events & event_keeping && lease.links.empty() && lease.is_slot_contended())
+    if (events & event_reservation && lease.links.empty() && lease.is_slot_contended())
         lease.end_reservation();
-    if (events & event_evicted && idle_time.is_now()) idle_time.evict();
-    if (events & event_limits && idle_time.is_now()) {
+    if (events & event_evicted && idle_time.is_counting()) idle_time.evict();
+    if (events & event_limits && idle_time.is_counting()) {
         idle_time.end();
         client.take_settings();
     }

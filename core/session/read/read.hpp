@@ -22,7 +22,8 @@ void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::u
 /// Handles the events of a wait. Any input restarts the idle time: a long message may be slow.
 inline void note_idle(client& client, lease& lease, idle_time& idle_time, std::uint32_t events)
 {
-    constexpr std::uint32_t rare = event_cancel_sent | event_keeping | event_limits | event_evicted;
+    constexpr std::uint32_t rare =
+        event_cancel_sent | event_reservation | event_limits | event_evicted;
     if (events & event_client_in) idle_time.end();
     if (events & rare) note_rare_events(client, lease, idle_time, events);
 }

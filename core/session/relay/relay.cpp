@@ -25,7 +25,7 @@ namespace {
 bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work,
                            const server_link& link)
 {
-    return work.now.is_open_ended() && stream.passing_bytes() == 0 &&
+    return work.now.is_open_ended() && stream.streaming_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.output.is_empty();
 }
 
@@ -35,13 +35,13 @@ void note_waiting(idle_parts session, server_link& link)
     // If the client has paused without a Flush, the server still buffers the end of a long row,
     // which the next segment would wait for.
     if (session.work().now.is_segmented() && link.skip_bytes > 0)
-        ask_for_replies(session.home(), session.work(), link);
+        send_flush(session.home(), session.work(), link);
     if (!is_waiting_for_client(session.stream(), session.work(), link)) return;
     if (link.ledger.is_settled()) {
         session.idle_time().begin(session.transaction().is_open());
     } else if (session.idle_time().is_limited(session.transaction().is_open())) {
-        ask_for_replies(session.home(), session.work(),
-                        link);  // or a finished statement would seem to be running
+        send_flush(session.home(), session.work(),
+                   link);  // or a finished statement would seem to be running
     }
 }
 
@@ -67,7 +67,7 @@ bool forward_cancel(send_parts session, server_link& link)
 
 void end_wait(session_state& session, relay_state& state)
 {
-    if (session.idle_time.is_too_long(session.transaction.is_open()))
+    if (session.idle_time.has_expired(session.transaction.is_open()))
         state.now = relay_state::status::timed_out;
     else
         (void)forward_cancel(session, *state.link);
@@ -112,7 +112,8 @@ task<> relay_segment(session_state& session, relay_state& state)
     auto& link = *state.link;
     if (may_take_segment(client, link)) {
         const auto segment = co_await serve_segment(session, link);
-        if (segment.link != &link || segment.was_there) co_return continue_at(state, segment.link);
+        if (segment.link != &link || segment.has_arrived)
+            co_return continue_at(state, segment.link);
         if (client.is_over()) {
             state.now = relay_state::status::done;
             co_return;
@@ -120,8 +121,8 @@ task<> relay_segment(session_state& session, relay_state& state)
     }
     note_waiting(session, link);
     if (forward_cancel(session, link)) co_return;
-    if (session.work->now.is_segmented() && session.stream.has_begun_unit(client.input.size()) &&
-        may_take_segment(client, link)) {
+    if (session.work->now.is_segmented() &&
+        session.stream.has_partial_request(client.input.size()) && may_take_segment(client, link)) {
         co_await wait_for_rest(session);
         end_wait(session, state);
     } else {

@@ -28,7 +28,7 @@ namespace {
 std::string_view text_of_retried(const unit_at_work& work)
 {
     if (work.now.is_query()) return work.repair.query_text();
-    const auto executed = std::ranges::find(work.items, 'E', &unit_item::type);
+    const auto executed = std::ranges::find(work.items, 'E', &request_message::type);
     if (executed == work.items.end() || !executed->statement) return {};
     return executed->statement->text;
 }
@@ -40,7 +40,7 @@ void leave_standby(connection_parts session, server_link& standby)
         if (unconfirmed) standby.statements[unconfirmed->link_name()] = {.id = unknown_statement};
     });
     if (!standby.residue.has(residue::read_transaction)) return;
-    leave_shared_transaction(session.home(), standby);
+    roll_back_on_standby(session.home(), standby);
     session.work().portals.lose({.node = standby.node()});
     session.record().tracker.keep_transaction();  // later reads must see what the request writes
 }
@@ -95,11 +95,10 @@ void end_failed_retry(connection_parts session, std::span<const std::byte> messa
 task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work, server_link& link)
 {
     // A recovery conflict may have been reported right after the replies to the previous request.
-    if (work.lost_error) (void)work.repair.is_due_by(work.lost_error->sqlstate);
-    const bool is_down =
-        work.repair.may_run_again() && co_await is_gone(client, lease, link.node());
+    if (work.lost_error) (void)work.repair.schedule_for_error(work.lost_error->sqlstate);
+    const bool is_down = work.repair.can_retry() && co_await is_gone(client, lease, link.node());
     if (client.is_over() || (!is_down && !work.repair.is_due())) co_return false;
-    work.repair.be_due();
+    work.repair.schedule();
     drop_link(client, lease, work, link);
     co_return true;
 }
@@ -108,7 +107,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& reques
 {
     auto& work = session.work();
     auto& client = session.client();
-    const auto messages = work.repair.begin_again();
+    const auto messages = work.repair.begin_retry();
     if (auto* const standby = session.lease().link_to(work.now.node())) {
         leave_standby(session, *standby);
         // The answers to later reads may be older than what the primary will show.
@@ -122,7 +121,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& reques
     client.log(config::message_level::debug1,
                "retrying a read on the primary because a standby could not serve it");
     // No part of the request is on the original primary, which may have been replaced since.
-    session.transaction().move_unit(-1);
+    session.transaction().move_request(-1);
     unit_route route =
         resolve(session, {routing::target::primary, routing::reason::remembered_write});
     const auto* const cache = session.cluster().cache;
@@ -142,13 +141,13 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& reques
         co_return nullptr;
     }
     if (work.way.reason == routing::reason::read_balanced) {
-        work.way.reason = work.repair.has_shown_write() ? routing::reason::remembered_write
-                                                        : routing::reason::no_standby;
+        work.way.reason = work.repair.was_rejected_as_write() ? routing::reason::remembered_write
+                                                              : routing::reason::no_standby;
     }
     work.timer.retry(session.home().loop.now());
-    begin_unit(work);
+    enter_request(work);
     work.now.send_to(link->node());
-    session.transaction().move_unit(link->node());
+    session.transaction().move_request(link->node());
     if (begins) queue_begin(session, *link);
     if (request.type == unit::kind::query) {
         send_query(session, *link, request, messages);

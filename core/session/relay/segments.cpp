@@ -31,7 +31,7 @@ task<bool> settle(connection_parts session, server_link& link)
 {
     auto& client = session.client();
     if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
-    ask_for_replies(session.home(), session.work(), link);
+    send_flush(session.home(), session.work(), link);
     bool can_continue = true;
     for (;;) {
         can_continue = pump_replies(session, link) && !client.is_over();
@@ -48,7 +48,7 @@ task<bool> settle(connection_parts session, server_link& link)
 
 /// Returns a connection for a segment that must go to another node. Returns null if the client has
 /// received an error or is gone.
-task<server_link*> link_elsewhere(connection_parts session, unit_route& route)
+task<server_link*> connection_for_segment(connection_parts session, unit_route& route)
 {
     auto* next_link = session.lease().link_to(route.node);
     const bool serves_request =
@@ -68,8 +68,8 @@ task<> serve_command_segment(connection_parts session, server_link& link, const 
     if (co_await answer_command_messages(session, request) || session.client().is_over()) co_return;
     work.now.fail();
     session.record().tracker.failed();
-    parse_within(session.home(), link, "pgtorii: another part of this request has failed");
-    send_built(session.home(), link);
+    append_internal_parse(session.home(), link, "pgtorii: another part of this request has failed");
+    send_buffered(session.home(), link);
     work.now.send_to(link.node());
     (void)co_await settle(session, link);
 }
@@ -88,7 +88,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
     const served_segment nothing{&link, false};
     const served_segment stopped{&link, true};
     session.work().way.has_waited = false;
-    if (is_record_behind(session.work(), link) && !co_await settle(session, link))
+    if (has_pending_state_change(session.work(), link) && !co_await settle(session, link))
         co_return stopped;
     auto segment = next_segment(session, link);
     switch (segment.type) {
@@ -109,7 +109,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         route = co_await wait_to_route(session, segment);
         if (client.is_over()) co_return nothing;
         if (client.wants_cancel) {
-            client.send_refusal({});
+            client.send_error_or_cancel({});
             co_await fail_segment(session);
             co_return served_segment{};
         }
@@ -133,7 +133,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         if (!co_await settle(session, link)) co_return stopped;
         if (segment.bytes == 0) need_statements_of_query(client, session.record(), session.work());
         const auto wanted_at = session.home().loop.now();
-        next_link = co_await link_elsewhere(session, route);
+        next_link = co_await connection_for_segment(session, route);
         session.work().timer.wait_time += session.home().loop.now() - wanted_at;
         if (client.is_over()) co_return nothing;
         if (!next_link) {

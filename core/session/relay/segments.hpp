@@ -12,7 +12,7 @@ namespace pgtorii::core {
 /// the rest of the request is dropped and the client has received an error.
 struct served_segment {
     server_link* link = nullptr;
-    bool was_there = false;
+    bool has_arrived = false;
 };
 
 /// Returns true if outstanding replies and unsent bytes leave room for another segment.

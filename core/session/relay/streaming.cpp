@@ -64,7 +64,7 @@ void note_query_within(send_parts session, server_link& link, std::span<const st
     if (times_statements(session.client())) {
         time_query(
             session.client(), session.record(), work, body,
-            run_by(link.node(), session.lease().main_node(), routing::reason::multi_statement));
+            target_on(link.node(), session.lease().main_node(), routing::reason::multi_statement));
     }
     work.now.has_effects = is_whole && routing::has_session_effects(*work.facts);
     work.effects_text = work.now.has_effects ? body.substr(0, body.find('\0')) : std::string_view{};
@@ -104,7 +104,7 @@ void forward_copy_data(client& client, client_stream& stream, server_link& link,
     const auto available = std::min(length, buffered.size());
     link.is_corked = false;
     link.send(buffered.first(available));
-    stream.begin_passing(length - available);
+    stream.begin_streaming(length - available);
     client.input.consume(available);
 }
 
@@ -148,7 +148,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
             client.input.consume(available);
             return true;
         }
-        unit_item item;
+        request_message item;
         if (is_whole) {
             read_item(session, header, 0, item);
         } else {
@@ -181,7 +181,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
     }
     }
     if (!is_written) link.send(client.input.bytes().first(available));
-    session.stream().begin_passing(header.total() - available);
+    session.stream().begin_streaming(header.total() - available);
     client.input.consume(available);
     return true;
 }
@@ -202,21 +202,21 @@ bool forward_client(send_parts session, server_link& link)
             client.input.consume(count);
             continue;
         }
-        if (stream.passing_bytes() > 0 && !buffered.empty()) {
-            const auto count = std::min(stream.passing_bytes(), buffered.size());
+        if (stream.streaming_bytes() > 0 && !buffered.empty()) {
+            const auto count = std::min(stream.streaming_bytes(), buffered.size());
             link.send(buffered.first(count));
-            stream.note_passed(count);
+            stream.note_streamed(count);
             read_long_text(session, buffered.first(count));
             client.input.consume(count);
             has_progressed = true;
             const bool takes_data = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
-            if (stream.passing_bytes() == 0 && work.now.is_query() && !takes_data)
+            if (stream.streaming_bytes() == 0 && work.now.is_query() && !takes_data)
                 work.now.end_query();
             continue;
         }
         const auto header = protocol::peek_header(buffered);
         if (header && (client.check_message(*header) || header->type == 'p')) {
-            if (!session.lease().is_message_under_way()) client.refuse_message(*header);
+            if (!session.lease().has_partial_reply()) client.refuse_message(*header);
             client.is_ending = true;
             break;
         }
@@ -226,8 +226,9 @@ bool forward_client(send_parts session, server_link& link)
             stream.drop(header->total());
             continue;
         }
-        if (header && depends_on_record(header->type) && is_record_behind(work, link)) {
-            ask_for_replies(session.home(), work, link);
+        if (header && depends_on_session_state(header->type) &&
+            has_pending_state_change(work, link)) {
+            send_flush(session.home(), work, link);
             break;
         }
         const auto needed = header ? needed_bytes(client, *header) : protocol::frame_header::size;

@@ -42,8 +42,8 @@ void note_slow_commit(pin_parts session, const server_link& link)
         session.work().now.commit_wait.note(commit_wait::sign::slow);
 }
 
-bool judge_suspected_reply(reply_parts session, std::span<const std::byte> earlier,
-                           std::span<const std::byte> message, const protocol::step& reply)
+bool inspect_commit_reply(reply_parts session, std::span<const std::byte> earlier,
+                          std::span<const std::byte> message, const protocol::step& reply)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -62,7 +62,7 @@ bool judge_suspected_reply(reply_parts session, std::span<const std::byte> earli
         {.type = header.type,
          .text = text,
          .ends_query = reply.kind == protocol::expected_kind::query && is_last,
-         .is_of_sync = reply.kind == protocol::expected_kind::sync,
+         .answers_sync = reply.kind == protocol::expected_kind::sync,
          .has_failed = work.now.has_failed(),
          .can_wait = !work.now.is_open_ended() && !has_queued(work) &&
                      work.unconfirmed_replies.size() + header.total() <= unconfirmed_bytes_max});

@@ -21,8 +21,8 @@ void note_slow_commit(pin_parts session, const server_link& link);
 
 /// Passes a reply for the client to commit_wait. `message` may be only its beginning. Returns true
 /// if `earlier`, the unsent replies before this one, has been forwarded.
-bool judge_suspected_reply(reply_parts session, std::span<const std::byte> earlier,
-                           std::span<const std::byte> message, const protocol::step& reply);
+bool inspect_commit_reply(reply_parts session, std::span<const std::byte> earlier,
+                          std::span<const std::byte> message, const protocol::step& reply);
 
 /// Discards the held replies, and ends the session with SQLSTATE 08007.
 void end_unconfirmed(client& client, unit_at_work& work);

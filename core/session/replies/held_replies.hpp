@@ -27,11 +27,11 @@ inline void pass(client& client, cache_state& caching, unit_at_work& work,
         return;
     }
     if (caching.recorded) caching.recorded->add(bytes);
-    if (!repair.takes(bytes)) return client.send(bytes);
+    if (!repair.try_hold(bytes)) return client.send(bytes);
     // The request cannot be retried if the server sends this many bytes of notices before its
     // result.
     const auto limit = static_cast<std::size_t>(client.settings->repair_bytes_max);
-    if (repair.may_run_again() && repair.held_bytes() > limit) release_held(client, work);
+    if (repair.can_retry() && repair.held_bytes() > limit) release_held(client, work);
 }
 
 /// Replaces the current reply by the error that the transaction was lost with this node.

@@ -11,9 +11,10 @@ namespace pgtorii::core {
 
 /// The circumstances in which a server connection is lost during a statement.
 struct loss_situation {
-    bool is_main = false;            ///< The connection took the session's writes, not only reads.
-    bool is_bound = false;           ///< The session had state there that cannot be replayed.
-    bool is_by_hand = false;         ///< Only this connection was terminated; the server is up.
+    bool is_main = false;  ///< The connection took the session's writes, not only reads.
+    bool has_unmovable_state = false;  ///< The session had state there that cannot be replayed.
+    bool is_terminated_by_admin =
+        false;                       ///< Only this connection was terminated; the server is up.
     bool in_transaction = false;     ///< Before or after the statement.
     bool may_be_committed = false;   ///< All or part of the request may have committed.
     std::string_view why_unknown{};  ///< Why resolve_commits could not determine the outcome.
@@ -30,7 +31,8 @@ enum class loss : std::uint8_t {
 constexpr loss loss_of(const loss_situation& situation)
 {
     if (!situation.is_main) return situation.in_transaction ? loss::rolled_back : loss::failed;
-    if (situation.is_bound || situation.is_by_hand) return loss::session_ends;
+    if (situation.has_unmovable_state || situation.is_terminated_by_admin)
+        return loss::session_ends;
     if (situation.may_be_committed) return loss::unknown;
     return situation.in_transaction ? loss::rolled_back : loss::failed;
 }

@@ -6,7 +6,7 @@
 
 namespace pgtorii::core {
 
-std::optional<primary_run> take_run(query_parts session, const server_link& link)
+std::optional<primary_run> read_primary_run(query_parts session, const server_link& link)
 {
     const auto& own = session.work().own;
     auto run = own.has_failed ? std::nullopt : primary_run::read(own.value);
@@ -16,12 +16,12 @@ std::optional<primary_run> take_run(query_parts session, const server_link& link
     return run;
 }
 
-runtime::task<bool> learn_run(query_parts session, server_link& link)
+runtime::task<bool> query_primary_run(query_parts session, server_link& link)
 {
     (void)co_await run_internal(session, link, primary_run::sql());
     if (link.is_broken()) co_return false;
     const auto now = session.home().loop.now();
-    const auto run = take_run(session, link);
+    const auto run = read_primary_run(session, link);
     if (run && run->allows_marks) {
         link.run = std::make_unique<primary_run>(*run);
         link.run_seen_at = now;

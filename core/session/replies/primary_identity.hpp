@@ -6,8 +6,8 @@
 // resolve_commits.
 namespace pgtorii::core {
 
-/// Returns true if learn_run() is due before the next transaction on this connection.
-inline bool lacks_run(const client& client, const lease& lease, const server_link& link)
+/// Returns true if query_primary_run() is due before the next transaction on this connection.
+inline bool lacks_primary_run(const client& client, const lease& lease, const server_link& link)
 {
     return client.settings->resolve_commits && !link.run && link.status == 'I' &&
            link.node() == lease.main_node() && !lease.is_exclusive &&
@@ -15,10 +15,10 @@ inline bool lacks_run(const client& client, const lease& lease, const server_lin
 }
 
 /// Takes the result of primary_run::sql(), the last internal query. Returns nullopt if that failed.
-std::optional<primary_run> take_run(query_parts session, const server_link& link);
+std::optional<primary_run> read_primary_run(query_parts session, const server_link& link);
 
 /// Sets server_link::run, or logs why commits cannot be resolved. Returns false if the connection
 /// is lost.
-runtime::task<bool> learn_run(query_parts session, server_link& link);
+runtime::task<bool> query_primary_run(query_parts session, server_link& link);
 
 }  // namespace pgtorii::core

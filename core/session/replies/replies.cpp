@@ -28,7 +28,7 @@ namespace pgtorii::core {
 namespace {
 
 /// Inspected replies are buffered up to this size. Longer ones, such as a huge error, are streamed.
-constexpr std::size_t seen_bytes_max = 32 * 1024;
+constexpr std::size_t inspected_bytes_max = 32 * 1024;
 
 /// Shorter rows are forwarded only when complete, so that an error can always be sent between two
 /// of them.
@@ -69,7 +69,7 @@ bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> bo
             work.own.was_wait_canceled = true;
         } else {
             work.now.commit_wait.note(commit_wait::sign::warning);
-            if (work.repair.may_run_again()) release_held(client, work);
+            if (work.repair.can_retry()) release_held(client, work);
         }
     }
     // Before a crash restart, a server warns its clients that they lose their connection. At a
@@ -140,7 +140,7 @@ bool reports_reset(unit_at_work& work, const protocol::step& reply)
                work.facts && work.now.statement_index < work.facts->statements.size()) {
         running = &work.facts->statements[work.now.statement_index];
     }
-    const bool was_reset = std::exchange(work.now.name_is_reset, false);
+    const bool was_reset = std::exchange(work.now.resets_application_name, false);
     if (!running) return was_reset;
     return running->change != setting_change::none && running->change != setting_change::set &&
            running->change != setting_change::set_local;
@@ -155,7 +155,7 @@ bool on_application_name(client& client, const lease& lease, unit_at_work& work,
     link.application_name = value;
     if (work.own.is_at_work || &link != lease.main_link()) return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
-    const auto new_name = is_reset ? client.start_name() : value;
+    const auto new_name = is_reset ? client.startup_application_name() : value;
     if (new_name == client.application_name()) return false;
     if (is_reset) {
         protocol::message_buffer replacement;
@@ -271,7 +271,7 @@ bool on_ready(reply_parts session, server_link& link, char status)
             entry->second = {.id = unknown_statement};
     });
     work.parses.clear();
-    if (status == 'E') work.portals.bring_back();
+    if (status == 'E') work.portals.undo_unanswered();
     work.portals.forget_journal();
     const bool is_main = &link == session.lease().main_link();
     if (work.now.has_failed_on_main() && !is_main) {
@@ -399,9 +399,9 @@ void pass_and_log(client& client, cache_state& caching, unit_at_work& work, serv
     pass(client, caching, work, passed.first(passed.size() - (ends_ready ? ready_bytes : 0)));
     log_replies(client, work, link, logged);
     if (!ends_ready) return;
-    client.is_in_message = false;
+    client.is_mid_message = false;
     client.release_notices();
-    client.is_in_message = true;
+    client.is_mid_message = true;
     pass(client, caching, work, passed.last(ready_bytes));
 }
 
@@ -430,9 +430,9 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
         if (link.skip_bytes == 0 && client.has_held_notices()) {
             pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at;
-            client.is_in_message = false;
+            client.is_mid_message = false;
             client.release_notices();
-            client.is_in_message = true;
+            client.is_mid_message = true;
         }
     }
     const auto first = at;
@@ -441,7 +441,7 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
         const auto available = std::min(bytes.size() - at, header->total());
         const bool is_whole = available == header->total();
         if (!is_whole && is_inspected(header->type)) {
-            if (header->total() <= seen_bytes_max || available < error_bytes_min) break;
+            if (header->total() <= inspected_bytes_max || available < error_bytes_min) break;
         }
         if (!is_whole && header->total() <= held_row_bytes_max) break;
         const auto body = bytes.subspan(at + protocol::frame_header::size,
@@ -461,12 +461,12 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
             if (reply.is_fatal) (void)on_error(session, link, body, reply);
             return std::nullopt;
         }
-        if (work.repair.may_run_again() && ends_hold(header->type) &&
+        if (work.repair.can_retry() && ends_hold(header->type) &&
             reply.what == protocol::verdict::forward)
             release_held(client, work);
         if (work.now.commit_wait.is_suspected() && reply.what == protocol::verdict::forward &&
-            judge_suspected_reply(session, bytes.subspan(unsent_from, at - unsent_from),
-                                  bytes.subspan(at, available), reply)) [[unlikely]]
+            inspect_commit_reply(session, bytes.subspan(unsent_from, at - unsent_from),
+                                 bytes.subspan(at, available), reply)) [[unlikely]]
             unsent_from = at;
         bool is_for_client = header->type == 'D' && reply.what == protocol::verdict::forward
                                  ? true
@@ -525,9 +525,9 @@ void apply_kept_replies(reply_parts session, server_link& link)
     auto& pipeline = *session.work().pipeline;
     if (pipeline.replies().empty()) return;
     if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
-    client.is_in_message = true;
+    client.is_mid_message = true;
     const auto used = scan_replies(session, link, pipeline.replies());
-    client.is_in_message = session.lease().is_message_under_way();
+    client.is_mid_message = session.lease().has_partial_reply();
     if (!used) link.residue.add(residue::lost);
     pipeline.consume_replies(used.value_or(pipeline.replies().size()));
     if (!is_between_requests(session.work(), link)) {
@@ -555,9 +555,9 @@ bool reply_reader::read(server_link& link) const
     if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
     link.carry.clear();
     const auto bytes = std::span<const std::byte>{scratch}.first(carried + *bytes_read);
-    client.is_in_message = true;
+    client.is_mid_message = true;
     const auto used = scan_replies(session, link, bytes);
-    client.is_in_message = session.lease.is_message_under_way();
+    client.is_mid_message = session.lease.has_partial_reply();
     if (!used) return false;
     if (is_between_requests(*session.work, link)) [[unlikely]]
         session.work->pipeline->keep_replies(bytes.subspan(*used));

@@ -16,7 +16,7 @@ void remember_refused(const client& client, const session_record& record, const 
     const auto facts = is_known ? (*statement)->facts : work.facts;
     if (facts && facts->first().kind == routing::statement_kind::cursor) {
         remember_writes(client, record,
-                        work.portals.statements_away(client.cluster().view->primary));
+                        work.portals.statements_on_other_nodes(client.cluster().view->primary));
     } else if (is_known) {
         remember_write(client, record, (*statement)->text);
     } else if (work.now.is_query()) {
@@ -39,7 +39,7 @@ void remember_refused(const client& client, const session_record& record, const 
 void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
                               const server_link& link, const protocol::error_fields& fields)
 {
-    const auto away = work.portals.statements_away(link.node());
+    const auto away = work.portals.statements_on_other_nodes(link.node());
     if (away.empty() || client.settings->repair_memory_size == 0) return;
     constexpr std::size_t whole_name_bytes_max = 59;  // a longer name may have been truncated
     const auto name = last_quoted(fields.message.value_or(""));
@@ -69,7 +69,7 @@ void remember_interrupted_fetch(const client& client, const session_record& reco
 {
     if (work.way.reason == routing::reason::portal_place)
         remember_writes(client, record,
-                        work.portals.statements_away(client.cluster().view->primary));
+                        work.portals.statements_on_other_nodes(client.cluster().view->primary));
 }
 
 void report_standby_error(client& client, const session_record& record, unit_at_work& work,

@@ -20,7 +20,7 @@ namespace {
 
 /// Returns the ErrorResponse with the statement's shared name replaced by the client's name, or an
 /// empty string if the name does not occur.
-std::string with_own_name(std::span<const std::byte> error, const prepared_statement& statement)
+std::string with_client_name(std::span<const std::byte> error, const prepared_statement& statement)
 {
     std::string rewritten{reinterpret_cast<const char*>(error.data()), error.size()};
     const auto at = rewritten.find(statement.shared_name);
@@ -40,7 +40,7 @@ const prepared_ptr* subject_of(unit_at_work& work, const protocol::step& reply)
 }
 
 /// Handles a FATAL error of a server. Returns true to forward it to the client.
-bool on_end(reply_parts session, server_link& link, const protocol::error_fields& fields)
+bool on_fatal_error(reply_parts session, server_link& link, const protocol::error_fields& fields)
 {
     link.residue.add(residue::closing);  // the server would not read a Terminate
     const bool is_main = &link == session.lease().main_link();
@@ -51,9 +51,9 @@ bool on_end(reply_parts session, server_link& link, const protocol::error_fields
     // the session may have been busy on another server.
     const bool ends_session =
         is_main ? !is_unclear : fields.sqlstate == "25P04" && !session.work().repair.is_due();
-    if (ends_session && !session.work().own.is_at_work && session.transaction().is_in_unit()) {
-        if (session.work().repair.may_run_again()) release_held(session.client(), session.work());
-        session.client().has_said_goodbye = true;
+    if (ends_session && !session.work().own.is_at_work && session.transaction().is_in_request()) {
+        if (session.work().repair.can_retry()) release_held(session.client(), session.work());
+        session.client().has_sent_fatal = true;
         session.client().note_error(fields.sqlstate.value_or(""));
         return true;
     }
@@ -140,9 +140,10 @@ bool has_run_nothing(inspect_parts session, const protocol::error_fields& fields
     if (reply.kind == protocol::expected_kind::query)
         return !work.now.has_query_within && work.now.statement_index == 0;
     return reply.kind == protocol::expected_kind::parse && work.way.has_end &&
-           !work.way.is_pipeline && std::ranges::count(work.items, 'P', &unit_item::type) == 1 &&
+           !work.way.is_pipeline &&
+           std::ranges::count(work.items, 'P', &request_message::type) == 1 &&
            work.items.front().type == 'P' &&
-           std::ranges::count(work.items, 'E', &unit_item::type) == 1;
+           std::ranges::count(work.items, 'E', &request_message::type) == 1;
 }
 
 /// Returns true if the error rolls back a Query that consists of one DDL statement. Other
@@ -169,8 +170,8 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
     // A recovery conflict may end the connection, also during an internal query before the request.
-    if (reply.is_fatal && link.node() == work.now.node() && work.repair.is_due_by(code))
-        return on_end(session, link, fields);
+    if (reply.is_fatal && link.node() == work.now.node() && work.repair.schedule_for_error(code))
+        return on_fatal_error(session, link, fields);
     const bool prepares =
         reply.kind == protocol::expected_kind::parse ||
         (reply.kind == protocol::expected_kind::describe_statement && !work.own.is_at_work);
@@ -188,9 +189,9 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         work.own.error = std::make_unique<protocol::pg_error>(fields.to_error());
         return false;
     }
-    if (reply.is_fatal) return on_end(session, link, fields);
-    if (work.repair.is_due_by(code, fields.routine.value_or(""))) return false;
-    if (work.repair.may_run_again()) release_held(session.client(), work);
+    if (reply.is_fatal) return on_fatal_error(session, link, fields);
+    if (work.repair.schedule_for_error(code, fields.routine.value_or(""))) return false;
+    if (work.repair.can_retry()) release_held(session.client(), work);
     if (reply.kind == protocol::expected_kind::parse && !is_internal_reply) {
         const auto* const refused = work.parses.find(reply.tag);
         if (refused && *refused && (*refused)->name.empty())
@@ -212,7 +213,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         // The server skips all messages, even a Query, up to a Sync that the client has not sent
         // yet.
         work.now.await_sync();
-    } else if (work.now.is_query() && session.stream().passing_bytes() == 0) {
+    } else if (work.now.is_query() && session.stream().streaming_bytes() == 0) {
         work.now.end_query();  // a failed COPY accepts no more data
     }
     if (&link == session.lease().main_link())
@@ -240,7 +241,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         const auto* const refused = work.bound.find(reply.tag);
         if (refused && *refused) {
             const auto& statement = **refused;
-            work.told_instead = with_own_name(body, statement);
+            work.told_instead = with_client_name(body, statement);
             // Prepare the statement again next time, as any other connection would.
             if (is_outdated && session.lease().shares_links() && !statement.is_sql &&
                 !statement.is_cut)

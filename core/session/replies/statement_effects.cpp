@@ -34,7 +34,7 @@ void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std
 void note_setting(reply_parts session, routing::setting_change change, std::string_view name)
 {
     using routing::setting_change;
-    if (change == setting_change::set && is_of_identity(name))
+    if (change == setting_change::set && is_identity_setting(name))
         session.effects().note_unconfirmed_names();  // for bind_roles()
     auto& work = session.work();
     auto& progress = work.now;
@@ -42,10 +42,10 @@ void note_setting(reply_parts session, routing::setting_change change, std::stri
     work.reads.note_setting(name);
     const bool is_name = name == "application_name";
     if (change == setting_change::set || change == setting_change::set_local) {
-        progress.name_is_reset = progress.name_is_reset && !is_name;
+        progress.resets_application_name = progress.resets_application_name && !is_name;
     } else {
-        progress.name_is_reset =
-            progress.name_is_reset || is_name || change != setting_change::reset;
+        progress.resets_application_name =
+            progress.resets_application_name || is_name || change != setting_change::reset;
     }
 }
 
@@ -111,7 +111,7 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
         break;
     case statement_kind::execute:
         if (const auto run = record.prepared.find(facts.name); run && run->is_sql)
-            record.prepared.note_reading(as_read_now(session.client(), record, run));
+            record.prepared.note_reading(as_parsed_now(session.client(), record, run));
         break;
     case statement_kind::ddl:
         if (tag == "ALTER ROLE" || tag == "ALTER DATABASE")
@@ -129,7 +129,7 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
     }
     if (facts.change == routing::setting_change::discard_all) {
         forget_statements(record, session.lease(), work, link, {});
-        session.lease().forget_numbers();
+        session.lease().forget_sequence_values();
         session.pinning().forget_state();
         // A later statement of the same request may have pinned the session again.
         if (!work.now.pins) session.pinning().unpin();

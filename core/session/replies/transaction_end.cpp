@@ -32,7 +32,7 @@ bool end_for_catalog(pin_parts session, server_link& link, transaction_outcome o
 {
     auto& effects = session.effects();
     const bool needs_check = outcome.has_ended && outcome.is_main && effects.need_review() &&
-                             close_verdicts(session, link, outcome.status);
+                             review_transaction_effects(session, link, outcome.status);
     if (effects.catalog.has_ddl()) [[unlikely]]
         publish_ddl(session, outcome.has_ended, outcome.status);
     else if (outcome.has_ended)
@@ -55,7 +55,7 @@ void end_on_standbys(session_home& home, const lease& lease, const server_link& 
 {
     for (const auto& each : lease.links) {
         if (each->residue.has(residue::read_transaction) && each.get() != &ended)
-            leave_shared_transaction(home, *each);
+            roll_back_on_standby(home, *each);
     }
 }
 
@@ -91,8 +91,8 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
         end_writes(client, session.effects(), session.caching());
 
     // RESET has not changed application_name on the server, so no ParameterStatus has arrived.
-    if (std::exchange(work.now.name_is_reset, false) && client.pool->shares_names)
-        client.set_application_name(client.start_name());
+    if (std::exchange(work.now.resets_application_name, false) && client.pool->shares_names)
+        client.set_application_name(client.startup_application_name());
     if (!record.tracker.published().is_empty()) note_published(client, record);
     if (is_main && (link.settings_version == version_before || work.now.settings_changed) &&
         link.settings_version != record.settings.version()) {
@@ -107,7 +107,7 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
     if (record.tracker.is_pinned() || !record.settings.is_certain() ||
         session.pinning().is_listed()) [[unlikely]]
         list_reads_pin(client, record, session.pinning());
-    if (work.now.has_signaled() && session.transaction().is_in_unit() &&
+    if (work.now.has_signaled() && session.transaction().is_in_request() &&
         !work.now.is_open_ended()) {
         work.now.hold_ready_for_signals();
         return false;

@@ -85,7 +85,7 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
     co_return true;
 }
 
-task<bool> begin_again(replay_parts session, server_link& link)
+task<bool> resume_displaced(replay_parts session, server_link& link)
 {
     if (!co_await confirm_facts(session) || !co_await replay_transaction(session, link))
         co_return false;

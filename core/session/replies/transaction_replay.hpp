@@ -16,6 +16,6 @@ runtime::task<bool> replay_transaction(replay_parts session, server_link& link);
 
 /// Replays a displaced transaction on the primary. Returns false if that fails, if the transaction
 /// is not READ COMMITTED, or if it may have written unnoticed because of DDL.
-runtime::task<bool> begin_again(replay_parts session, server_link& link);
+runtime::task<bool> resume_displaced(replay_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -25,10 +25,10 @@ std::size_t client_stream::wanted_bytes(std::size_t buffered, const config::sett
 }
 
 client_stream::step client_stream::next(std::span<const std::byte> buffered,
-                                        const config::settings& limits, bool is_in_unit)
+                                        const config::settings& limits, bool is_in_request)
 {
     using enum step::kind;
-    always_assert(passing_ == 0);
+    always_assert(streaming_ == 0);
     if (const auto count = take_dropped(buffered.size()))
         return {.what = step::kind::drop, .bytes = count};
     const auto header = protocol::peek_header(buffered);
@@ -61,12 +61,12 @@ client_stream::step client_stream::next(std::span<const std::byte> buffered,
     case 'p': return {.what = refuse};
     default: break;
     }
-    const auto found = next_extended(buffered, limits, is_in_unit);
+    const auto found = next_extended(buffered, limits, is_in_request);
     if (found.type != unit::kind::none) return {.what = serve, .found = found};
     return {.what = wait, .bytes = wanted_bytes(buffered.size(), limits)};
 }
 
-constexpr bool is_of_extended(char type)
+constexpr bool is_extended_message(char type)
 {
     switch (type) {
     case 'P':
@@ -84,7 +84,7 @@ constexpr bool is_of_extended(char type)
 /// Returns the messages up to a Sync or a Flush. A request that exceeds the buffer limit is
 /// streamed to the primary.
 unit client_stream::next_extended(std::span<const std::byte> buffered,
-                                  const config::settings& limits, bool is_in_unit)
+                                  const config::settings& limits, bool is_in_request)
 {
     const auto is_refused = [&limits](protocol::frame_header header) {
         return static_cast<bool>(check_message_size(header, limits.message_size_max));
@@ -104,7 +104,7 @@ unit client_stream::next_extended(std::span<const std::byte> buffered,
                                       buffered.size() < header->total() &&
                                       header->total() <= whole_max;
         if (is_partial_query) break;
-        if (!is_of_extended(header->type))
+        if (!is_extended_message(header->type))
             return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};
         if (header->total() > whole_max && header->type == 'P' && long_bytes == 0 &&
             header->total() <= static_cast<std::size_t>(limits.long_statement_size_max)) {
@@ -114,7 +114,7 @@ unit client_stream::next_extended(std::span<const std::byte> buffered,
         if (buffered.size() - at < header->total()) break;
         at += header->total();
         if (header->type != 'S' && header->type != 'F' && header->type != 'H') continue;
-        const bool is_call = header->type == 'F' && at == header->total() && !is_in_unit;
+        const bool is_call = header->type == 'F' && at == header->total() && !is_in_request;
         return {.type = is_call ? unit::kind::function_call : unit::kind::extended,
                 .bytes = at,
                 .has_end = header->type != 'H'};

@@ -57,17 +57,21 @@ public:
         unit found{};
     };
 
-    /// `buffered` is all buffered input. `is_in_unit` means that an extended request is in
+    /// `buffered` is all buffered input. `is_in_request` means that an extended request is in
     /// progress.
-    step next(std::span<const std::byte> buffered, const config::settings& limits, bool is_in_unit);
+    step next(std::span<const std::byte> buffered, const config::settings& limits,
+              bool is_in_request);
     /// Works like next() for extended-protocol messages. The type `none` means that more input is
     /// needed.
     unit next_extended(std::span<const std::byte> buffered, const config::settings& limits,
-                       bool is_in_unit);
+                       bool is_in_request);
     /// Returns how many bytes to read in total after next_extended() has returned `none`.
     static std::size_t wanted_bytes(std::size_t buffered, const config::settings& limits);
     /// Returns true if the input consists of complete messages of an unfinished request.
-    bool has_begun_unit(std::size_t buffered) const { return scanned_ > 0 && scanned_ == buffered; }
+    bool has_partial_request(std::size_t buffered) const
+    {
+        return scanned_ > 0 && scanned_ == buffered;
+    }
     /// A client that pauses may be waiting for an error, so the messages received so far become a
     /// segment.
     void note_pause(bool is_pausing) { is_pausing_ = is_pausing; }
@@ -75,7 +79,7 @@ public:
     /// Discards the next `bytes` of input.
     void drop(std::size_t bytes)
     {
-        always_assert(passing_ == 0);
+        always_assert(streaming_ == 0);
         dropping_ += static_cast<std::uint32_t>(bytes);
         scanned_ = 0;
     }
@@ -91,25 +95,25 @@ public:
     bool drops_until_sync() const { return drops_until_sync_; }
 
     /// Starts streaming a message of which `bytes` have yet to arrive.
-    void begin_passing(std::size_t bytes)
+    void begin_streaming(std::size_t bytes)
     {
         always_assert(dropping_ == 0);
-        passing_ = static_cast<std::uint32_t>(bytes);
+        streaming_ = static_cast<std::uint32_t>(bytes);
     }
-    std::size_t passing_bytes() const { return passing_; }
-    void note_passed(std::size_t count)
+    std::size_t streaming_bytes() const { return streaming_; }
+    void note_streamed(std::size_t count)
     {
-        always_assert(count <= passing_);
-        passing_ -= static_cast<std::uint32_t>(count);
+        always_assert(count <= streaming_);
+        streaming_ -= static_cast<std::uint32_t>(count);
     }
     /// Discards the rest of a streamed message whose server connection is lost.
-    void drop_rest() { drop(std::exchange(passing_, 0)); }
+    void drop_rest() { drop(std::exchange(streaming_, 0)); }
 
 private:
     // 32 bits suffice, because no message is longer than 1 GB.
     std::uint32_t scanned_ = 0;  // bytes already scanned of an unfinished extended request
     std::uint32_t dropping_ = 0;
-    std::uint32_t passing_ = 0;
+    std::uint32_t streaming_ = 0;
     bool drops_until_sync_ = false;
     bool is_pausing_ = false;
 };

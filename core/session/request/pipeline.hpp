@@ -25,12 +25,12 @@ enum class request_effect : std::uint8_t {
 
 /// A request that was sent before the current one was answered, and its analysis at that time.
 struct queued_request {
-    std::string messages;          ///< As the client has sent them.
-    std::vector<unit_item> items;  ///< Empty for a Query.
+    std::string messages;                ///< As the client has sent them.
+    std::vector<request_message> items;  ///< Empty for a Query.
     routing::query_facts_ptr facts;
     routing::verdict verdict;
     routing::decision choice;
-    unit_way way;
+    routing_state way;
     request_effect effect = request_effect::read;
 
     std::span<const std::byte> bytes() const { return std::as_bytes(std::span{messages}); }
@@ -42,7 +42,7 @@ struct queued_request {
 };
 
 /// Returns true if the request with these items drops or replaces the unnamed statement.
-inline bool replaces_unnamed(const std::vector<unit_item>& items)
+inline bool replaces_unnamed(const std::vector<request_message>& items)
 {
     return items.empty() || items.front().type == 'P';
 }

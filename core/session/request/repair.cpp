@@ -21,20 +21,20 @@ void repair::clear(std::string& copy)
 void repair::forget()
 {
     stage_ = stage::none;
-    tells_write_ = false;
+    was_rejected_as_write_ = false;
     clear(messages_);
     clear(held_);
 }
 
-void repair::offer(std::span<const std::byte> messages, bool is_on_primary)
+void repair::save_request(std::span<const std::byte> messages, bool is_on_primary)
 {
     always_assert(held_.empty());
     messages_.assign(reinterpret_cast<const char*>(messages.data()), messages.size());
     stage_ = is_on_primary ? stage::repeatable : stage::possible;
-    tells_write_ = false;
+    was_rejected_as_write_ = false;
 }
 
-bool repair::takes(std::span<const std::byte> reply)
+bool repair::try_hold(std::span<const std::byte> reply)
 {
     if (stage_ == stage::none || stage_ == stage::again) return false;
     if (stage_ != stage::due)
@@ -42,12 +42,12 @@ bool repair::takes(std::span<const std::byte> reply)
     return true;
 }
 
-bool repair::is_due_by(std::string_view sqlstate, std::string_view routine)
+bool repair::schedule_for_error(std::string_view sqlstate, std::string_view routine)
 {
     if (stage_ != stage::possible) return false;
     const auto kind = classify_standby_error(sqlstate, routine);
     if (kind == standby_error::none) return false;
-    tells_write_ = kind == standby_error::refusal;
+    was_rejected_as_write_ = kind == standby_error::refusal;
     stage_ = stage::due;
     return true;
 }
@@ -59,7 +59,7 @@ std::string_view repair::query_text() const
     return body.substr(0, body.find('\0'));
 }
 
-std::span<const std::byte> repair::begin_again()
+std::span<const std::byte> repair::begin_retry()
 {
     always_assert(stage_ == stage::due);
     stage_ = stage::again;

@@ -20,22 +20,22 @@ public:
     /// Resets the state at the end of a request.
     void forget();
     /// Saves the messages of a request, which makes it retryable.
-    void offer(std::span<const std::byte> messages, bool is_on_primary);
-    bool may_run_again() const { return stage_ == stage::possible || stage_ == stage::repeatable; }
+    void save_request(std::span<const std::byte> messages, bool is_on_primary);
+    bool can_retry() const { return stage_ == stage::possible || stage_ == stage::repeatable; }
     /// Forbids the retry of a request on the primary that may have had effects.
-    void forbid_repetition()
+    void forbid_retry_on_primary()
     {
         if (stage_ == stage::repeatable) stage_ = stage::none;
     }
 
     /// Holds back a reply for the client. Returns false if the caller must send it at once.
-    bool takes(std::span<const std::byte> reply);
+    bool try_hold(std::span<const std::byte> reply);
     std::size_t held_bytes() const { return held_.size(); }
     /// Passes the held replies to `send`. The request cannot be retried afterwards.
     template <class Send>
     void release(Send send)
     {
-        always_assert(may_run_again());
+        always_assert(can_retry());
         stage_ = stage::none;
         if (held_.empty()) return;
         send(std::as_bytes(std::span{held_}));
@@ -44,15 +44,15 @@ public:
 
     /// Schedules a retry and returns true if the error occurred only because the server is a
     /// standby.
-    bool is_due_by(std::string_view sqlstate, std::string_view routine = {});
+    bool schedule_for_error(std::string_view sqlstate, std::string_view routine = {});
     /// Schedules a retry because the server connection is lost.
-    void be_due() { stage_ = stage::due; }
+    void schedule() { stage_ = stage::due; }
     bool is_due() const { return stage_ == stage::due; }
     /// Starts the retry, and returns the messages to send.
-    std::span<const std::byte> begin_again();
-    bool runs_again() const { return stage_ == stage::again; }
+    std::span<const std::byte> begin_retry();
+    bool is_retrying() const { return stage_ == stage::again; }
     /// Returns true if a standby rejected the request because it cannot run during recovery.
-    bool has_shown_write() const { return stage_ == stage::again && tells_write_; }
+    bool was_rejected_as_write() const { return stage_ == stage::again && was_rejected_as_write_; }
     std::string_view messages() const { return messages_; }
     /// Returns the text of the saved Query, or an empty string.
     std::string_view query_text() const;
@@ -71,7 +71,7 @@ private:
     std::string messages_;
     std::string held_;
     stage stage_ = stage::none;
-    bool tells_write_ = false;
+    bool was_rejected_as_write_ = false;
 };
 
 }  // namespace pgtorii::core

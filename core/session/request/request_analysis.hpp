@@ -15,7 +15,7 @@
 namespace pgtorii::core {
 
 /// One message of an extended-protocol request.
-struct unit_item {
+struct request_message {
     char type = 0;
     std::uint32_t offset = 0;
     std::uint32_t total = 0;
@@ -35,7 +35,7 @@ struct unit_item {
     prepared_ptr statement;  ///< Null if unknown; the server then reports the error.
 
     /// Fields that few messages need.
-    struct special {
+    struct rare_fields {
         std::string unknown_name;  ///< The name in a Bind or Describe of an unknown statement.
         prepared_ptr bound;        ///< For a Bind: see bind_settings().
         prepared_ptr conflict;     ///< For a Parse: the existing statement with the same name.
@@ -45,29 +45,29 @@ struct unit_item {
         std::vector<prepared_ptr> named;
         std::shared_ptr<const std::string> cached_arguments;  ///< See portal.
     };
-    const special& more() const
+    const rare_fields& extra() const
     {
-        static const special nothing;
-        return special_ ? *special_ : nothing;
+        static const rare_fields nothing;
+        return extra_ ? *extra_ : nothing;
     }
     /// Returns the statement as this item runs it.
-    const prepared_ptr& as_run() const
+    const prepared_ptr& bound_statement() const
     {
-        return special_ && special_->bound ? special_->bound : statement;
+        return extra_ && extra_->bound ? extra_->bound : statement;
     }
-    special& make_more()
+    rare_fields& make_extra()
     {
-        if (!special_) special_ = std::make_unique<special>();
-        return *special_;
+        if (!extra_) extra_ = std::make_unique<rare_fields>();
+        return *extra_;
     }
 
 private:
-    std::unique_ptr<special> special_;
+    std::unique_ptr<rare_fields> extra_;
 };
 
 /// Returns true for Parse, Describe and Flush, by which a driver asks for the types of a statement
 /// before it sends the parameters.
-inline bool only_describes(const std::vector<unit_item>& items)
+inline bool only_describes(const std::vector<request_message>& items)
 {
     return items.size() == 3 && items[0].type == 'P' && items[1].type == 'D' &&
            !items[1].names_portal && items[2].type == 'H';
@@ -75,13 +75,13 @@ inline bool only_describes(const std::vector<unit_item>& items)
 
 /// Returns true if the meaning of this message type depends on the session's settings or prepared
 /// statements.
-constexpr bool depends_on_record(char type)
+constexpr bool depends_on_session_state(char type)
 {
     return type == 'P' || type == 'B' || type == 'D' || type == 'Q';
 }
 
 /// The routing state of the current request or segment.
-struct unit_way {
+struct routing_state {
     routing::reason reason = routing::reason::read_balanced;
     /// The catalog revision when the request or segment began; see database_catalog.
     std::uint64_t catalog_revision = 0;
@@ -89,13 +89,13 @@ struct unit_way {
     std::uint64_t needed_ticket = 0;
     int reader_node = -1;              ///< The node that a load-balanced read would go to.
     bool has_end = true;               ///< The routed messages include the end of the request.
-    bool has_drawn = false;            ///< A load balance node has been chosen for this request.
+    bool has_chosen_node = false;      ///< A load balance node has been chosen for this request.
     bool has_waited = false;           ///< Routing has waited already, and must now decide.
     bool may_wait_for_replay = false;  ///< Applies if `reason` is not_replayed.
     /// An extended request that may run more than one statement.
     bool is_pipeline = false;
-    bool has_audited = false;           ///< A session state check has run for this request.
-    bool has_looked_at_shared = false;  ///< memcached was checked for DDL by other instances.
+    bool has_checked_state = false;      ///< A session state check has run for this request.
+    bool has_checked_memcached = false;  ///< memcached was checked for DDL by other instances.
     bool carries_begin = false;        ///< A deferred BEGIN may go to the primary with the request.
     bool is_single_statement = false;  ///< The items are those of single_statement.hpp.
     bool is_command = false;           ///< The segment is for local/extended_commands.hpp.

@@ -74,13 +74,13 @@ public:
     /// Returns false if nothing has been sent since pgtorii's last Flush.
     bool take_flush() { return !std::exchange(has_sent_flush_, true); }
     /// An unanswered message changes settings or statement names that later messages depend on.
-    bool is_record_behind() const { return is_record_behind_; }
-    void sent_record_change()
+    bool has_pending_state_change() const { return has_pending_state_change_; }
+    void sent_state_change()
     {
-        is_record_behind_ = true;
+        has_pending_state_change_ = true;
         has_sent_flush_ = false;
     }
-    void record_is_current() { is_record_behind_ = false; }
+    void confirm_state_change() { has_pending_state_change_ = false; }
 
     bool has_failed() const { return has_failed_; }
     void fail() { has_failed_ = true; }
@@ -126,11 +126,11 @@ public:
     core::commit_wait commit_wait;
 
     // These independent fields record what the statements of the request have done.
-    std::size_t statement_index = 0;  ///< The number of completed statements of a Query.
-    bool has_effects = false;         ///< Statements of the Query change the session.
-    bool pins = false;                ///< A statement has pinned the session.
-    bool has_only_doubt = false;      ///< Only this request makes the session's state uncertain.
-    bool may_end_refusal = false;     ///< A statement may end a failed transaction.
+    std::size_t statement_index = 0;    ///< The number of completed statements of a Query.
+    bool has_effects = false;           ///< Statements of the Query change the session.
+    bool pins = false;                  ///< A statement has pinned the session.
+    bool is_sole_pin_cause = false;     ///< Only this request makes the session's state uncertain.
+    bool may_end_failed_state = false;  ///< A statement may end a failed transaction.
     bool has_ended_transaction = false;
     bool has_executed = false;      ///< An Execute has been sent.
     bool has_query_within = false;  ///< A Query has come before the Sync of extended messages.
@@ -140,7 +140,7 @@ public:
     bool has_client_flush = false;
     bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.
     bool settings_changed = false;
-    bool name_is_reset = false;  ///< application_name has been reset.
+    bool resets_application_name = false;  ///< application_name has been reset.
 
 private:
     enum class phase : std::uint8_t { complete, streaming, segmented };
@@ -149,7 +149,7 @@ private:
     phase phase_ = phase::complete;
     bool is_query_ = false;
     bool has_sent_flush_ = false;
-    bool is_record_behind_ = false;
+    bool has_pending_state_change_ = false;
     bool has_failed_ = false;
     bool has_failed_on_main_ = false;
     // One instruction tests all of these.

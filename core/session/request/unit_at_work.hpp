@@ -3,15 +3,15 @@
 #include "core/commit/commit_tracker.hpp"
 #include "core/prepared/portals.hpp"
 #include "core/prepared/prepared_statements.hpp"
-#include "core/prepared/unit_names.hpp"
+#include "core/prepared/request_names.hpp"
 #include "core/runtime/deadlines.hpp"
+#include "core/session/request/pending_messages.hpp"
 #include "core/session/request/pipeline.hpp"
 #include "core/session/request/process_id_state.hpp"
 #include "core/session/request/read_history.hpp"
 #include "core/session/request/repair.hpp"
 #include "core/session/request/request_analysis.hpp"
 #include "core/session/request/request_progress.hpp"
-#include "core/session/request/sent_notes.hpp"
 #include "core/session/request/write_set.hpp"
 #include "core/statistics/statement_timer.hpp"
 #include "protocol/pg_error.hpp"
@@ -84,8 +84,8 @@ struct unit_at_work {
         if (resting_place_) *std::exchange(resting_place_, nullptr) = nullptr;
     }
 
-    std::vector<unit_item> items;
-    unit_way way;
+    std::vector<request_message> items;
+    routing_state way;
     request_progress now;
     std::unique_ptr<core::pipeline> pipeline;  ///< Null unless requests are sent ahead.
     core::repair repair;
@@ -100,11 +100,11 @@ struct unit_at_work {
     std::string held_completion;      ///< A CommandComplete behind them.
     std::string unconfirmed_replies;  ///< While commit_wait is holding.
     // By ledger tag.
-    sent_notes<prepared_ptr> parses;
-    sent_notes<prepared_ptr> executes;
-    sent_notes<prepared_ptr> closes;
-    sent_notes<prepared_ptr> bound;
-    sent_notes<prepared_ptr> described;
+    pending_messages<prepared_ptr> parses;
+    pending_messages<prepared_ptr> executes;
+    pending_messages<prepared_ptr> closes;
+    pending_messages<prepared_ptr> bound;
+    pending_messages<prepared_ptr> described;
 
     core::portals portals;
     std::unique_ptr<process_id_state> process_ids;  ///< Null unless a statement has used one.
@@ -116,7 +116,7 @@ struct unit_at_work {
 
     prepared_ptr judged;  ///< The statement of the last item, and where it may go.
     place judged_place;
-    unit_names names;
+    request_names names;
     std::vector<prepared_ptr> needed_statements;  ///< That it names in SQL.
 
     clock::time_point transaction_began{};            ///< While there is one.

@@ -37,14 +37,14 @@ int joined_standby(route_parts session)
 bool may_substitute(route_parts session, const ha::node_view& node)
 {
     return node.id != session.cluster().view->primary && node.weight > 0 && !node.is_closed &&
-           is_fit(session.cluster(), session.lease(), node.id) &&
+           can_serve_reads(session.cluster(), session.lease(), node.id) &&
            !session.client().rules()->is_late(node);
 }
 
-routing::node_set unfit_nodes(route_parts session)
+routing::node_set unusable_nodes(route_parts session)
 {
     return routing::nodes_where(*session.cluster().view, [&](const ha::node_view& node) {
-        return !is_fit(session.cluster(), session.lease(), node.id);
+        return !can_serve_reads(session.cluster(), session.lease(), node.id);
     });
 }
 
@@ -74,7 +74,7 @@ int choose_least_busy(route_parts session)
     const auto* const redirect = redirect_of(session.client());
     const std::uint64_t key = home.random();
     auto excluded =
-        unfit_nodes(session) | routing::nodes_where(view, [&](const ha::node_view& node) {
+        unusable_nodes(session) | routing::nodes_where(view, [&](const ha::node_view& node) {
             return node.id != view.primary && session.client().rules()->is_late(node);
         });
     const int first = routing::choose_node_by_key(view, redirect, key, excluded);
@@ -120,8 +120,8 @@ void choose_new_node(route_parts session)
             routing::choose_node(*cluster.view, redirect_of(client), draw(client.home));
     } else {
         lease.balanced_node = assigned_node(client);
-        if (!is_fit(cluster, lease, lease.balanced_node))
-            displace(session, assigned_node(client, unfit_nodes(session)));
+        if (!can_serve_reads(cluster, lease, lease.balanced_node))
+            displace(session, assigned_node(client, unusable_nodes(session)));
     }
 }
 
@@ -134,10 +134,11 @@ void choose_balanced_node(route_parts session)
     const auto& lease = session.lease();
     const bool chooses_again = !has_fixed_node(*client.settings) &&
                                !session.transaction().is_open() &&
-                               !std::exchange(session.work().way.has_drawn, true);
-    if (chooses_again || !is_fit(cluster, lease, lease.balanced_node)) choose_new_node(session);
+                               !std::exchange(session.work().way.has_chosen_node, true);
+    if (chooses_again || !can_serve_reads(cluster, lease, lease.balanced_node))
+        choose_new_node(session);
     if (!client.settings->prefer_lower_delay_standby || session.transaction().status() != 'I' ||
-        !is_fit(cluster, lease, lease.balanced_node))
+        !can_serve_reads(cluster, lease, lease.balanced_node))
         return;
     const auto& node = cluster.view->nodes[static_cast<std::size_t>(lease.balanced_node)];
     if (node.id == cluster.view->primary || !client.rules()->is_late(node)) return;
@@ -229,7 +230,7 @@ int assigned_node(const client& client, const routing::node_set& excluded)
                                        balance_key(client), excluded);
 }
 
-bool is_fit(cluster_context& cluster, const lease& lease, int node)
+bool can_serve_reads(cluster_context& cluster, const lease& lease, int node)
 {
     return node >= 0 && static_cast<std::size_t>(node) < cluster.view->nodes.size() &&
            cluster.view->nodes[static_cast<std::size_t>(node)].is_valid() &&

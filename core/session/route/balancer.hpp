@@ -8,7 +8,7 @@
 namespace pgtorii::core {
 
 /// Returns true if reads may go to `node`, according to the cluster view and this session.
-bool is_fit(cluster_context& cluster, const lease& lease, int node);
+bool can_serve_reads(cluster_context& cluster, const lease& lease, int node);
 /// Returns true if a session keeps its load balance node from one transaction to the next.
 inline bool has_fixed_node(const config::settings& settings)
 {
@@ -28,9 +28,9 @@ inline bool must_review_node(route_parts session)
     const auto& facts = session.work().facts;
     return !session.transaction().is_open() && facts && !routing::writes_rows(facts->first());
 }
-/// Sets unit_way::reader_node to the session's load balance node. If that node has not replayed the
-/// commits that the read must see, another standby may serve this transaction. Returns false if the
-/// chosen node has not replayed them.
+/// Sets routing_state::reader_node to the session's load balance node. If that node has not
+/// replayed the commits that the read must see, another standby may serve this transaction. Returns
+/// false if the chosen node has not replayed them.
 bool choose_reader(route_parts session);
 /// Returns true if a read for which no standby is current waits instead of going to the primary.
 /// Requests the sample of WAL positions that the read needs.

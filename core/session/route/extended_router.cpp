@@ -18,7 +18,7 @@ namespace {
 /// Returns true if a part of the current request has already been sent to the primary.
 bool has_begun_on_main(const transaction& transaction, const lease& lease)
 {
-    if (!transaction.is_in_unit()) return false;
+    if (!transaction.is_in_request()) return false;
     const auto* const primary = lease.main_link();
     return primary && primary->ledger.awaits_sync();
 }
@@ -39,7 +39,7 @@ place place_of(route_parts session, const prepared_ptr& statement)
     work.facts = statement->facts;
     // Binding a statement created by PREPARE runs the query inside the PREPARE.
     const auto facts = statement->is_sql ? routing::content_of(statement->facts) : statement->facts;
-    auto why = facts ? judge(session, facts, statement->text, true)
+    auto why = facts ? decide_route(session, facts, statement->text, true)
                      : routing::decision{target::primary, reason::prepared_unknown};
     work.judged = statement;
     work.judged_place = {.what = why.target == target::balanced ? place::kind::balanced
@@ -48,18 +48,18 @@ place place_of(route_parts session, const prepared_ptr& statement)
     return work.judged_place;
 }
 
-place place_of_bind(route_parts session, const unit_item& bind, bool has_end)
+place place_of_bind(route_parts session, const request_message& bind, bool has_end)
 {
     const auto found = place_of(session, bind.statement);
     const bool is_alone = !session.work().way.is_pipeline && session.transaction().status() == 'I';
     if (is_alone || found.what != place::kind::balanced) return found;
-    const auto why = judge_bind(session, bind, has_end);
+    const auto why = bind_route_reason(session, bind, has_end);
     if (why == reason::read_balanced) return found;
     return {.what = place::kind::main, .why = {target::primary, why}};
 }
 
 /// A failed transaction accepts Close, and the Bind of a statement that ends the failure.
-bool is_allowed_after_failure(const unit_item& item)
+bool is_allowed_after_failure(const request_message& item)
 {
     if (item.type != 'B' || !item.statement || !item.statement->facts) return item.type == 'C';
     using enum routing::statement_kind;
@@ -69,7 +69,7 @@ bool is_allowed_after_failure(const unit_item& item)
 }
 
 /// Returns where one message of a request must be served.
-place place_of(route_parts session, const unit_item& item, bool has_end)
+place place_of(route_parts session, const request_message& item, bool has_end)
 {
     const place main{.what = place::kind::main, .why = {target::primary, reason::statement_kind}};
     if (item.is_broken) return main;
@@ -82,7 +82,7 @@ place place_of(route_parts session, const unit_item& item, bool has_end)
     case 'P':
         // A server that has the existing statement must reject the duplicate name. Use the primary,
         // since that statement may be a write.
-        return item.more().conflict ? main : place_of(session, item.statement);
+        return item.extra().conflict ? main : place_of(session, item.statement);
     case 'F': return main;
     default: break;
     }
@@ -121,7 +121,7 @@ int execute_count(const client& client, const unit& request)
 }
 
 /// Returns false if the message cannot go to the same node as the earlier ones.
-bool add_to_segment(route_parts session, place& destination, unit_item& item, bool has_end)
+bool add_to_segment(route_parts session, place& destination, request_message& item, bool has_end)
 {
     auto required = place_of(session, item, has_end);
     // A node ID that happens to be the primary's is treated as the primary.
@@ -141,7 +141,7 @@ place read_segment(route_parts session, unit& request, bool& has_work)
     const auto bytes = session.client().input.bytes();
     for (std::size_t at = 0; at < request.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
-        bool is_next = has_changed_record && depends_on_record(header.type);
+        bool is_next = has_changed_record && depends_on_session_state(header.type);
         if (!is_next) {
             auto& item = items.emplace_back();
             read_item(session, header, at, item);
@@ -167,7 +167,7 @@ place read_segment(route_parts session, unit& request, bool& has_work)
         if ((item.type != 'S' && item.type != 'C') || item.is_broken) has_work = true;
         keep_name(session.work(), item);
         apply_item(session.work(), item);
-        has_changed_record |= changes_record(session.record(), item);
+        has_changed_record |= changes_session_state(session.record(), item);
     }
     return destination;
 }
@@ -177,8 +177,8 @@ place read_segment(route_parts session, unit& request, bool& has_work)
 void explain_executes(unit_at_work& work, bool is_first)
 {
     const bool has_others = (!is_first && work.now.has_executed) ||
-                            std::ranges::count(work.items, 'E', &unit_item::type) > 1;
-    const unit_item* bind = nullptr;
+                            std::ranges::count(work.items, 'E', &request_message::type) > 1;
+    const request_message* bind = nullptr;
     for (auto& item : work.items) {
         if (item.type == 'B') bind = &item;
         if (item.type != 'E' || !bind || bind->portal_hash != item.portal_hash) continue;
@@ -192,7 +192,7 @@ void explain_executes(unit_at_work& work, bool is_first)
 unit_route route_extended(route_parts session, unit& request)
 {
     auto& work = session.work();
-    const bool is_first = !session.transaction().is_in_unit();
+    const bool is_first = !session.transaction().is_in_request();
     work.way.is_pipeline =
         !is_first || !request.has_end || execute_count(session.client(), request) > 1;
     work.refuses_portal &= !is_first;
@@ -201,8 +201,8 @@ unit_route route_extended(route_parts session, unit& request)
     auto where = read_segment(session, request, has_work);
     if (work.way.is_command) [[unlikely]] {
         // The messages are decoded again as they are answered.
-        work.portals.go_back();
-        work.names.go_back();
+        work.portals.rewind();
+        work.names.rewind();
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
     // Outside a transaction, a Sync or the Close of a statement needs no server.
@@ -210,7 +210,7 @@ unit_route route_extended(route_parts session, unit& request)
         (session.transaction().status() == 'I' || !session.lease().main_link())) {
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
-    const bool runs_code = std::ranges::any_of(work.items, [](const unit_item& item) {
+    const bool runs_code = std::ranges::any_of(work.items, [](const request_message& item) {
         return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
     });
     if (is_first && runs_code) need_statements_of_sql(session.record(), work);
@@ -233,8 +233,8 @@ unit_route route_extended(route_parts session, unit& request)
     }
     if (must_wait(session, route)) {
         // The segment is decoded again after the wait, so undo its changes.
-        work.portals.go_back();
-        work.names.go_back();
+        work.portals.rewind();
+        work.names.rewind();
     }
     return route;
 }

@@ -34,13 +34,14 @@ std::uint64_t fingerprint(const client& client, const session_record& record, st
 bool is_remembered_write(const client& client, const session_record& record, std::string_view sql)
 {
     auto& home = client.home;
-    return !client.cluster().repaired.is_empty() &&
-           client.cluster().repaired.contains(fingerprint(client, record, sql), home.loop.now());
+    return !client.cluster().remembered_writes.is_empty() &&
+           client.cluster().remembered_writes.contains(fingerprint(client, record, sql),
+                                                       home.loop.now());
 }
 
 void remember_write(const client& client, const session_record& record, std::string_view sql)
 {
-    client.cluster().repaired.remember(
+    client.cluster().remembered_writes.remember(
         fingerprint(client, record, sql), client.home.loop.now(),
         client.settings->repair_memory_expire,
         static_cast<std::size_t>(client.settings->repair_memory_size));

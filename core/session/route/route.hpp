@@ -13,7 +13,8 @@ namespace pgtorii::core {
 inline void begin_routing(route_parts session, std::size_t ahead_bytes = 0)
 {
     auto& way = session.work().way;
-    way.has_waited = way.has_drawn = way.has_audited = way.has_looked_at_shared = false;
+    way.has_waited = way.has_chosen_node = way.has_checked_state = way.has_checked_memcached =
+        false;
     way.catalog_revision = session.client().catalog().revision();
     session.causal().take_ticket(session.record().tracker, ahead_bytes);
 }
@@ -29,7 +30,7 @@ inline unit_route route_request(route_parts session, unit& request,
     case query: return route_query(session, analyzed.sql);
     case long_query: return resolve(session, {routing::target::primary, routing::reason::unparsed});
     case single_statement:
-        return resolve(session, judge(session, session.work().facts, analyzed.sql, true));
+        return resolve(session, decide_route(session, session.work().facts, analyzed.sql, true));
     case messages: break;
     }
     return route_extended(session, request);

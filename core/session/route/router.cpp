@@ -58,8 +58,8 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
     traits.session_pinned =
         traits.session_pinned || !session.record().settings.is_certain() ||
         session.lease().is_exclusive ||
-        (is_primary_in_doubt(session.lease(), session.effects()) &&
-         (work.way.has_audited ||
+        (has_unknown_primary_state(session.lease(), session.effects()) &&
+         (work.way.has_checked_state ||
           !may_check_primary(session.record(), session.transaction(), session.lease())));
     const auto& settings = *session.client().settings;
     traits.password_unknown = session.lease().is_exclusive;
@@ -73,7 +73,7 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
             work.way.needed_ticket, ticket_needed_by(session, *facts, prepared, traits.catalog));
     traits.is_not_replayed = !choose_reader(session);
     traits.balanced_node = work.way.reader_node;
-    traits.is_remembered_write = !session.cluster().repaired.is_empty() &&
+    traits.is_remembered_write = !session.cluster().remembered_writes.is_empty() &&
                                  is_remembered_write(session.client(), session.record(), sql);
     if (session.client().rules()->parameters().disable_load_balance_on_write ==
         config::write_effect::dml_adaptive_global) {
@@ -101,8 +101,8 @@ const routing::catalog_facts* catalog_of(analysis_parts session,
     return facts_of(session, content);
 }
 
-routing::decision judge(route_parts session, const routing::query_facts_ptr& facts,
-                        std::string_view sql, bool is_extended)
+routing::decision decide_route(route_parts session, const routing::query_facts_ptr& facts,
+                               std::string_view sql, bool is_extended)
 {
     const auto prepared =
         facts->names_statements ? prepared_facts(session.record(), *facts) : nullptr;
@@ -134,16 +134,17 @@ unit_route resolve(route_parts session, routing::decision decision)
     if (lease.is_exclusive && route.choice.target == target::balanced)
         route.choice.target = target::primary;
     if (route.choice.target != target::balanced) return route;
-    if (!is_fit(session.cluster(), lease, work.way.reader_node) && !choose_reader(session))
+    if (!can_serve_reads(session.cluster(), lease, work.way.reader_node) && !choose_reader(session))
         return {.node = route.node, .choice = {target::primary, reason::not_replayed}};
-    if (is_fit(session.cluster(), lease, work.way.reader_node)) route.node = work.way.reader_node;
+    if (can_serve_reads(session.cluster(), lease, work.way.reader_node))
+        route.node = work.way.reader_node;
     if (route.node == lease.main_node()) route.choice.target = target::primary;
     return route;
 }
 
 bool wants_primary_checked(analysis_parts session, const unit_route& route)
 {
-    if (!is_primary_in_doubt(session.lease(), session.effects()) ||
+    if (!has_unknown_primary_state(session.lease(), session.effects()) ||
         !may_check_primary(session.record(), session.transaction(), session.lease()) ||
         session.record().tracker.is_pinned_for_certain()) {
         return false;
@@ -172,7 +173,7 @@ bool has_standby_to_check(const transaction& transaction, const lease& lease)
 
 bool must_check_state(analysis_parts session, const unit_route& route)
 {
-    if (!session.effects().may_have_unknown_state() || session.work().way.has_audited ||
+    if (!session.effects().may_have_unknown_state() || session.work().way.has_checked_state ||
         session.lease().is_exclusive)
         return false;
     return has_standby_to_check(session.transaction(), session.lease()) ||
@@ -195,9 +196,10 @@ bool must_answer_locally(const unit_at_work& work, const unit_route& route)
 
 bool is_still_failed(const transaction& transaction, const unit_at_work& work)
 {
-    if (transaction.status() != 'E' || (transaction.is_in_unit() && work.now.may_end_refusal))
+    if (transaction.status() != 'E' ||
+        (transaction.is_in_request() && work.now.may_end_failed_state))
         return false;
-    const auto execute = std::ranges::find(work.items, 'E', &unit_item::type);
+    const auto execute = std::ranges::find(work.items, 'E', &request_message::type);
     return execute == work.items.end() || &*execute == &work.items.back();
 }
 
@@ -222,7 +224,7 @@ std::vector<std::string> explain_route(route_parts session)
     if (!command.inner) return {};
     const auto prepared = prepared_facts(session.record(), *command.inner);
     const auto traits = traits_for(session, command.inner, command.value, prepared, false);
-    const auto route = resolve(session, judge(session, command.inner, command.value, false));
+    const auto route = resolve(session, decide_route(session, command.inner, command.value, false));
     const auto verdicts = routing::explain(*command.inner, traits, *session.cluster().view,
                                            *session.client().rules());
     const bool has_node = route.choice.target != target::local;
@@ -235,12 +237,12 @@ std::vector<std::string> explain_route(route_parts session)
     return lines;
 }
 
-int spare_reader(route_parts session)
+int fallback_standby(route_parts session)
 {
     if (session.transaction().status() != 'I' || session.lease().is_exclusive) return -1;
     for (const auto& node : session.cluster().view->nodes) {
         const bool may_serve = node.id != session.cluster().view->primary &&
-                               is_fit(session.cluster(), session.lease(), node.id) &&
+                               can_serve_reads(session.cluster(), session.lease(), node.id) &&
                                !node.is_closed && !session.client().rules()->is_late(node);
         if (may_serve && session.cluster().has_replayed(node.id, session.work().way.needed_ticket))
             return node.id;
@@ -248,9 +250,9 @@ int spare_reader(route_parts session)
     return -1;
 }
 
-bool serve_elsewhere(route_parts session, unit_route& route)
+bool reroute_to_standby(route_parts session, unit_route& route)
 {
-    const int spare = spare_reader(session);
+    const int spare = fallback_standby(session);
     if (spare < 0) return false;
     route = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
     if (route.node < 0 || route.node == session.lease().main_node() ||
@@ -260,8 +262,8 @@ bool serve_elsewhere(route_parts session, unit_route& route)
     return true;
 }
 
-bool has_moved(const client& client, const transaction& transaction, const lease& lease,
-               const unit_route& route, const server_link& link)
+bool is_route_outdated(const client& client, const transaction& transaction, const lease& lease,
+                       const unit_route& route, const server_link& link)
 {
     const auto& view = *client.cluster().view;
     const int node = link.node();
@@ -270,24 +272,25 @@ bool has_moved(const client& client, const transaction& transaction, const lease
                          route.choice.reason != routing::reason::portal_place;
     if (!is_free || node == view.primary) return false;
     if (!view.is_valid(node) || node == view.leaving) return true;
-    return route.choice.target == routing::target::primary && !is_read_of_any(route.choice.reason);
+    return route.choice.target == routing::target::primary &&
+           !is_read_for_any_standby(route.choice.reason);
 }
 
 unit_route route_query(route_parts session, std::string_view sql)
 {
     const auto& facts = session.work().facts;
-    if (facts->is_plain_read) return resolve(session, judge(session, facts, sql, false));
+    if (facts->is_plain_read) return resolve(session, decide_route(session, facts, sql, false));
     const auto& first = facts->first();
     if (first.kind == routing::statement_kind::explain_route && first.inner) {
         // pgtorii answers EXPLAIN (ROUTE) itself, but waits for the catalog as the inner statement
         // would.
-        const auto inner = resolve(session, judge(session, first.inner, first.value, false));
+        const auto inner = resolve(session, decide_route(session, first.inner, first.value, false));
         if (must_wait(session, inner)) return inner;
     }
     if (const int node = node_of_cursor(session.lease(), session.work(), *facts);
         node >= 0 && !is_still_failed(session.transaction(), session.work()))
         return {.node = node, .choice = {target::primary, routing::reason::portal_place}};
-    return resolve(session, judge(session, facts, sql, false));
+    return resolve(session, decide_route(session, facts, sql, false));
 }
 
 }  // namespace pgtorii::core

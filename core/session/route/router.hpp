@@ -8,7 +8,7 @@ namespace pgtorii::core {
 // Applies the routing rules to a session's statements, and chooses their nodes.
 
 /// Returns true if a statement routed for this reason may be tried on any standby.
-inline bool is_read_of_any(routing::reason reason)
+inline bool is_read_for_any_standby(routing::reason reason)
 {
     return reason == routing::reason::read_balanced || reason == routing::reason::catalog_unknown;
 }
@@ -17,8 +17,8 @@ const routing::catalog_facts* catalog_of(analysis_parts session,
                                          const routing::query_facts_ptr& facts,
                                          const routing::query_facts_ptr& prepared);
 /// Decides where a statement may go.
-routing::decision judge(route_parts session, const routing::query_facts_ptr& facts,
-                        std::string_view sql, bool is_extended);
+routing::decision decide_route(route_parts session, const routing::query_facts_ptr& facts,
+                               std::string_view sql, bool is_extended);
 /// Chooses the node for a decision.
 unit_route resolve(route_parts session, routing::decision decision);
 /// Returns true if a read could use a standby or the cache, unless user code has changed a setting
@@ -45,13 +45,13 @@ unit_route route_query(route_parts session, std::string_view sql);
 /// Returns the lines of EXPLAIN (ROUTE): the route of the inner statement, rule by rule.
 std::vector<std::string> explain_route(route_parts session);
 /// Returns a standby that can serve any read, whatever its weight, or -1.
-int spare_reader(route_parts session);
+int fallback_standby(route_parts session);
 /// Reroutes a read to a standby while the primary is unavailable; returns false if there is none.
 /// That is safe even if the read's names could not be looked up, because a standby rejects writes.
-bool serve_elsewhere(route_parts session, unit_route& route);
+bool reroute_to_standby(route_parts session, unit_route& route);
 /// Returns true if the primary has changed, or a switchover has begun, during a wait. Nothing may
 /// then begin on the old primary, because an apparent read may write.
-bool has_moved(const client& client, const transaction& transaction, const lease& lease,
-               const unit_route& route, const server_link& link);
+bool is_route_outdated(const client& client, const transaction& transaction, const lease& lease,
+                       const unit_route& route, const server_link& link);
 
 }  // namespace pgtorii::core

@@ -11,9 +11,9 @@ namespace pgtorii::core {
 
 namespace {
 
-bool may_have_time_parameter(const client& client, const unit_item& bind)
+bool may_have_time_parameter(const client& client, const request_message& bind)
 {
-    return routing::may_name_moment(
+    return routing::may_have_relative_time(
         protocol::as_text(client.input.bytes().subspan(bind.offset, bind.total)));
 }
 
@@ -41,17 +41,17 @@ void add_transaction_traits(analysis_parts session, std::string_view sql, bool i
         routing::may_have_time_literal(sql) ||
         (is_extended && work.way.is_single_statement &&
          may_have_time_parameter(session.client(),
-                                 *std::ranges::find(work.items, 'B', &unit_item::type)));
+                                 *std::ranges::find(work.items, 'B', &request_message::type)));
 }
 
-routing::reason judge_bind(analysis_parts session, const unit_item& bind, bool has_end)
+routing::reason bind_route_reason(analysis_parts session, const request_message& bind, bool has_end)
 {
     using enum routing::reason;
     const auto& client = session.client();
     if (session.transaction().status() != 'I')
         return may_have_time_parameter(client, bind) ? transaction_time : read_balanced;
     // One server runs all statements that arrive together.
-    if (has_end && !(session.transaction().is_in_unit() && session.work().now.has_executed))
+    if (has_end && !(session.transaction().is_in_request() && session.work().now.has_executed))
         return read_balanced;
     if (!has_end && !client.settings->load_balance_read_write_transactions)
         return transaction_may_write;

@@ -12,6 +12,7 @@ void add_transaction_traits(analysis_parts session, std::string_view sql, bool i
 
 /// Returns why the Bind of a read in a transaction block or a pipeline needs the primary, or
 /// read_balanced. `has_end`: the Sync of its request has arrived.
-routing::reason judge_bind(analysis_parts session, const unit_item& bind, bool has_end);
+routing::reason bind_route_reason(analysis_parts session, const request_message& bind,
+                                  bool has_end);
 
 }  // namespace pgtorii::core

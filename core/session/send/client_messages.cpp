@@ -36,7 +36,7 @@ bool takes_snapshot(const routing::statement_facts& facts)
 }
 
 /// Returns true if the statement may end the failed state of a transaction.
-bool may_end_refusal(const routing::statement_facts& facts)
+bool may_end_failed_state(const routing::statement_facts& facts)
 {
     return facts.kind == statement_kind::rollback_to_savepoint ||
            facts.kind == statement_kind::commit || facts.kind == statement_kind::rollback ||
@@ -45,7 +45,7 @@ bool may_end_refusal(const routing::statement_facts& facts)
 
 /// Returns true for the built-in functions that drivers call for large objects. Their descriptors
 /// are closed at the end of the transaction. Source: PostgreSQL, pg_proc.dat.
-bool is_of_large_objects(std::uint32_t function)
+bool is_large_object_function(std::uint32_t function)
 {
     constexpr auto oids = std::to_array<std::uint32_t>(
         {715, 764, 765, 767, 952, 953, 954, 955, 956, 957, 958, 964, 1004, 3170, 3171, 3172});
@@ -82,7 +82,7 @@ bool must_show_earlier_reads(const transaction& transaction, const lease& lease,
         return each.get() != &link && each->ledger.awaits_sync();
     });
     if (!has_parts) return false;
-    return std::ranges::any_of(work.items, [&](const unit_item& item) {
+    return std::ranges::any_of(work.items, [&](const request_message& item) {
         if (!item.statement || !item.statement->facts) return false;
         switch (item.statement->facts->first().kind) {
         case statement_kind::begin:
@@ -105,15 +105,15 @@ void show_earlier_reads(session_home& home, const transaction& transaction,
 {
     const auto* const sql = transaction.has_read_elsewhere() ? "SELECT 1" : "SHOW port";
     if (work.now.has_executed)
-        run_within(home, link, sql, internal_tag);
+        append_internal_statement(home, link, sql, internal_tag);
     else
-        parse_within(home, link, sql);
-    send_built(home, link);
+        append_internal_parse(home, link, sql);
+    send_buffered(home, link);
 }
 
 }  // namespace
 
-void act_on(send_parts session, server_link& link, const routing::verdict& verdict)
+void record_effects(send_parts session, server_link& link, const routing::verdict& verdict)
 {
     note_verdict(session, link, verdict);
     auto& work = session.work();
@@ -125,7 +125,7 @@ void act_on(send_parts session, server_link& link, const routing::verdict& verdi
         if ((verdict.runs_code || !routing::is_unlikely(verdict.doubt)) &&
             verdict.writes != routing::extent::nothing) {
             session.record().tracker.note_hidden_write();
-            work.repair.forbid_repetition();
+            work.repair.forbid_retry_on_primary();
         }
     }
     if (verdict.touches_data) session.transaction().note_write();
@@ -143,13 +143,13 @@ void expect_call(send_parts session, server_link& link, std::uint32_t function)
         end_request_elsewhere(session, &link);
     session.record().tracker.sent_unknown();
     // The effects of any other function OID are unknown.
-    if (is_of_large_objects(function)) {
-        act_on(
+    if (is_large_object_function(function)) {
+        record_effects(
             session, link,
             {.state = 0, .catalog = routing::catalog_effect::none, .doubt = routing::doubt::none});
     } else {
         pin(session, "a function call");
-        act_on(session, link, {});
+        record_effects(session, link, {});
     }
     link.ledger.expect(protocol::expected_kind::function_call);
     session.work().now.sent_end(link.ledger.is_skipping());
@@ -157,7 +157,7 @@ void expect_call(send_parts session, server_link& link, std::uint32_t function)
 
 /// Records the effects of a Bind, at which the planner runs functions and resolves names. An
 /// Execute that follows at once records them instead.
-void note_bind(send_parts session, server_link& link, const unit_item& item)
+void note_bind(send_parts session, server_link& link, const request_message& item)
 {
     if (!item.statement || !item.statement->facts) return;
     const auto& items = session.work().items;
@@ -166,12 +166,13 @@ void note_bind(send_parts session, server_link& link, const unit_item& item)
     if (is_listed) {
         auto next = items.begin() + (&item - items.data()) + 1;
         if (next != items.end() && next->type == 'D') ++next;
-        if (next != items.end() && next->type == 'E' && next->statement == item.as_run()) return;
+        if (next != items.end() && next->type == 'E' && next->statement == item.bound_statement())
+            return;
     }
-    const auto& content = routing::content_of(item.as_run()->facts);
+    const auto& content = routing::content_of(item.bound_statement()->facts);
     if (routing::needs_catalog(*content))
-        act_on(session, link,
-               verdict_now(session, content, link.node() == session.lease().main_node()));
+        record_effects(session, link,
+                       verdict_now(session, content, link.node() == session.lease().main_node()));
     else if (link.node() == session.lease().main_node())
         note_written(session, verdict_now(session, content));  // FETCH may run the portal
 }
@@ -186,16 +187,16 @@ routing::verdict verdict_of_unknown_portal(inspect_parts session, const server_l
                               session.record().tracker.is_pinned();
     const bool can_only_fail = session.transaction().status() == 'I' && !has_run_code &&
                                !session.pinning().is_pinned() && !session.pinning().has_state() &&
-                               is_blind_to_names(session.transaction(), session.work());
+                               cannot_see_custom_settings(session.transaction(), session.work());
     if (can_only_fail) found.state = 0;
     return found;
 }
 
 /// Counts and logs an Execute, and records its effects.
-void note_execute(send_parts session, server_link& link, const unit_item& item)
+void note_execute(send_parts session, server_link& link, const request_message& item)
 {
     auto& work = session.work();
-    if (session.client().settings->log_statement && item.statement && !work.repair.runs_again())
+    if (session.client().settings->log_statement && item.statement && !work.repair.is_retrying())
         session.client().log_statement(item.statement->text);
     if (item.statement && item.statement->facts) {
         work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
@@ -206,12 +207,12 @@ void note_execute(send_parts session, server_link& link, const unit_item& item)
         log_node_statement(session.client(), work, link, prefix_of('E'), item.statement->text);
     } else {
         session.record().tracker.sent_unknown();
-        act_on(session, link,
-               item.statement ? routing::verdict{.doubt = routing::doubt::unparsed}
-                              : verdict_of_unknown_portal(session, link));
-        work.now.may_end_refusal = work.now.has_executed = true;
+        record_effects(session, link,
+                       item.statement ? routing::verdict{.doubt = routing::doubt::unparsed}
+                                      : verdict_of_unknown_portal(session, link));
+        work.now.may_end_failed_state = work.now.has_executed = true;
     }
-    if (changes_record(session.record(), item)) work.now.sent_record_change();
+    if (changes_session_state(session.record(), item)) work.now.sent_state_change();
 }
 
 /// Returns false if the Query is to be sent as it is.
@@ -224,7 +225,7 @@ void note_execute(send_parts session, server_link& link, const unit_item& item)
     session.work().commit.give_up();
     link.ledger.expect(protocol::expected_kind::query);
     session.home().replies.query(*sql);
-    send_built(session.home(), link);
+    send_buffered(session.home(), link);
     return true;
 }
 
@@ -245,7 +246,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     if (is_plain) {
         session.record().tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
-        if (session.record().tracker.unit_writes()) work.repair.forbid_repetition();
+        if (session.record().tracker.unit_writes()) work.repair.forbid_retry_on_primary();
         if (is_main)
             session.transaction().require_primary();
         else
@@ -258,7 +259,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
         !work.commit.is_enabled()) {
         session.record().tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
-        work.repair.forbid_repetition();
+        work.repair.forbid_retry_on_primary();
         work.reads.note_effect();
         session.transaction().require_primary();
         work.written.add_all();
@@ -269,7 +270,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     if (facts->is_self_contained && !session.cluster().cache &&
         routing::begins_or_ends(facts->first())) {
         session.record().tracker.sent(*facts, *session.client().rules());
-        if (may_end_refusal(facts->first())) work.now.may_end_refusal = true;
+        if (may_end_failed_state(facts->first())) work.now.may_end_failed_state = true;
         return;
     }
     const auto prepared = prepared_facts(session.record(), *facts);
@@ -283,30 +284,31 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
                            (context.catalog && !context.catalog->reading_runs_code);
     const bool may_repeat =
         is_simple && !facts->is_multi() && !session.record().tracker.unit_writes();
-    if (!may_repeat) work.repair.forbid_repetition();
+    if (!may_repeat) work.repair.forbid_retry_on_primary();
 
     for (const auto& each : facts->statements) {
         // Idle pooled connections must not block the statement. Pgpool-II does the same for DROP
         // DATABASE.
         if (each.wants_database_alone) session.cluster().leave_database(each.name);
-        if (may_end_refusal(each)) work.now.may_end_refusal = true;
+        if (may_end_failed_state(each)) work.now.may_end_failed_state = true;
         if (is_main && each.kind != statement_kind::commit &&
             each.kind != statement_kind::rollback && each.change == routing::setting_change::none)
             session.transaction().require_primary();
-        if (!facts->is_stateless) note_names_told(session, link, each);
+        if (!facts->is_stateless) note_defined_settings(session, link, each);
         if (!is_main && takes_snapshot(each)) session.transaction().note_read_elsewhere();
         if (each.utility != routing::utility_kind::none || each.kind == statement_kind::maintenance)
             link.catalog_counters.note_known_write(session.home().loop.now());
     }
     if (const auto* const sent_with = work.pipeline ? work.pipeline->current_verdict() : nullptr)
-        act_on(session, link, *sent_with);
+        record_effects(session, link, *sent_with);
     else
-        act_on(session, link,
-               verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
+        record_effects(
+            session, link,
+            verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
     if (session.effects().may_have_temporary()) note_temporary_ddl(session.record(), *facts);
 }
 
-void begin_unit(unit_at_work& work)
+void enter_request(unit_at_work& work)
 {
     work.parses.clear();
     work.executes.clear();
@@ -327,15 +329,16 @@ void read_long_text(send_parts session, std::span<const std::byte> part)
     auto& scan = session.work().long_text;
     if (!scan) return;
     scan->read({reinterpret_cast<const char*>(part.data()), part.size()});
-    if (session.stream().passing_bytes() > 0) return;
+    if (session.stream().streaming_bytes() > 0) return;
     const bool is_plain = session.client().text_rules.standard_conforming_strings &&
                           session.client().text_rules.ascii_safe_encoding &&
                           scan->has_only_data_statements();
     scan.reset();
     constexpr auto why = "a text longer than long_statement_size_max";
     if (is_plain)
-        return pin(session, why,
-                   end_of_unknown(session.client()));  // it may call functions or fire triggers
+        return pin(
+            session, why,
+            pin_end_for_unknown_code(session.client()));  // it may call functions or fire triggers
     session.record().tracker.pin();
     pin(session, why);
 }
@@ -372,7 +375,7 @@ void note_query(send_parts session, server_link& link, std::span<const std::byte
         log_node_statement(client, work, link, {}, "(statement longer than analyze_bytes_max)");
     }
     if (times_statements(client)) {
-        const auto target = run_by(link.node(), session.lease().main_node(), work.way.reason);
+        const auto target = target_on(link.node(), session.lease().main_node(), work.way.reason);
         if (!work.timer.is_empty() || !time_sole(client, work, *work.facts, target))
             time_query(client, session.record(), work, text, target);
     }
@@ -399,12 +402,12 @@ void send_query(send_parts session, server_link& link, const unit& request,
         link.ledger.expect(protocol::expected_kind::query);
         link.send(bytes);
     }
-    session.stream().begin_passing(total - bytes.size());
-    work.now.sent_query(session.stream().passing_bytes() > 0);
+    session.stream().begin_streaming(total - bytes.size());
+    work.now.sent_query(session.stream().streaming_bytes() > 0);
     if (!request.is_whole) read_long_text(session, bytes.subspan(protocol::frame_header::size));
 }
 
-void write_renamed(session_home& home, server_link& link, const unit_item& item,
+void write_renamed(session_home& home, server_link& link, const request_message& item,
                    std::span<const std::byte> bytes)
 {
     const auto& name = item.statement->shared_name;
@@ -423,10 +426,11 @@ void write_renamed(session_home& home, server_link& link, const unit_item& item,
     out.raw(bytes.subspan(protocol::frame_header::size, before - protocol::frame_header::size));
     out.raw(std::as_bytes(std::span{name}));
     out.raw(own.subspan(own_length));
-    send_built(home, link);
+    send_buffered(home, link);
 }
 
-void expect_item(send_parts session, server_link& link, const unit_item& item, bool is_on_standby)
+void expect_item(send_parts session, server_link& link, const request_message& item,
+                 bool is_on_standby)
 {
     auto& work = session.work();
     auto& lease = session.lease();
@@ -448,7 +452,7 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
             pin(session, "a long statement", pin_end::audit,
                 pinning::long_statement | pinning::anything);
         if (item.statement) {
-            if (!item.more().conflict)
+            if (!item.extra().conflict)
                 link.statements[item.statement->link_name()] = {item.statement->id,
                                                                 item.statement->content};
             log_node_statement(session.client(), work, link, prefix_of('P'), item.statement->text);
@@ -486,7 +490,7 @@ void expect_item(send_parts session, server_link& link, const unit_item& item, b
         if (item.names_portal) {
             if (is_journaled) work.portals.note_sent('C', link.node(), tag);
         } else if (!item.is_broken) {
-            link.note_close_sent(item.statement ? item.statement->name : item.more().unknown_name);
+            link.note_close_sent(item.statement ? item.statement->name : item.extra().unknown_name);
         }
         link.ledger.expect(expected_kind::close, tag);
         break;

@@ -12,10 +12,10 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
                bool runs_content = false);
 /// Records a statement's possible effects for the session's connections, its later reads and the
 /// query cache.
-void act_on(send_parts session, server_link& link, const routing::verdict& verdict);
+void record_effects(send_parts session, server_link& link, const routing::verdict& verdict);
 
 /// Clears the state of the previous request.
-void begin_unit(unit_at_work& work);
+void enter_request(unit_at_work& work);
 /// Scans the next part of a Query that is too long to buffer. Its effects are unknown unless it
 /// consists only of INSERT or similar statements.
 void read_long_text(send_parts session, std::span<const std::byte> part);
@@ -27,11 +27,12 @@ void note_query(send_parts session, server_link& link, std::span<const std::byte
 void send_query(send_parts session, server_link& link, const unit& request,
                 std::span<const std::byte> bytes);
 /// Sends as much of a message as has arrived, with the statement's name on server connections.
-void write_renamed(session_home& home, server_link& link, const unit_item& item,
+void write_renamed(session_home& home, server_link& link, const request_message& item,
                    std::span<const std::byte> bytes);
 /// Records the effects and the expected reply of an extended message. `is_on_standby` means that
 /// the session's writes go to another connection.
-void expect_item(send_parts session, server_link& link, const unit_item& item, bool is_on_standby);
+void expect_item(send_parts session, server_link& link, const request_message& item,
+                 bool is_on_standby);
 /// Sends the messages in unit_at_work::items.
 void send_extended(send_parts session, server_link& link, std::span<const std::byte> bytes);
 

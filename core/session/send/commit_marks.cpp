@@ -55,7 +55,7 @@ void send_mark(session_home& home, unit_at_work& work, server_link& link, commit
     home.replies.bind(name, name).execute(name).close_portal(name);
     for (const auto kind : {bind, execute, close}) link.ledger.expect(kind, mark_tag, true);
     if (withholds) home.replies.flush();
-    send_built(home, link);
+    send_buffered(home, link);
     if (withholds) link.withhold();
     work.now.is_marked = true;
 }
@@ -64,7 +64,7 @@ void send_as_extended(session_home& home, server_link& link, std::string_view sq
 {
     using enum protocol::expected_kind;
     home.replies.parse({}, sql).bind({}, {}).describe_portal({}).execute({}).close_portal({});
-    send_built(home, link);
+    send_buffered(home, link);
     for (const auto kind : {parse, bind, describe_portal, execute})
         link.ledger.expect(kind, converted_tag);
     link.ledger.expect(close, internal_tag, true);
@@ -87,7 +87,7 @@ void track_statements(send_parts session, const routing::query_facts& text)
     }
 }
 
-bool mark_before_item(send_parts session, server_link& link, const unit_item& item,
+bool mark_before_item(send_parts session, server_link& link, const request_message& item,
                       std::span<const std::byte> before)
 {
     auto& work = session.work();
@@ -126,7 +126,7 @@ bool send_marked_query(send_parts session, server_link& link, std::span<const st
     send_mark(home, work, link, step);
     if (is_commit) send_as_extended(home, link, sql);
     home.replies.sync();
-    send_built(home, link);
+    send_buffered(home, link);
     link.ledger.expect(protocol::expected_kind::sync);
     link.is_corked = false;
     (void)link.flush();  // the next read detects a failure

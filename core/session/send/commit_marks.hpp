@@ -15,7 +15,7 @@ void track_statements(send_parts session, const routing::query_facts& text);
 /// Sends a mark if one must precede this extended message. In that case it first sends `before`,
 /// the preceding unsent messages, and returns true. The caller must uncork and flush the
 /// connection.
-bool mark_before_item(send_parts session, server_link& link, const unit_item& item,
+bool mark_before_item(send_parts session, server_link& link, const request_message& item,
                       std::span<const std::byte> before);
 
 /// If a Query needs a mark, sends both and returns true. The text goes by the extended protocol,

@@ -52,11 +52,11 @@ std::string guard_sql(const server_link& link, std::span<const std::string> name
 void add_effect_check(session_home& home, server_link& link, std::span<const std::string> names,
                       bool limits_lock_waits, std::uint32_t tag)
 {
-    run_within(home, link, guard_sql(link, names, limits_lock_waits), tag);
+    append_internal_statement(home, link, guard_sql(link, names, limits_lock_waits), tag);
     if (names.empty())
-        run_within(home, link, routing::queries::effect_check, tag);
+        append_internal_statement(home, link, routing::queries::effect_check, tag);
     else
-        run_prepared_within(home, link, names.front(), routing::queries::effect_check, tag);
+        append_prepared_query(home, link, names.front(), routing::queries::effect_check, tag);
 }
 
 /// Returns true if the effect check will follow the current request. After known DDL it does not.
@@ -68,7 +68,7 @@ bool expects_effect_check(analysis_parts session)
                verdict_now(session, text).catalog == routing::catalog_effect::unknown;
     };
     if (work.items.empty()) return is_unknown(work.facts);
-    return std::ranges::any_of(work.items, [&](const unit_item& item) {
+    return std::ranges::any_of(work.items, [&](const request_message& item) {
         if (item.type != 'E' || !item.statement || !item.statement->facts) return false;
         const auto& text = item.statement->facts;
         return is_unknown(item.statement->is_sql ? routing::content_of(text) : text);
@@ -87,13 +87,14 @@ void send_checks(session_home& home, server_link& link, std::span<const std::str
     // End the transaction, so that the state check does not see the local lock_timeout. No Sync is
     // used, because the check must be skipped after a timeout.
     if (options.limits_lock_waits && !state_queries.empty()) {
-        for (const auto* const sql : {"BEGIN", "COMMIT"}) run_within(home, link, sql, internal_tag);
+        for (const auto* const sql : {"BEGIN", "COMMIT"})
+            append_internal_statement(home, link, sql, internal_tag);
     }
     if (names.size() > 1) {
-        run_prepared_within(home, link, names.back(), state_queries.front(), internal_tag);
+        append_prepared_query(home, link, names.back(), state_queries.front(), internal_tag);
         state_queries = state_queries.subspan(1);
     }
-    for (const auto& sql : state_queries) run_within(home, link, sql, internal_tag);
+    for (const auto& sql : state_queries) append_internal_statement(home, link, sql, internal_tag);
     send_internal_sync(home, link);
 }
 

@@ -53,7 +53,7 @@ const queued_request& resume_queued(send_parts session, server_link& link)
         request.verdict.writes = routing::extent::database;
     session.client().log_received(request.bytes());
 
-    session.transaction().begin_unit(work.pipeline->main_node());
+    session.transaction().enter_request(work.pipeline->main_node());
     begin_sending(session, link, what, request.bytes());
     work.now.send_to(link.node());
     if (session.client().catalog().has_changed_since(work.way.catalog_revision))
@@ -76,7 +76,7 @@ const queued_request& resume_queued(send_parts session, server_link& link)
 void note_unanswered(send_parts session, server_link& link)
 {
     for (const auto& each : session.work().pipeline->queued()) {
-        act_on(session, link, each.verdict);
+        record_effects(session, link, each.verdict);
         session.client().log_received(each.bytes());
         if (!each.items.empty() && session.client().settings->log_statement)
             session.client().log_statement(each.items.front().statement->text);

@@ -21,14 +21,14 @@ namespace {
 /// Returns true if the request changes nothing, so that another server may run it again.
 bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_work& work)
 {
-    if (is_bound(lease, pinning)) return false;
+    if (has_unmovable_state(lease, pinning)) return false;
     const auto is_harmless = [](const routing::query_facts_ptr& facts) {
         return facts && std::ranges::all_of(facts->statements, [](const auto& each) {
                    return each.is_read || each.kind == routing::statement_kind::begin;
                });
     };
     if (work.items.empty() || work.way.is_single_statement) return is_harmless(work.facts);
-    return std::ranges::all_of(work.items, [&](const unit_item& item) {
+    return std::ranges::all_of(work.items, [&](const request_message& item) {
         return item.type != 'F' && (!item.statement || is_harmless(item.statement->facts));
     });
 }
@@ -41,7 +41,7 @@ bool is_small_request(const client& client, const unit_at_work& work, const unit
         return false;
     return request.type == unit::kind::query || work.way.is_single_statement ||
            (request.type == unit::kind::extended &&
-            std::ranges::count(work.items, 'E', &unit_item::type) <= 1);
+            std::ranges::count(work.items, 'E', &request_message::type) <= 1);
 }
 
 /// Keeps the messages of a read outside a transaction, so that another server can run it.
@@ -54,7 +54,7 @@ void keep_for_retry(pin_parts session, const server_link& link, const unit& requ
     if (session.transaction().status() != 'I' || session.lease().is_exclusive ||
         (is_main && !is_repeatable(session.lease(), session.pinning(), work)))
         return;
-    if (is_small_request(session.client(), work, request)) work.repair.offer(bytes, is_main);
+    if (is_small_request(session.client(), work, request)) work.repair.save_request(bytes, is_main);
 }
 
 /// Returns true if a request that has been sent in a transaction can be run again elsewhere.
@@ -102,7 +102,7 @@ void begin_sending(send_parts session, const server_link& link, const unit& requ
                    std::span<const std::byte> bytes)
 {
     session.transaction().forget_ended_reads();
-    begin_unit(session.work());
+    enter_request(session.work());
     session.work().reads.before_read(session.cluster().view->loss_count);
     keep_for_retry(session, link, request, bytes);
 }
@@ -115,7 +115,7 @@ void keep_for_retry_in_transaction(send_parts session, const server_link& link, 
                           work.way.reason != routing::reason::portal_place;
     if (may_move ? is_small_request(session.client(), work, request)
                  : may_repeat_in_transaction(session, request))
-        work.repair.offer(bytes, !may_move);
+        work.repair.save_request(bytes, !may_move);
 }
 
 void send_request(send_parts session, server_link& link, const unit& request)
@@ -124,13 +124,13 @@ void send_request(send_parts session, server_link& link, const unit& request)
     auto& lease = session.lease();
     auto& transaction = session.transaction();
     const auto bytes = session.client().input.bytes().first(request.bytes);
-    const bool is_new = !transaction.is_in_unit();
+    const bool is_new = !transaction.is_in_request();
     const int main = lease.main_node();
     const bool begins = transaction.is_deferred() && link.node() == main;
     always_assert(!begins || (is_new && work.way.carries_begin));
     if (is_new) begin_sending(session, link, request, bytes);
-    if (lacks_name(session.client(), link) && link.ledger.is_idle())
-        send_internal_query(session.home(), link, name_statement(session.client()));
+    if (lacks_application_name(session.client(), link) && link.ledger.is_idle())
+        send_internal_query(session.home(), link, application_name_sql(session.client()));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
         close_forgotten(session.home(), session.record(), link,
                         request.type != unit::kind::extended);
@@ -139,7 +139,7 @@ void send_request(send_parts session, server_link& link, const unit& request)
         link.node() == main && transaction.status() == 'I' && request.is_whole) [[unlikely]]
         queue_counter_baseline(session, link);
     if (request.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
-    if (is_new) transaction.begin_unit(main);
+    if (is_new) transaction.enter_request(main);
     work.now.send_to(link.node());
     // The request has waited, and was analyzed with older catalog facts than the connection's last
     // reset assumes.
@@ -162,7 +162,7 @@ void send_request(send_parts session, server_link& link, const unit& request)
             work.now.continue_in_segments(
                 request.is_whole &&
                 (work.now.awaits_bind || link.node() != lease.main_node() ||
-                 (lease.links.size() > 1 && work.portals.has_away(lease.main_node()))));
+                 (lease.links.size() > 1 && work.portals.has_on_other_nodes(lease.main_node()))));
         }
     }
     if (begins) {
@@ -171,7 +171,8 @@ void send_request(send_parts session, server_link& link, const unit& request)
         // code may have effects outside its transaction.
         const bool has_code =
             link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
-        if (!has_code && !is_bound(lease, session.pinning())) work.repair.offer(bytes, true);
+        if (!has_code && !has_unmovable_state(lease, session.pinning()))
+            work.repair.save_request(bytes, true);
     } else if (is_new && transaction.status() == 'T') {
         keep_for_retry_in_transaction(session, link, request, bytes);
     }

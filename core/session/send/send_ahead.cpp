@@ -138,7 +138,8 @@ bool is_steady(inspect_parts session, const server_link& link)
     if (client.is_over() || client.is_finishing || client.wants_cancel || cluster.paused)
         return false;
     if (lease.main_node() != view.primary || link.node() == view.leaving ||
-        !view.is_current(link.node(), link.node_generation) || lease.lets_nobody_in(link.node()))
+        !view.is_current(link.node(), link.node_generation) ||
+        lease.rejects_connections(link.node()))
         return false;
     if (link.cancels_under_way > 0 || link.residue.has(residue::late_cancel) ||
         link.residue.has(residue::lost) || !link.residue.accepts_messages())
@@ -157,7 +158,7 @@ bool has_only_own_names(inspect_parts session, const server_link& link)
     const auto& own = session.record().custom_names;
     if (link.custom_names == own || session.lease().is_exclusive) return true;
     return (session.client().settings->allow_empty_custom_settings ||
-            link.custom_names.are_within(own)) &&
+            link.custom_names.is_subset_of(own)) &&
            link.custom_names.statement_for(own).empty();
 }
 
@@ -188,10 +189,10 @@ bool begin_pipeline(local_parts session, const server_link& link, const unit& cu
         return false;
     // The client does not expect a deferred BEGIN or a replayed Parse to fail.
     const bool has_replayed = !replaces_unnamed(work.items) && work.parses.size() > 0;
-    if (work.now.has_carried_begin || has_replayed || work.repair.runs_again() ||
+    if (work.now.has_carried_begin || has_replayed || work.repair.is_retrying() ||
         session.transaction().status() == 'E')
         return false;
-    if (lease.listener() || lease.has_extra_turn() || (cache && cache->shared) ||
+    if (lease.listener() || lease.has_extra_slot() || (cache && cache->shared) ||
         !has_only_own_names(session, link))
         return false;
     const bool is_main = link.node() == lease.main_node();
@@ -263,8 +264,8 @@ bool examine_next(local_parts session, server_link& link, const unit& request, q
     if (!sql || !is_pipelined_text(session.client(), *work.facts)) return false;
 
     begin_routing(session, request.bytes);
-    const auto route =
-        resolve(session, judge(session, work.facts, *sql, request.type != unit::kind::query));
+    const auto route = resolve(
+        session, decide_route(session, work.facts, *sql, request.type != unit::kind::query));
     next.choice = route.choice;
     if (work.question || route.choice.target == routing::target::local) return false;
     if (route.node != link.node() || must_wait(session, route)) {
@@ -297,7 +298,7 @@ void write_request(session_home& home, server_link& link, const queued_request& 
         rest = rest.subspan(first.total);
         if (needs_internal_describe(first, rest)) {
             home.replies.describe_statement({});
-            send_built(home, link);
+            send_buffered(home, link);
         }
     }
     link.send(rest);
@@ -345,7 +346,7 @@ void send_ahead(local_parts session, server_link& link, const unit& current)
     const auto& lease = session.lease();
     if (pipeline.has_advanced() &&
         (pipeline.has_expired(session.home().loop.now()) ||
-         (lease.shares_links() && !pipeline.is_in_block() && lease.is_awaited())))
+         (lease.shares_links() && !pipeline.is_in_block() && lease.has_waiting_clients())))
         return pipeline.close();
     // The limits of the pipeline bound the output. The relay sends it.
     while (pipeline.has_room() && send_next(session, link)) {

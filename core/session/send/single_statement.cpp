@@ -65,7 +65,7 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     note_sent(session, link, run->facts);
     if (run->has_bound_settings()) note_bound_settings(session, link, *run);
     if (times_statements(session.client())) {
-        const auto target = run_by(link.node(), session.lease().main_node(), work.way.reason);
+        const auto target = target_on(link.node(), session.lease().main_node(), work.way.reason);
         if (!time_sole(session.client(), work, *run->facts, target))
             time_execute(session.client(), session.record(), work, run, target);
     }

@@ -67,8 +67,8 @@ runtime::task<> serve_cancel_request(client& client, const protocol::startup_res
         co_return;
     }
     if (client.settings->log_client_messages)
-        client.log_asked("Cancel message from frontend.",
-                         fmt::format("process id: {}", request.cancel_pid));
+        client.log_requested("Cancel message from frontend.",
+                             fmt::format("process id: {}", request.cancel_pid));
     cancel_outcome outcome{cancel_result::local};
     if (!co_await cancel_here(client, request))
         outcome = co_await cancel_elsewhere(client, request);

@@ -28,7 +28,7 @@ bool offers_scram(std::span<const std::byte> challenge)
 }
 
 /// How long a login waits for a primary before it tries any available server.
-constexpr std::chrono::seconds login_patience{5};
+constexpr std::chrono::seconds login_primary_wait{5};
 
 }  // namespace
 
@@ -49,7 +49,7 @@ protocol::pg_error client_login::no_server_error() const
 /// Returns a standby that can authenticate the client while the primary rejects connections, so
 /// that reads continue. Returns -1 if there is none. Unless `accepts_any` is set, also returns -1
 /// while a server of unknown role may be the primary.
-int client_login::stand_in(bool accepts_any) const
+int client_login::choose_login_standby(bool accepts_any) const
 {
     const auto& view = *client_.cluster().view;
     const bool is_raw = client_.settings->backend_clustering_mode == config::clustering_mode::raw;
@@ -69,17 +69,17 @@ int client_login::stand_in(bool accepts_any) const
 }
 
 /// Returns the node to log in to, or -1 if there is none yet. For `needs_primary`, see
-/// open_with_turn().
+/// open_with_slot().
 task<int> client_login::find_login_node(bool needs_primary, clock::time_point give_up)
 {
     const int primary = client_.cluster().view->primary;
-    if (primary >= 0 && !lease_.avoids(primary) && !lease_.lets_nobody_in(primary))
+    if (primary >= 0 && !lease_.avoids(primary) && !lease_.rejects_connections(primary))
         co_return primary;
-    const int other = needs_primary ? -1 : stand_in(false);
+    const int other = needs_primary ? -1 : choose_login_standby(false);
     if (other >= 0) co_return other;
-    const auto until = std::min(give_up, home_.loop.now() + login_patience);
+    const auto until = std::min(give_up, home_.loop.now() + login_primary_wait);
     if (co_await lease_.wait_for_primary(until)) co_return client_.cluster().view->primary;
-    const int any = stand_in(true);
+    const int any = choose_login_standby(true);
     if (any >= 0) co_return any;
     for (const auto& node : client_.cluster().view->nodes) {
         if (lease_.is_for_logins_only(node.id) && !lease_.avoids(node.id)) co_return node.id;
@@ -171,7 +171,7 @@ bool client_login::is_lasting_limit(const protocol::pg_error& error) const
 /// Logs in to a server while holding a pool slot. A client whose authentication is relayed (see
 /// link_login) can use only that connection, so it waits for the primary. `waited` is the time
 /// already spent in the login queue.
-task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
+task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
 {
     const auto give_up = home_.loop.now() + client_.settings->failover_hold_timeout - waited;
     const bool is_unauthenticated = relays && !client_.pool->credential;
@@ -217,7 +217,7 @@ task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
                             last.what == opening::outcome::challenged &&
                             (last.asked == challenge::md5 || last.asked == challenge::scram);
             if (!can_continue && !needs_primary) break;
-            if (can_continue && primary_full && stand_in(true) < 0 &&
+            if (can_continue && primary_full && choose_login_standby(true) < 0 &&
                 is_lasting_limit(*primary_full)) {
                 last.what = opening::outcome::refused;
                 last.error = *primary_full;
@@ -232,14 +232,14 @@ task<opening> client_login::open_with_turn(bool relays, clock::duration waited)
         if (last.error.message.empty()) last.error = no_server_error();
         if (last.error.hint.empty()) last.error.hint = client_.cluster().view->outage.hint;
     }
-    lease_.return_turn();  // do not hold a slot while waiting for the client
+    lease_.release_slots();  // do not hold a slot while waiting for the client
     co_return last;
 }
 
 /// Waits for RESUME. authentication_timeout does not run meanwhile.
 task<> client_login::wait_while_paused()
 {
-    if (!lease_.is_held_back()) co_return;
+    if (!lease_.is_blocked_by_pause()) co_return;
     release_waiters();
     timeout_.stop();
     co_await lease_.wait_for_resume();
@@ -251,38 +251,38 @@ task<> client_login::wait_while_paused()
 /// rejects connections. For `relays`, see link_login.
 task<opening> client_login::open_login_link(bool relays)
 {
-    auto outcome = co_await open_unless_cached(login_question::own_connection, relays, {});
+    auto outcome = co_await open_unless_cached(login_need::own_connection, relays, {});
     co_return std::move(*outcome);
 }
 
 /// Like open_login_link(), but returns nullopt if the answer is cached when a pool slot is free.
-task<std::optional<opening>> client_login::open_unless_cached(login_question question, bool relays,
+task<std::optional<opening>> client_login::open_unless_cached(login_need question, bool relays,
                                                               clock::duration waited)
 {
     co_await wait_while_paused();
     auto& pool = client_.cluster().links;
     const bool is_unauthenticated = relays && !client_.pool->credential;
-    if (!lease_.has_turn() &&
-        !(is_unauthenticated ? pool.has_free_turn(*client_.pool) : lease_.take_turn_now()))
-        lease_.take_extra_turn();
-    if (lease_.has_extra_turn()) {
+    if (!lease_.has_primary_slot() &&
+        !(is_unauthenticated ? pool.has_free_turn(*client_.pool) : lease_.try_primary_slot()))
+        lease_.take_extra_slot();
+    if (lease_.has_extra_slot()) {
         // The extra slot is never held while waiting for a client. A login that must be relayed
         // queues for a normal slot.
-        auto outcome = co_await open_with_turn(false, waited);
+        auto outcome = co_await open_with_slot(false, waited);
         const bool waits = (relays && outcome.what == opening::outcome::challenged) ||
                            outcome.what == opening::outcome::no_room;
         if (!waits) co_return outcome;
         if (outcome.what == opening::outcome::challenged) release_waiters();
     }
     opening outcome;
-    const auto slot_result = co_await lease_.take_turn(false, is_unauthenticated);
-    if (slot_result == lease::turn_outcome::taken) {
-        if (!is_cached(question)) co_return co_await open_with_turn(relays, waited);
-        lease_.return_turn();
+    const auto slot_result = co_await lease_.take_primary_slot(false, is_unauthenticated);
+    if (slot_result == lease::slot_outcome::taken) {
+        if (!is_cached(question)) co_return co_await open_with_slot(relays, waited);
+        lease_.release_slots();
         co_return std::nullopt;
     }
     outcome.what = opening::outcome::abandoned;
-    if (slot_result == lease::turn_outcome::refused) {
+    if (slot_result == lease::slot_outcome::refused) {
         outcome.what = opening::outcome::no_room;
         outcome.error = {.sqlstate = "53300", .message = "sorry, too many clients already"};
     }
@@ -291,7 +291,7 @@ task<std::optional<opening>> client_login::open_unless_cached(login_question que
 
 /// Reports why no server has accepted the login. A server's rejection of a password is handled like
 /// any other failed authentication.
-task<> client_login::tell_login_failure(opening outcome)
+task<> client_login::report_login_failure(opening outcome)
 {
     if (client_.is_over()) co_return;
     if (outcome.what == opening::outcome::abandoned) {
@@ -302,7 +302,7 @@ task<> client_login::tell_login_failure(opening outcome)
     const bool is_wrong_secret = outcome.error.sqlstate == protocol::sqlstate::invalid_password;
     if (is_wrong_secret && client_.pool->credential) {
         client_.cluster().links.retire(*client_.pool->credential, client_.user());
-        if (!must_be_judged_) log_detail = "the server rejected the stored password";
+        if (!needs_server_check_) log_detail = "the server rejected the stored password";
     }
     // 28P01 would make the client ask its user for another password.
     if (is_wrong_secret && has_server_user_) outcome.error.sqlstate = "28000";

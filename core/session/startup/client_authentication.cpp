@@ -79,13 +79,13 @@ constexpr const char* method_of(config::hba_method method)
 
 /// The client has shown that he knows this secret, or needs none: from here on he is one of the
 /// pool that its links are opened for.
-void client_login::become(credential_ptr proven)
+void client_login::adopt_credential(credential_ptr proven)
 {
-    lease_.return_turn();
+    lease_.release_slots();
     if (proven && !proven->can_prove()) proven = nullptr;
     client_.join(client_.cluster().links.find(client_.pool->key, client_.user(), client_.database(),
                                               proven, alias()),
-                 std::string{client_.start_name()});
+                 std::string{client_.startup_application_name()});
 }
 
 /// An md5 challenge of ours. Who has no secret here gets one as well.
@@ -131,7 +131,7 @@ task<std::optional<protocol::scram_verifier>> client_login::verifier_for(credent
         co_return made;
     }
     const auto derive = [known, salt = mock->salt] { return known->make_verifier(salt); };
-    auto made = co_await run_aside(home_.services.calculations, derive);
+    auto made = co_await run_on_side_thread(home_.services.calculations, derive);
     co_return made ? std::move(*made) : std::nullopt;
 }
 
@@ -212,7 +212,7 @@ task<bool> client_login::check_answer(challenge how, credential_ptr known)
     } else {
         is_proven = co_await check_md5(known);
     }
-    if (is_proven) become(known);
+    if (is_proven) adopt_credential(known);
     co_return is_proven;
 }
 
@@ -221,12 +221,12 @@ task<bool> client_login::check_clear_text(credential_ptr known)
 {
     const auto typed = co_await ask_for_password();
     if (!typed) co_return false;
-    must_be_judged_ = !known;
+    needs_server_check_ = !known;
     if (known) {
         const auto compare = [known, typed, name = std::string{client_.user()}] {
             return known->is_shown_by(*typed, name);
         };
-        const auto is_right = co_await run_aside(home_.services.calculations, compare);
+        const auto is_right = co_await run_on_side_thread(home_.services.calculations, compare);
         if (!is_right) co_return false;
         if (!*is_right) {
             co_await refuse_login(protocol::password_failed(client_.user()),
@@ -234,20 +234,20 @@ task<bool> client_login::check_clear_text(credential_ptr known)
             co_return false;
         }
     }
-    become(known && known->what() == credential::kind::password ? known : typed);
+    adopt_credential(known && known->what() == credential::kind::password ? known : typed);
     co_return true;
 }
 
 /// PAM and LDAP: somebody else knows the password.
-task<bool> client_login::check_elsewhere(login_rules_ptr rules, const config::hba_record& record,
-                                         credential_ptr known)
+task<bool> client_login::check_externally(login_rules_ptr rules, const config::hba_record& record,
+                                          credential_ptr known)
 {
     const auto typed = co_await ask_for_password();
     if (!typed) co_return false;
     // The rules live as long as the record is looked at.
     const auto ask = [typed, name = std::string{client_.user()}, host = client_.peer_host, rules,
                       &record] { return ask_elsewhere(record, name, typed->password(), host); };
-    const auto verdict = co_await run_aside(home_.services.look_ups, ask);
+    const auto verdict = co_await run_on_side_thread(home_.services.look_ups, ask);
     if (!verdict) co_return false;
     if (!verdict->is_right) {
         co_await pause_login(verdict->delay);
@@ -256,7 +256,7 @@ task<bool> client_login::check_elsewhere(login_rules_ptr rules, const config::hb
             verdict->reason);
         co_return false;
     }
-    become(known && known->can_prove() && !record.passes_password_on ? known : typed);
+    adopt_credential(known && known->can_prove() && !record.passes_password_on ? known : typed);
     co_return true;
 }
 
@@ -319,7 +319,7 @@ task<const config::hba_record*> client_login::find_record(const login_rules& rul
     auto answer = rules.hba.match(question);
     if (answer.what == config::hba_answer::kind::needs_name) {
         const auto look_up = [peer = *peer] { return peer_name_of(peer); };
-        const auto found = co_await run_aside(home_.services.names, look_up);
+        const auto found = co_await run_on_side_thread(home_.services.names, look_up);
         if (!found) co_return nullptr;
         using state = config::hba_question::name_state;
         question.name = found->empty() ? state::unknown : state::known;
@@ -376,7 +376,7 @@ task<bool> client_login::check_certificate(const login_rules& rules,
 }
 
 /// pool_hba.conf decides, before any server hears of the client.
-task<bool> client_login::prove_by_hba(const protocol::startup_result& asked)
+task<bool> client_login::authenticate_by_hba(const protocol::startup_result& asked)
 {
     const auto rules = home_.login;  // those of now, whatever a reload does meanwhile
     std::optional<user_facts> facts;
@@ -396,10 +396,10 @@ task<bool> client_login::prove_by_hba(const protocol::startup_result& asked)
     switch (record->method) {
     case hba_method::reject: co_return false;
     case hba_method::trust:
-    case hba_method::cert: become(known); co_return true;
+    case hba_method::cert: adopt_credential(known); co_return true;
     case hba_method::password: co_return co_await check_clear_text(known);
     case hba_method::pam:
-    case hba_method::ldap: co_return co_await check_elsewhere(rules, *record, known);
+    case hba_method::ldap: co_return co_await check_externally(rules, *record, known);
     case hba_method::md5:
     case hba_method::scram_sha_256: break;
     }
@@ -414,7 +414,7 @@ task<bool> client_login::prove_by_hba(const protocol::startup_result& asked)
 /// Without pool_hba.conf a client has to do what a server asks of him. Where we have a secret of
 /// his that answers the server, we ask him the same; else the server's challenge goes through to
 /// him, and the link that he proves himself on is all that he gets.
-task<bool> client_login::prove_as_servers_ask()
+task<bool> client_login::authenticate_by_server_method()
 {
     auto& pool = client_.cluster().links;
     // They ask for nothing.
@@ -430,15 +430,15 @@ task<bool> client_login::prove_as_servers_ask()
     auto demand = pool.demand_of(*client_.pool, home_.loop.now());
     while (!demand) {
         const auto outcome =
-            co_await ask_server(login_question::auth_method, !known && !asks_clear_text);
+            co_await ask_server(login_need::auth_method, !known && !asks_clear_text);
         if (!outcome) {
-            if (is_cached(login_question::acceptance)) co_return true;
+            if (is_cached(login_need::acceptance)) co_return true;
             demand = pool.demand_of(*client_.pool, home_.loop.now());
             continue;
         }
         if (outcome->what == opening::outcome::ready) co_return true;
         if (outcome->what != opening::outcome::challenged || !outcome->asked) {
-            co_await tell_login_failure(*outcome);
+            co_await report_login_failure(*outcome);
             co_return false;
         }
         demand = outcome->asked;
@@ -447,7 +447,7 @@ task<bool> client_login::prove_as_servers_ask()
         co_return co_await check_clear_text({});
     if (!known || !known->is_fit_for(*demand)) {
         const auto outcome = co_await open_login_link(true);
-        if (outcome.what != opening::outcome::ready) co_await tell_login_failure(outcome);
+        if (outcome.what != opening::outcome::ready) co_await report_login_failure(outcome);
         co_return outcome.what == opening::outcome::ready;
     }
     co_return co_await check_answer(*demand, known);
@@ -455,7 +455,7 @@ task<bool> client_login::prove_as_servers_ask()
 
 /// For a client that no server will see under its own name: by pool_hba.conf, else by the secret in
 /// pool_passwd or auth_query.
-task<bool> client_login::prove_without_servers(const protocol::startup_result& asked)
+task<bool> client_login::authenticate_without_servers(const protocol::startup_result& asked)
 {
     if (!client_.settings->enable_pool_hba) {
         const auto rules = home_.login;
@@ -465,19 +465,19 @@ task<bool> client_login::prove_without_servers(const protocol::startup_result& a
         const bool is_scram = !known || known->is_fit_for(challenge::scram);
         co_return co_await check_answer(is_scram ? challenge::scram : challenge::md5, known);
     }
-    if (!co_await prove_by_hba(asked)) co_return false;
-    if (!must_be_judged_) co_return true;
+    if (!co_await authenticate_by_hba(asked)) co_return false;
+    if (!needs_server_check_) co_return true;
     co_await refuse_unknown_user();
     co_return false;
 }
 
 /// Whether the client may use the console, and is who it says.
-task<bool> client_login::prove_to_console(const protocol::startup_result& asked)
+task<bool> client_login::authenticate_for_console(const protocol::startup_result& asked)
 {
     const std::string name{client_.user()};
     const bool is_allowed = client_.settings->admin_users.contains(name) ||
                             client_.settings->stats_users.contains(name);
-    const bool is_proven = co_await prove_without_servers(asked);
+    const bool is_proven = co_await authenticate_without_servers(asked);
     if (is_proven && !is_allowed) {
         co_await refuse_login({.severity = "FATAL", .sqlstate = "42501", .message = "not allowed"},
                               "the user is not listed in admin_users or stats_users");

@@ -22,10 +22,10 @@ runtime::task<> client_login::join_current_pool()
     // The check may be that of a login on another worker.
     for (milliseconds pause{1};; pause = std::min(2 * pause, milliseconds{32})) {
         if (auto current = cluster.links.current_of(client_.pool); current != client_.pool)
-            client_.join(std::move(current), std::string{client_.start_name()});
-        if (!cluster.links.needs_defaults_check(*client_.pool, since) || lease_.is_held_back() ||
-            client_.is_over() || client_.is_timed_out() || clock::now() >= until ||
-            !cluster.catalog().check_defaults(client_.pool))
+            client_.join(std::move(current), std::string{client_.startup_application_name()});
+        if (!cluster.links.needs_defaults_check(*client_.pool, since) ||
+            lease_.is_blocked_by_pause() || client_.is_over() || client_.is_timed_out() ||
+            clock::now() >= until || !cluster.catalog().check_defaults(client_.pool))
             co_return;
         co_await pause_login(pause);
     }

@@ -53,17 +53,18 @@ task<bool> client_login::log_in()
     }
     lease_.select_cluster(home_.cluster_for(asked.database));
     join_pool(asked);
-    if (client_.settings->log_hostname) co_await learn_peer_name();
+    if (client_.settings->log_hostname) co_await resolve_peer_name();
     const auto key = home_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
     client_.pid = key.pid;
     client_.has_key = true;
     if (client_.settings->log_connections) {
-        client_.log_asked(
+        client_.log_requested(
             "new connection received",
             fmt::format("connecting host={} port={}", client_.peer_name(), client_.peer_port));
     }
     const bool is_for_console = client_.wants_console();
-    if (!co_await (is_for_console ? prove_to_console(asked) : authenticate(asked))) co_return false;
+    if (!co_await (is_for_console ? authenticate_for_console(asked) : authenticate(asked)))
+        co_return false;
     client_.mode = config::pool_mode_of(*client_.settings, client_.user(), asked.database);
     home_.end_login(client_.id);  // no stranger any more, however long a server lets him wait
     if (is_for_console) {
@@ -129,11 +130,11 @@ task<bool> client_login::authenticate(const protocol::startup_result& asked)
     const bool has_hba = settings.enable_pool_hba;
     bool is_known = true;
     if (is_allowed && server_user) {
-        is_known = co_await prove_without_servers(asked);
+        is_known = co_await authenticate_without_servers(asked);
     } else if (has_hba) {
-        is_known = co_await prove_by_hba(asked);
+        is_known = co_await authenticate_by_hba(asked);
     } else if (is_allowed) {
-        is_known = co_await prove_as_servers_ask();
+        is_known = co_await authenticate_by_server_method();
     }
     if (!is_known) co_return false;
     if (!is_allowed) {
@@ -145,15 +146,15 @@ task<bool> client_login::authenticate(const protocol::startup_result& asked)
     if (server_user)
         become_server_user(*server_user);
     else if (has_hba && may_use_password_command(client_.user()))
-        become(credential::of_command());
+        adopt_credential(credential::of_command());
     co_return true;
 }
 
-/// Call it only after prove_by_hba() or prove_without_servers() has succeeded.
+/// Call it only after authenticate_by_hba() or authenticate_without_servers() has succeeded.
 bool client_login::may_use_password_command(std::string_view server_user) const
 {
     return ha::has_password_command(*client_.settings, server_user) && !is_trusted_ &&
-           !must_be_judged_;
+           !needs_server_check_;
 }
 
 /// For server_user_list. The client has authenticated under its own name.
@@ -167,12 +168,12 @@ void client_login::become_server_user(const std::string& user)
     if (may_use_password_command(user)) known = credential::of_command();
     const auto packet = protocol::with_startup_value(client_.pool->key, "user", user);
     client_.join(client_.cluster().links.find(packet, user, client_.database(), known, alias()),
-                 std::string{client_.start_name()});
+                 std::string{client_.startup_application_name()});
 }
 
 /// For the log: finds out what the client's address is called. A resolver that takes long holds no
 /// login up.
-task<> client_login::learn_peer_name()
+task<> client_login::resolve_peer_name()
 {
     constexpr std::chrono::seconds patience{1};
     const auto address = config::ip_address::parse(client_.peer_host);
@@ -192,7 +193,8 @@ task<> client_login::learn_peer_name()
     }
     if (!name.is_there()) co_return;
     auto found = name.take();
-    if (!found.empty()) client_.known_name = std::make_unique<const std::string>(std::move(found));
+    if (!found.empty())
+        client_.resolved_host_name = std::make_unique<const std::string>(std::move(found));
 }
 
 void client_login::enter_console(const cancel_key& key)
@@ -206,7 +208,7 @@ void client_login::enter_console(const cancel_key& key)
                                       {"is_superuser", "on"},
                                       {"standard_conforming_strings", "on"}},
                        .told_at = home_.loop.now()};
-    send_welcome(told, key, {});
+    send_startup_messages(told, key, {});
 }
 
 /// The client is who he says. Most often a server has let others of his pool in lately, and its
@@ -221,7 +223,7 @@ task<bool> client_login::enter(const cancel_key& key)
                 client_.send_fatal(protocol::authentication_late());
             co_return !client_.is_over() && !client_.is_timed_out() && admit(*known, key, {});
         }
-        auto outcome = co_await ask_server(login_question::acceptance, !has_server_user_);
+        auto outcome = co_await ask_server(login_need::acceptance, !has_server_user_);
         if (outcome && !co_await complete_server_login(std::move(*outcome))) co_return false;
     }
     const bool is_in = enter_with_link(key);
@@ -236,8 +238,8 @@ task<std::shared_ptr<const welcome>> client_login::find_cached_login()
     co_await join_current_pool();
     auto known = client_.cluster().links.welcome_of(
         *client_.pool, home_.loop.now() - client_.settings->auth_cache_expire);
-    if (known) co_await lease_.open_ahead(must_be_judged_);
-    if (known && lease_.links.empty() && must_be_judged_)
+    if (known) co_await lease_.connect_during_login(needs_server_check_);
+    if (known && lease_.links.empty() && needs_server_check_)
         co_await verify_password_again(known->told_at);
     if (client_.pool->login.is_retired()) known = nullptr;
     co_return known;
@@ -256,9 +258,10 @@ task<bool> client_login::complete_server_login(opening outcome)
                         client_.user()));
         co_return false;
     }
-    if (outcome.what == opening::outcome::challenged && client_.pool->credential && !was_asked_) {
+    if (outcome.what == opening::outcome::challenged && client_.pool->credential &&
+        !has_requested_password_) {
         // What we know of him is not what the server wants, but he may know it.
-        become({});
+        adopt_credential({});
         outcome = co_await open_login_link(true);
     }
     if (outcome.asked == challenge::clear_text && !client_.pool->credential && !has_server_user_) {
@@ -267,7 +270,7 @@ task<bool> client_login::complete_server_login(opening outcome)
         outcome = co_await open_login_link(false);
     }
     const bool is_in = outcome.what == opening::outcome::ready;
-    if (must_be_judged_ && !outcome.is_proven && (is_in || tells_of_users(outcome.error))) {
+    if (needs_server_check_ && !outcome.is_proven && (is_in || tells_of_users(outcome.error))) {
         // A server that asks for nothing can't tell us whether the password is right; and what
         // else it says of the user is nobody's business who has not proven to be him.
         if (is_in) lease_.drop(*lease_.links.back());
@@ -279,7 +282,7 @@ task<bool> client_login::complete_server_login(opening outcome)
         co_return false;
     }
     if (!is_in) {
-        co_await tell_login_failure(outcome);
+        co_await report_login_failure(outcome);
         co_return false;
     }
     co_return true;
@@ -287,15 +290,15 @@ task<bool> client_login::complete_server_login(opening outcome)
 
 bool client_login::enter_with_link(const cancel_key& key)
 {
-    lease_.end_being_stranger();
+    lease_.note_authenticated();
     auto& link = *lease_.links.back();
     // These sessions cannot exist without their connection.
     const bool is_exclusive = link.residue.has(residue::client_secret) || client_.is_replication;
     if (lease_.is_for_logins_only(link.node())) {
         if (is_exclusive) client_.send_fatal(no_server_error());
-        const bool is_in = !is_exclusive && admit(lease_.welcome_by(link), key, {});
+        const bool is_in = !is_exclusive && admit(lease_.startup_parameters_of(link), key, {});
         lease_.drop(link);
-        lease_.return_turn();
+        lease_.release_slots();
         return is_in;
     }
     // Such a session reads where it has logged in, however far that server lags.
@@ -306,17 +309,17 @@ bool client_login::enter_with_link(const cancel_key& key)
                             .detail = "With causal_reads = cluster, a session whose password "
                                       "pgtorii does not know needs the primary."});
         lease_.drop(link);
-        lease_.return_turn();
+        lease_.release_slots();
         return false;
     }
     lease_.is_exclusive = is_exclusive;
-    const auto told = lease_.welcome_by(link);
+    const auto told = lease_.startup_parameters_of(link);
     const bool is_in = admit(told, key, std::exchange(link.login_notices, {}));
     // What a standby asks for nothing may need a password at the primary: that is no proof for the
     // next.
     const bool is_proof =
         client_.pool->credential || link.node() == client_.cluster().view->primary;
-    if (!is_exclusive && is_proof) lease_.keep_welcome(told);
+    if (!is_exclusive && is_proof) lease_.cache_startup_parameters(told);
     client_.pool->family->logins.set_shared(!is_exclusive &&
                                             !link.residue.has(residue::login_trigger));
     lease_.keep_login_link();
@@ -333,15 +336,15 @@ bool client_login::admit(const welcome& told, const cancel_key& key,
     const auto limit = home_.services.clients.add(*home_.settings, user, database);
     if (!limit) {
         client_.slot = client_slot::counted;
-        send_welcome(told, key, notices);
+        send_startup_messages(told, key, notices);
         return !client_.is_over();
     }
     watch_role(told);  // the pool may cache this login
-    const auto kind = limit->is_of_user ? client_limit::user : client_limit::database;
+    const auto kind = limit->is_user_limit ? client_limit::user : client_limit::database;
     home_.figures.rejected_by(kind).add();
     const protocol::pg_error error{
         .sqlstate = "53300",
-        .message = limit->is_of_user
+        .message = limit->is_user_limit
                        ? fmt::format("too many connections for role \"{}\"", user)
                        : fmt::format("too many connections for database \"{}\"", database),
         .detail =
@@ -354,8 +357,8 @@ bool client_login::admit(const welcome& told, const cancel_key& key,
 
 /// AuthenticationOk, what the server has remarked at its login, ParameterStatus, the session's
 /// cancel key, ReadyForQuery.
-void client_login::send_welcome(const welcome& told, const cancel_key& key,
-                                std::span<const std::byte> notices)
+void client_login::send_startup_messages(const welcome& told, const cancel_key& key,
+                                         std::span<const std::byte> notices)
 {
     watch_role(told);
     home_.replies.authentication_ok();
@@ -364,8 +367,9 @@ void client_login::send_welcome(const welcome& told, const cancel_key& key,
     home_.replies.raw(made.first(told.name_at));
     for (const auto& [name, value] : told.parameters) {
         const bool is_name = name == "application_name";
-        const auto own_value =
-            is_name && client_.pool->shares_names ? client_.start_name() : std::string_view{value};
+        const auto own_value = is_name && client_.pool->shares_names
+                                   ? client_.startup_application_name()
+                                   : std::string_view{value};
         if (is_name || told.messages.empty()) home_.replies.parameter_status(name, own_value);
         client_.note_parameter(name, own_value);
     }

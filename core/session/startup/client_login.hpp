@@ -45,7 +45,7 @@ public:
 
 private:
     /// The information that a login needs from a server.
-    enum class login_question : std::uint8_t {
+    enum class login_need : std::uint8_t {
         auth_method,
         acceptance,
         own_connection,  ///< The result of another login cannot be reused.
@@ -61,7 +61,7 @@ private:
     runtime::task<bool> authenticate(const protocol::startup_result& startup);
     void become_server_user(const std::string& user);
     bool may_use_password_command(std::string_view server_user) const;
-    runtime::task<> learn_peer_name();
+    runtime::task<> resolve_peer_name();
     runtime::task<bool> enter(const cancel_key& key);
     runtime::task<std::shared_ptr<const welcome>> find_cached_login();
     runtime::task<bool> complete_server_login(opening outcome);
@@ -69,8 +69,8 @@ private:
     bool admit(const welcome& startup, const cancel_key& key, std::span<const std::byte> notices);
     runtime::task<> join_current_pool();
     void enter_console(const cancel_key& key);
-    void send_welcome(const welcome& startup, const cancel_key& key,
-                      std::span<const std::byte> notices);
+    void send_startup_messages(const welcome& startup, const cancel_key& key,
+                               std::span<const std::byte> notices);
 
     runtime::task<> verify_password_again(clock::time_point accepted_at);
     runtime::task<> log_in_for_verification();
@@ -78,35 +78,35 @@ private:
     void watch_own_role();
 
     runtime::task<bool> read_startup(protocol::startup_result& startup);
-    bool takes_tls() const;
-    bool take_place(const protocol::startup_result& startup);
+    bool accepts_tls() const;
+    bool take_client_slot(const protocol::startup_result& startup);
     runtime::task<bool> answer_ssl_request(protocol::startup_parser& parser);
     runtime::task<bool> encrypt(protocol::startup_parser& parser, bool is_direct);
 
-    bool is_cached(login_question question) const;
-    runtime::task<std::optional<opening>> ask_server(login_question question, bool relays);
-    void share_failure(login_question question, const opening& outcome);
+    bool is_cached(login_need question) const;
+    runtime::task<std::optional<opening>> ask_server(login_need question, bool relays);
+    void share_failure(login_need question, const opening& outcome);
     void release_waiters();
 
     runtime::task<> wait_while_paused();
     runtime::task<opening> open_login_link(bool relays);
-    runtime::task<std::optional<opening>> open_unless_cached(login_question question, bool relays,
+    runtime::task<std::optional<opening>> open_unless_cached(login_need question, bool relays,
                                                              clock::duration waited);
-    runtime::task<opening> open_with_turn(bool relays, clock::duration waited);
+    runtime::task<opening> open_with_slot(bool relays, clock::duration waited);
     bool is_lasting_limit(const protocol::pg_error& error) const;
     protocol::pg_error no_server_error() const;
-    int stand_in(bool accepts_any) const;
+    int choose_login_standby(bool accepts_any) const;
     runtime::task<int> find_login_node(bool needs_primary, clock::time_point give_up);
     bool may_try_another(const server_link& link, opening& outcome);
-    runtime::task<> tell_login_failure(opening outcome);
+    runtime::task<> report_login_failure(opening outcome);
     runtime::task<bool> relay_challenge(server_link& link, std::span<const std::byte> challenge,
                                         bool wants_answer);
 
-    runtime::task<bool> prove_by_hba(const protocol::startup_result& startup);
-    runtime::task<bool> prove_as_servers_ask();
-    runtime::task<bool> prove_without_servers(const protocol::startup_result& startup);
-    runtime::task<bool> prove_to_console(const protocol::startup_result& startup);
-    void become(credential_ptr proven);
+    runtime::task<bool> authenticate_by_hba(const protocol::startup_result& startup);
+    runtime::task<bool> authenticate_by_server_method();
+    runtime::task<bool> authenticate_without_servers(const protocol::startup_result& startup);
+    runtime::task<bool> authenticate_for_console(const protocol::startup_result& startup);
+    void adopt_credential(credential_ptr proven);
     runtime::task<> refuse_login(protocol::pg_error error, std::string log_detail);
     runtime::task<> refuse_unknown_user();
     void refuse_answer(const protocol::pg_error& error);
@@ -119,8 +119,8 @@ private:
     runtime::task<bool> check_md5(credential_ptr known);
     runtime::task<bool> check_scram(credential_ptr known);
     runtime::task<bool> check_clear_text(credential_ptr known);
-    runtime::task<bool> check_elsewhere(login_rules_ptr rules, const config::hba_record& record,
-                                        credential_ptr known);
+    runtime::task<bool> check_externally(login_rules_ptr rules, const config::hba_record& record,
+                                         credential_ptr known);
     runtime::task<bool> check_certificate(const login_rules& rules,
                                           const config::hba_record& record,
                                           const std::vector<std::string>& roles);
@@ -131,8 +131,8 @@ private:
                                                          const std::vector<std::string>& roles);
     /// Runs `work` on a side thread and returns its result, or nullopt if the login has ended.
     template <class Work>
-    runtime::task<std::optional<std::invoke_result_t<Work>>> run_aside(runtime::side_threads& where,
-                                                                       Work work)
+    runtime::task<std::optional<std::invoke_result_t<Work>>>
+    run_on_side_thread(runtime::side_threads& where, Work work)
     {
         runtime::awaited_value<std::invoke_result_t<Work>> value{home_.loop, client_.events,
                                                                  event_login};
@@ -157,12 +157,12 @@ private:
     std::optional<login_queue::entry> queued_;
     client_wait wait_{client_};
     scoped_timeout timeout_{client_};  // authentication_timeout
-    bool must_be_judged_ = false;      // only a server can verify the password
+    bool needs_server_check_ = false;  // only a server can verify the password
     bool is_trusted_ = false;  // pool_hba.conf accepts the client without proof of its identity
     bool has_server_user_ = false;    // by server_user_list; servers do not challenge the client
     bool is_looked_up_ = false;       // auth_query has supplied the credential
     bool has_lookup_failed_ = false;  // auth_query has returned an error
-    bool was_asked_ = false;          // pgtorii has asked for a password
+    bool has_requested_password_ = false;  // pgtorii has asked for a password
 };
 
 }  // namespace pgtorii::core

@@ -17,7 +17,7 @@ namespace {
 
 /// How long a client may take to answer a server's challenge while other clients wait for a pool
 /// slot. Programs answer at once; psql disconnects, prompts its user, and reconnects.
-constexpr std::chrono::seconds relay_patience{1};
+constexpr std::chrono::seconds relay_timeout{1};
 
 }  // namespace
 
@@ -70,7 +70,7 @@ task<bool> client_login::wait_for_login_step()
 task<std::size_t> client_login::await_answer(bool wants_sasl)
 {
     runtime::deadline response_deadline{client_.events, event_pause};
-    if (lease_.has_turn()) home_.loop.arm(response_deadline, relay_patience);
+    if (lease_.has_primary_slot()) home_.loop.arm(response_deadline, relay_timeout);
     for (;;) {
         const auto buffered = client_.input.bytes();
         const auto header = protocol::peek_header(buffered);
@@ -104,11 +104,11 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
         if (!response_deadline.has_passed()) continue;
         // A slow or malicious client must not keep a pool slot and a server connection from other
         // clients.
-        if (lease_.is_awaited() || client_.cluster().links.has_strangers()) {
+        if (lease_.has_waiting_clients() || client_.cluster().links.has_strangers()) {
             refuse_answer(protocol::authentication_late());
             co_return 0;
         }
-        home_.loop.arm(response_deadline, relay_patience);
+        home_.loop.arm(response_deadline, relay_timeout);
     }
 }
 
@@ -116,7 +116,7 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
 /// login has ended.
 task<std::optional<config::secret>> client_login::read_answer(bool wants_sasl)
 {
-    was_asked_ = true;
+    has_requested_password_ = true;
     const auto total = co_await await_answer(wants_sasl);
     if (total == 0) co_return std::nullopt;
     const auto message = client_.input.bytes().first(total);

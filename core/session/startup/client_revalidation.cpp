@@ -51,13 +51,14 @@ task<> client_login::log_in_for_verification()
     auto& links = client_.cluster().links;
     const auto view = client_.cluster().view;
     const int node = view->primary;
-    if (!view->is_valid(node) || lease_.lets_nobody_in(node) || lease_.is_held_back()) co_return;
-    if (!lease_.has_turn()) lease_.take_extra_turn();
-    const bool has_slot = lease_.has_turn() || lease_.has_extra_turn();
+    if (!view->is_valid(node) || lease_.rejects_connections(node) || lease_.is_blocked_by_pause())
+        co_return;
+    if (!lease_.has_primary_slot()) lease_.take_extra_slot();
+    const bool has_slot = lease_.has_primary_slot() || lease_.has_extra_slot();
     auto new_link = has_slot ? links.make(client_.pool, node) : nullptr;
     if (!new_link) {
         links.retire(*client_.pool);  // the login waits for a slot
-        co_return lease_.return_turn();
+        co_return lease_.release_slots();
     }
     const auto login_pool = client_.pool;
     auto& link = *lease_.links.emplace_back(std::move(new_link));
@@ -72,7 +73,7 @@ task<> client_login::log_in_for_verification()
         links.retire(*client_.pool);
     // Keeping the connection would grow the pool with each verification.
     lease_.drop(link);
-    lease_.return_turn();
+    lease_.release_slots();
 }
 
 /// Registers the pool for the periodic role checks. The role's name is the one that the server has

@@ -82,7 +82,7 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
             co_return false;
         case kind::direct_tls:
             // A client that wants TLS at once can't read a refusal.
-            if (!takes_tls() || !co_await encrypt(parser, true)) co_return false;
+            if (!accepts_tls() || !co_await encrypt(parser, true)) co_return false;
             continue;
         case kind::refused: refuse_packet(client_, packet); co_return false;
         case kind::startup_message:
@@ -97,7 +97,7 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
                     {.sqlstate = "57P03", .message = "the database system is shutting down"});
                 co_return false;
             }
-            if (!take_place(asked)) co_return false;
+            if (!take_client_slot(asked)) co_return false;
             if (asked.needs_negotiation()) {
                 home_.replies.negotiate_protocol_version(asked.minor_served(), asked.negotiated);
                 client_.send_replies();
@@ -110,7 +110,7 @@ task<bool> client_login::read_startup(protocol::startup_result& asked)
 /// One of max_client_connections. False: the house is full, and the client has been told. Only
 /// here, so that a full house still serves cancel requests, and a client that wants TLS can read
 /// why it is refused.
-bool client_login::take_place(const protocol::startup_result& asked)
+bool client_login::take_client_slot(const protocol::startup_result& asked)
 {
     auto& count = home_.services.client_count;
     const auto& limits = home_.limits();
@@ -144,14 +144,14 @@ bool client_login::take_place(const protocol::startup_result& asked)
 }
 
 /// As at PostgreSQL, there is no TLS on Unix sockets.
-bool client_login::takes_tls() const
+bool client_login::accepts_tls() const
 {
     return home_.tls.clients && client_.peer_host != "[local]";
 }
 
 task<bool> client_login::answer_ssl_request(protocol::startup_parser& parser)
 {
-    if (!takes_tls()) {
+    if (!accepts_tls()) {
         client_.send(refusal);
         co_return true;
     }

@@ -6,12 +6,12 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-bool client_login::is_cached(login_question question) const
+bool client_login::is_cached(login_need question) const
 {
-    if (question == login_question::own_connection) return false;
+    if (question == login_need::own_connection) return false;
     auto& links = client_.cluster().links;
     const auto now = home_.loop.now();
-    if (question == login_question::auth_method && links.demand_of(*client_.pool, now)) return true;
+    if (question == login_need::auth_method && links.demand_of(*client_.pool, now)) return true;
     const auto current = links.current_of(client_.pool);
     return links.welcome_of(*current, now - client_.settings->auth_cache_expire) &&
            !current->login.is_retired();
@@ -19,7 +19,7 @@ bool client_login::is_cached(login_question question) const
 
 /// Logs in at a server, unless another login of the pool does. Returns nullopt if the pool has
 /// cached the answer meanwhile. After a success, the caller caches it and calls release_waiters().
-task<std::optional<opening>> client_login::ask_server(login_question question, bool relays)
+task<std::optional<opening>> client_login::ask_server(login_need question, bool relays)
 {
     co_await wait_while_paused();
     const auto arrived = home_.loop.now();
@@ -46,7 +46,7 @@ task<std::optional<opening>> client_login::ask_server(login_question question, b
     co_return outcome;
 }
 
-void client_login::share_failure(login_question question, const opening& outcome)
+void client_login::share_failure(login_need question, const opening& outcome)
 {
     switch (outcome.what) {
     case opening::outcome::ready: return;
@@ -56,7 +56,7 @@ void client_login::share_failure(login_question question, const opening& outcome
         if (queued_ && outcome.error.other_field('W').empty()) queued_->reject(outcome);
         break;
     case opening::outcome::challenged:
-        if (question != login_question::auth_method || !outcome.asked) break;
+        if (question != login_need::auth_method || !outcome.asked) break;
         client_.cluster().links.set_demand(*client_.pool, *outcome.asked, home_.loop.now());
         client_.pool->family->logins.set_shared(true);
         break;

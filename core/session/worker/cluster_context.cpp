@@ -17,7 +17,7 @@ cluster_context::cluster_context(session_home& home, link_pool& shared_links,
                 std::move(first_view)),
       cluster_services(std::move(shared)),
       rules(std::make_shared<const routing::rules>(routing::make_rules(*settings))),
-      audited(static_cast<std::size_t>(settings->fact_cache_size) / 8),
+      expected_settings_cache(static_cast<std::size_t>(settings->fact_cache_size) / 8),
       home_(home),
       catalog_(std::make_unique<catalog_service>(
           *this, generations,
@@ -40,7 +40,7 @@ notification_hub& cluster_context::host_notifications()
 void cluster_context::require_replay()
 {
     causal.widen_writes();
-    if (cache) cache->tables.of({}, {})->note_written_elsewhere(causal.request());
+    if (cache) cache->tables.of({}, {})->note_remote_write(causal.request());
 }
 
 void cluster_context::suspect_catalog(database_catalog& catalog, routing::ddl_scope scope)

@@ -76,12 +76,12 @@ public:
 
     rules_ptr rules;
     paused_databases paused;
-    routing::repair_memory repaired;
-    audited_settings audited;
+    routing::repair_memory remembered_writes;
+    audited_settings expected_settings_cache;
     accepted_roles roles;
     failure_rates failures;
 
-    clock::time_point next_run_warning_at{};  ///< Limits the rate of learn_run()'s warning.
+    clock::time_point next_run_warning_at{};  ///< Limits the rate of query_primary_run()'s warning.
 
     /// Changes whenever the nodes that take reads, their weights or the redirect lists may have
     /// changed.

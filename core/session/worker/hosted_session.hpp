@@ -23,7 +23,7 @@ enum session_event : std::uint32_t {
     event_client_out = 2,
     event_link_in = 4,
     event_link_out = 8,
-    event_turn = 16,
+    event_slot = 16,
     event_deadline = 32,
     event_cancel = 64,
     event_view = 128,
@@ -33,10 +33,10 @@ enum session_event : std::uint32_t {
     event_catalog = 2048,
     event_causal = 4096,
     event_limits = 8192,
-    event_census = 16384,
+    event_session_list = 16384,
     event_login = 32768,
-    event_keeping = 65536,
-    event_shared = 131072,
+    event_reservation = 65536,
+    event_memcached = 131072,
     event_finish = 262144,   // the session is to end after its transaction
     event_evicted = 524288,  // client_idle_limit_in_recovery has passed
     event_stop = 1048576,    // with event_end: running statements are canceled
@@ -72,7 +72,7 @@ public:
     /// Returns nullopt for a client that has not logged in to a database.
     virtual std::optional<session_process> as_process() const = 0;
     /// Describes the session for the session list.
-    virtual session_facts facts_now() const = 0;
+    virtual session_facts describe() const = 0;
     /// Returns the client's socket, or -1 once it is closed.
     virtual int socket() const = 0;
     /// Returns true if a transaction or request is open that began no later than `then`.

@@ -17,7 +17,7 @@ std::vector<session_facts> facts_of_sessions(const session_home& home)
 {
     std::vector<session_facts> found;
     home.for_each_session(
-        [&found](const hosted_session& each) { found.push_back(each.facts_now()); });
+        [&found](const hosted_session& each) { found.push_back(each.describe()); });
     return found;
 }
 
@@ -80,7 +80,7 @@ inquiry_ptr ask_session(const gate_services& services, session_key asker, sessio
         }
         there.services.run_on(asker.worker, [inquiry, asker, found](session_home& back) {
             *inquiry = {.is_answered = true, .session = found};
-            back.wake(asker.session, event_census);
+            back.wake(asker.session, event_session_list);
         });
     });
     return inquiry;

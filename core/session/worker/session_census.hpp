@@ -45,7 +45,7 @@ std::shared_ptr<census_taking> start_census(const gate_services& services,
                                             census_scope scope);
 
 /// Asks the worker of a session to describe it, after a signal if one is given. The answer wakes
-/// the asking session with event_census.
+/// the asking session with event_session_list.
 inquiry_ptr ask_session(const gate_services& services, session_key asker, session_key target,
                         std::optional<session_signal> signal = {});
 

@@ -14,12 +14,12 @@
 #include "core/runtime/tls_context.hpp"
 #include "core/runtime/worker.hpp"
 #include "core/session/request/unit_at_work.hpp"
-#include "core/session/worker/console_question.hpp"
+#include "core/session/worker/console_request.hpp"
 #include "core/session/worker/hosted_session.hpp"
 #include "core/settings/shared_settings.hpp"
 #include "core/statistics/census.hpp"
 #include "core/statistics/query_table.hpp"
-#include "core/statistics/session_figures.hpp"
+#include "core/statistics/session_stats.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "protocol/pg_error.hpp"
 #include "protocol/writer.hpp"
@@ -85,7 +85,7 @@ using session_maker = std::unique_ptr<hosted_session> (*)(class session_home& ho
 struct gate_services {
     session_maker make_session;
     cancel_registry& cancels;
-    figures_board& figures;
+    session_stats& figures;
     const local_commands& commands;
     /// Runs a function on the home of that worker. Any thread.
     std::function<void(int worker, std::function<void(class session_home&)>)> run_on;
@@ -102,7 +102,7 @@ struct gate_services {
     std::size_t descriptor_count_max = 0;  ///< Of the process, less those of the workers.
     /// Has the admin side answer a command of PgBouncer's console: messages without ReadyForQuery.
     /// Any thread.
-    std::function<void(console_question, std::function<void(std::string)>)> ask_console;
+    std::function<void(console_request, std::function<void(std::string)>)> ask_console;
     /// Those who have asked for a session, which max_client_connections bounds.
     std::atomic<std::size_t> client_count{0};
     client_counts clients{};
@@ -125,7 +125,7 @@ public:
     settings_ptr settings;
     runtime::tls_contexts tls;  ///< For new clients.
     gate_services& services;
-    worker_figures& figures;
+    worker_stats& figures;
     login_rules_ptr login;
     routing::fact_cache facts;
     routing::declared_types declared_types;

@@ -14,20 +14,20 @@ void unfinished_writes::keep(std::unique_ptr<pending_writes> writes, const serve
     count_ = entries_.size();
 }
 
-void unfinished_writes::look()
+void unfinished_writes::poll()
 {
     for (auto each = entries_.begin(); each != entries_.end();) {
         const auto which = each++;
-        if (which->is_asked_about) continue;
+        if (which->is_check_running) continue;
         const int primary = home_.view->primary;
         if (primary >= 0 && primary != which->node) {
             end(which);
             continue;
         }
-        which->is_asked_about = true;
+        which->is_check_running = true;
         catalog_.ask_process(which->of, which->node, which->backend_pid,
                              [this, which](std::optional<bool> runs) {
-                                 which->is_asked_about = false;
+                                 which->is_check_running = false;
                                  // The check keeps failing if the role or database is gone. Give
                                  // up, unless cached results could stay wrong forever.
                                  constexpr int failure_count_max = 10;

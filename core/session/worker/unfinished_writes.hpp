@@ -33,7 +33,7 @@ public:
     /// `writes` is null if no cached result depends on the writes.
     void keep(std::unique_ptr<pending_writes> writes, const server_link& link);
     /// Asks the servers whether those processes still run. Call it each second while count() > 0.
-    void look();
+    void poll();
     std::size_t count() const { return count_.load(std::memory_order_relaxed); }
 
 private:
@@ -42,7 +42,7 @@ private:
         std::shared_ptr<pool> of;
         int node;
         std::uint32_t backend_pid;
-        bool is_asked_about = false;
+        bool is_check_running = false;
         int failure_count = 0;
     };
     using place = std::list<entry>::iterator;

@@ -1,6 +1,6 @@
 #include "core/client_acceptor.hpp"
 #include "core/runtime/log.hpp"
-#include "test/unit/core/session/session_stage.hpp"
+#include "test/unit/core/session/session_fixture.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -20,10 +20,10 @@ TEST_CASE("PCP packets are made as Pgpool-II makes them")
     made.clear();
     add_pcp_packet(made, 'l', {"CommandComplete", "2"});
     CHECK(made == "l\0\0\0\x16"s + "CommandComplete\0"s + "2\0"s);
-    add_pcp_packet_of(made, 'T', "f");
+    add_raw_pcp_packet(made, 'T', "f");
     CHECK(made.substr(23) == "T\0\0\0\5f"s);
     made.clear();
-    add_pcp_packet_of(made, 'm', std::string(300, 'x'));
+    add_raw_pcp_packet(made, 'm', std::string(300, 'x'));
     CHECK(made.substr(0, 6) == "m\0\0\1\x30x"s);
 }
 
@@ -43,7 +43,7 @@ TEST_CASE("PCP packets are parsed in sequence, each only when it is complete")
     REQUIRE((first && first->has_value()));
     CHECK((*first)->type == 'R');
     CHECK((*first)->size == first_size);
-    CHECK(pcp_texts((*first)->body) == texts{"pgpool", "d5ee9f08fa1679790beef769df9128e4"});
+    CHECK(pcp_strings((*first)->body) == texts{"pgpool", "d5ee9f08fa1679790beef769df9128e4"});
     const auto second = next_pcp_packet(std::string_view{stream}.substr(first_size), body_max);
     REQUIRE((second && second->has_value()));
     CHECK((*second)->type == 'L');
@@ -63,11 +63,11 @@ TEST_CASE("The length of a PCP packet is checked before its body is awaited")
 
 TEST_CASE("The texts of a PCP body end with zero bytes or with the packet")
 {
-    CHECK(pcp_texts("").empty());
-    CHECK(pcp_texts("\0"s) == texts{""});
-    CHECK(pcp_texts("a\0\0b\0"s) == texts{"a", "", "b"});
-    CHECK(pcp_texts("1 \0n"s) == texts{"1 ", "n"});
-    CHECK(pcp_texts("s") == texts{"s"});
+    CHECK(pcp_strings("").empty());
+    CHECK(pcp_strings("\0"s) == texts{""});
+    CHECK(pcp_strings("a\0\0b\0"s) == texts{"a", "", "b"});
+    CHECK(pcp_strings("1 \0n"s) == texts{"1 ", "n"});
+    CHECK(pcp_strings("s") == texts{"s"});
 }
 
 TEST_CASE("The PCP digest is that of Pgpool-II's clients")
@@ -88,7 +88,7 @@ TEST_CASE("The PCP parser never reads past the end of random input")
         if (!found || !*found) continue;
         CHECK((*found)->size <= bytes.size());
         std::size_t covered = 0;
-        for (const auto each : pcp_texts((*found)->body)) covered += each.size() + 1;
+        for (const auto each : pcp_strings((*found)->body)) covered += each.size() + 1;
         CHECK((covered == (*found)->body.size() || covered == (*found)->body.size() + 1));
     }
 }

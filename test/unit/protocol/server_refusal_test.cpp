@@ -9,12 +9,12 @@ TEST_CASE("Login errors for startup, shutdown and lack of resources are attribut
     for (const auto* const code : {"57P01", "57P02", "57P03"}) {
         CAPTURE(code);
         CHECK(refusal_of(code) == refusal::closed);
-        CHECK(speaks_of_server(code));
+        CHECK(is_server_unavailable(code));
     }
     for (const auto* const code : {"53300", "53200", "53100", "53000"}) {
         CAPTURE(code);
         CHECK(refusal_of(code) == refusal::full);
-        CHECK(speaks_of_server(code));
+        CHECK(is_server_unavailable(code));
     }
 }
 
@@ -26,6 +26,6 @@ TEST_CASE("All other login errors are attributed to the client")
                                    "57014", "XX000", "", "5", "57P0", "057P03"}) {
         CAPTURE(code);
         CHECK(refusal_of(code) == refusal::of_client);
-        CHECK_FALSE(speaks_of_server(code));
+        CHECK_FALSE(is_server_unavailable(code));
     }
 }

@@ -13,7 +13,8 @@ namespace fs = std::filesystem;
 namespace {
 
 /// A user other than the one that runs the test, so that file permissions apply even under root.
-const runner other_user{.name = "joe", .user = 4'000'000, .groups = {4'000'000}, .is_self = false};
+const process_user other_user{
+    .name = "joe", .user = 4'000'000, .groups = {4'000'000}, .is_self = false};
 
 void make_program(const fs::path& path, const std::string& text, mode_t mode = 0755)
 {
@@ -48,7 +49,7 @@ TEST_CASE("The reason why a program cannot be run is identified")
     const temporary_directory temp_dir;
     REQUIRE(::chmod(temp_dir.path().c_str(), 0755) == 0);
     const auto fault_of = [](const fs::path& path) {
-        return look_at_program(path, other_user).fault;
+        return inspect_program(path, other_user).fault;
     };
     make_program(temp_dir / "good", "#!/bin/sh\n");
     CHECK(fault_of(temp_dir / "good") == program_fault::none);
@@ -64,11 +65,11 @@ TEST_CASE("The reason why a program cannot be run is identified")
     make_program(temp_dir / "old", "#!/bin/no-such-shell -e\n");
     CHECK(fault_of(temp_dir / "old") == program_fault::no_interpreter);
     make_program(temp_dir / "dos", "#!/bin/sh\r\n");
-    CHECK(fault_of(temp_dir / "dos") == program_fault::windows_lines);
+    CHECK(fault_of(temp_dir / "dos") == program_fault::crlf_line_ending);
     fs::create_directory(temp_dir / "closed");
     make_program(temp_dir / "closed" / "run", "#!/bin/sh\n");
     REQUIRE(::chmod((temp_dir / "closed").c_str(), 0700) == 0);
-    const auto hidden = look_at_program(temp_dir / "closed" / "run", other_user);
+    const auto hidden = inspect_program(temp_dir / "closed" / "run", other_user);
     CHECK(hidden.fault == program_fault::unreachable);
     CHECK(hidden.where == temp_dir / "closed");
 }

@@ -37,22 +37,25 @@ struct check_fixture {
         for (const auto& node : of.cluster.nodes) {
             server_facts server;
             server.node = node.id;
-            server.look.by = logins_at(of, node).front();
-            server.look.seen.verdict = ha::verdict::answered;
-            server.look.seen.facts.system_identifier = 7;
-            server.look.seen.facts.start_time = std::to_string(node.id);
-            server.look.seen.facts.connection_count_max = 97;
-            server.rights = user_rights{true, true};
+            server.role_check.by = logins_at(of, node).front();
+            server.role_check.observed.verdict = ha::verdict::answered;
+            server.role_check.observed.facts.system_identifier = 7;
+            server.role_check.observed.facts.start_time = std::to_string(node.id);
+            server.role_check.observed.facts.connection_count_max = 97;
+            server.rights = user_privileges{true, true};
             facts.servers.push_back(server);
         }
         facts_at(0).receivers.push_back(
             {.application_name = "second", .state = "streaming", .sync_state = "async"});
         facts_at(1).in_recovery = true;
         facts_at(1).is_receiving = true;
-        facts.asked_node = 0;
+        facts.queried_node = 0;
     }
 
-    ha::server_facts& facts_at(std::size_t node) { return facts.servers.at(node).look.seen.facts; }
+    ha::server_facts& facts_at(std::size_t node)
+    {
+        return facts.servers.at(node).role_check.observed.facts;
+    }
 
     std::string findings() const
     {
@@ -70,35 +73,35 @@ struct check_fixture {
 
 ha::observation refusal(std::string sqlstate, std::string message)
 {
-    ha::observation seen;
-    seen.verdict = ha::verdict::refused;
-    seen.failure = ha::errc::server_refused;
-    seen.sqlstate = std::move(sqlstate);
-    seen.message = std::move(message);
-    return seen;
+    ha::observation observed;
+    observed.verdict = ha::verdict::refused;
+    observed.failure = ha::errc::server_refused;
+    observed.sqlstate = std::move(sqlstate);
+    observed.message = std::move(message);
+    return observed;
 }
 
 ha::observation failure(ha::verdict how, error_code why)
 {
-    ha::observation seen;
-    seen.verdict = how;
-    seen.failure = why;
-    return seen;
+    ha::observation observed;
+    observed.verdict = how;
+    observed.failure = why;
+    return observed;
 }
 
-std::string finding_on(const std::string& more, const ha::observation& seen)
+std::string finding_on(const std::string& more, const ha::observation& observed)
 {
     check_fixture fixture{more};
-    fixture.facts.servers[1].look.seen = seen;
+    fixture.facts.servers[1].role_check.observed = observed;
     return fixture.findings();
 }
 
-secret_facts secret(core::credential::kind kind, ha::observation seen)
+secret_facts secret(core::credential::kind kind, ha::observation observed)
 {
     secret_facts made;
     made.user = "alice";
     made.kind = kind;
-    made.seen = std::move(seen);
+    made.observed = std::move(observed);
     return made;
 }
 
@@ -181,7 +184,8 @@ TEST_CASE("The hint for a failed login of recovery_user names recovery_password"
 {
     check_fixture fixture{"recovery_user = 'root'\n"};
     fixture.facts.servers[0].others.push_back(
-        {.by = logins_at(fixture.of, fixture.of.node(0)).at(1), .seen = refusal("28P01", "no")});
+        {.by = logins_at(fixture.of, fixture.of.node(0)).at(1),
+         .observed = refusal("28P01", "no")});
     CHECK_THAT(fixture.findings(), Catch::Contains("recovery_user \"root\" could not log in") &&
                                        Catch::Contains("set recovery_password = '...'"));
 }
@@ -281,10 +285,10 @@ TEST_CASE("An application_name that matches no standby is reported")
 TEST_CASE("Privileges that sr_check_user lacks are reported")
 {
     check_fixture fixture{"auto_promote = on\n"};
-    for (auto& each : fixture.facts.servers) each.rights = user_rights{false, true};
+    for (auto& each : fixture.facts.servers) each.rights = user_privileges{false, true};
     CHECK_THAT(fixture.findings(), Catch::Contains("ALTER ROLE \"checker\" SUPERUSER"));
     check_fixture other;
-    for (auto& each : other.facts.servers) each.rights = user_rights{false, false};
+    for (auto& each : other.facts.servers) each.rights = user_privileges{false, false};
     CHECK_THAT(other.findings(), Catch::Contains("GRANT pg_monitor TO \"checker\""));
 }
 
@@ -322,8 +326,8 @@ TEST_CASE("A candidate is ready only if everything was verified")
 {
     check_fixture fixture{"auto_promote = on"};
     for (auto& each : fixture.facts.servers) {
-        each.look.seen.facts.may_alter_system = true;
-        each.look.seen.facts.hot_standby_settings = {100, 8, 1, 0, 64};
+        each.role_check.observed.facts.may_alter_system = true;
+        each.role_check.observed.facts.hot_standby_settings = {100, 8, 1, 0, 64};
         each.rehearsal = {.free_slot_count = 0, .client_rules = "same"};
     }
     auto& stream = fixture.facts.servers[0].rehearsal.streams[1];
@@ -373,8 +377,8 @@ TEST_CASE("Hints suit a cluster manager and discovered nodes")
     CHECK_THAT(slots.at(0).hint, !Contains("pg_drop"));
 
     fixture.of.cluster.nodes[1].is_discovered = true;
-    fixture.facts.servers[1].look.seen = absent;
+    fixture.facts.servers[1].role_check.observed = absent;
     CHECK_THAT(fixture.findings(), Contains("backend_discovery") && !Contains("backend_hostname"));
-    fixture.facts.servers[1].look.seen.failure = runtime::make_certificate_error(1);
+    fixture.facts.servers[1].role_check.observed.failure = runtime::make_certificate_error(1);
     CHECK_THAT(fixture.findings(), Contains("backend_discovery_ssl_name"));
 }

@@ -22,7 +22,7 @@ ha::watchdog_report two_watchdog_nodes()
                                .leader = 1,
                                .quorum = ha::watchdog_quorum::exists,
                                .votes_needed = 2,
-                               .there_count = 2,
+                               .alive_count = 2,
                                .delegate_ip = "10.0.0.9"};
     for (const int id : {0, 1}) {
         const std::string host = id == 0 ? "a" : "b";
@@ -80,7 +80,7 @@ max_pool = 1
     core::cluster_details details() const override { return {}; }
     const settings_ptr& settings() const override { return settings_; }
     const runtime::tls_contexts& tls() const override { return tls_; }
-    const core::figures_board& figures() const override { return figures_; }
+    const core::session_stats& figures() const override { return figures_; }
     std::vector<core::node_counts> counters() const override { return {}; }
     core::internal_counts internal_queries(core::query_purpose) const override { return {}; }
     core::link_counts count_links() const override { return {}; }
@@ -111,7 +111,7 @@ max_pool = 1
         co_return std::nullopt;
     }
     void reset_queries() override {}
-    runtime::awaitable<std::optional<core::census>> take_census() override
+    runtime::awaitable<std::optional<core::census>> list_sessions() override
     {
         if (is_stuck) co_return std::nullopt;
         core::session_facts session;
@@ -187,7 +187,7 @@ max_pool = 1
         call_log += "rotate ";
         return std::nullopt;
     }
-    runtime::awaitable<ha::outcome> tell_members(ha::member_order what) override
+    runtime::awaitable<ha::outcome> broadcast_command(ha::cluster_command what) override
     {
         call_log += "others" + std::to_string(static_cast<int>(what)) + " ";
         co_return remote_outcome;
@@ -201,7 +201,7 @@ max_pool = 1
         ha::outcome refused;
         // NOLINTNEXTLINE: the task group keeps the closure alive
         tasks_.spawn([&]() -> runtime::awaitable<> {
-            refused = co_await admin::carry_out(*this, what, out);
+            refused = co_await admin::execute_pcp_command(*this, what, out);
         });
         context_.restart();
         context_.run();
@@ -223,7 +223,7 @@ private:
     runtime::task_group tasks_{context_.get_executor()};
     ha::cluster_view_ptr view_;
     runtime::tls_contexts tls_;
-    core::figures_board figures_{1};
+    core::session_stats figures_{1};
     core::paused_databases paused_;
     settings_ptr settings_;
 };
@@ -236,7 +236,7 @@ std::vector<std::string> packets_of(std::string_view answer)
         const auto next = protocol::next_pcp_packet(answer, 100'000);
         REQUIRE((next && next->has_value()));
         auto& text = found.emplace_back(1, (*next)->type);
-        for (const auto each : protocol::pcp_texts((*next)->body))
+        for (const auto each : protocol::pcp_strings((*next)->body))
             text.append(text.size() == 1 ? ":" : "|").append(each);
         answer.remove_prefix((*next)->size);
     }
@@ -346,8 +346,8 @@ TEST_CASE("PCP commands are executed, and get Pgpool-II's replies")
         CHECK(packets_of(proxy.run_command({.letter = 'T', .option = 'f'})) ==
               packets{"t:CommandComplete"});
         CHECK(proxy.call_log == "attach1 detach1 drain0 recover1 ");
-        CHECK(admin::stop_wanted_by({.letter = 'T', .option = 'f'}) == core::stop_mode::fast);
-        CHECK(admin::stop_wanted_by({.letter = 't', .option = 's'}) == core::stop_mode::smart);
+        CHECK(admin::requested_stop_mode({.letter = 'T', .option = 'f'}) == core::stop_mode::fast);
+        CHECK(admin::requested_stop_mode({.letter = 't', .option = 's'}) == core::stop_mode::smart);
         CHECK(proxy.run_command({.letter = 'T', .option = 'q'}) ==
               "ERROR PCP: error while processing shutdown request / invalid shutdown mode \"q\"");
     }

@@ -50,7 +50,7 @@ public:
     pcp_step send_body(char type, std::string_view body)
     {
         std::string packet;
-        protocol::add_pcp_packet_of(packet, type, body);
+        protocol::add_raw_pcp_packet(packet, type, body);
         return send(packet);
     }
     pcp_step authenticate(std::string_view user, std::string_view hash)
@@ -194,7 +194,7 @@ TEST_CASE("PCP commands come with their arguments")
     CHECK(client.request().option == 's');
     CHECK(client.send_body('j', "1 \0"s) == pcp_step::command);
     CHECK(client.request().option == 'n');
-    CHECK(client.send('X', {}) == pcp_step::leave);
+    CHECK(client.send('X', {}) == pcp_step::disconnect);
 }
 
 TEST_CASE("PCP packets may come in pieces, or several at once")

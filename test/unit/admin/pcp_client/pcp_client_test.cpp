@@ -25,10 +25,10 @@ const program& program_named(std::string_view name)
     return *found;
 }
 
-call parsed(std::string_view name, std::vector<const char*> arguments)
+parsed_args parsed(std::string_view name, std::vector<const char*> arguments)
 {
     arguments.insert(arguments.begin(), "called");
-    return parse_call(program_named(name), arguments);
+    return parse_args(program_named(name), arguments);
 }
 
 std::string refusal_of(std::string_view name, const std::vector<const char*>& arguments)
@@ -145,7 +145,7 @@ TEST_CASE("A PCP program logs in and gets its reply, even if the bytes arrive on
     CHECK(sent == "M\0\0\0\4"s + packet('R', {"pgpool", "d5ee9f08fa1679790beef769df9128e4"}) +
                       packet('L', {}));
     CHECK(exchange.take({}) == conversation::state::done);
-    CHECK(exchange.rows() == answer_rows{"2\0"s});
+    CHECK(exchange.rows() == response_rows{"2\0"s});
     CHECK(exchange.take_trace() ==
           "DEBUG: recv: tos=\"m\", len=8\nDEBUG: recv: tos=\"r\", len=21\n"
           "DEBUG: send: tos=\"L\", len=4\nDEBUG: recv: tos=\"N\", len=16\nBACKEND NOTICE:  x\n"
@@ -322,7 +322,7 @@ TEST_CASE("A corrupted PCP reply causes no crash and prints no escape sequence")
             continue;
         std::ostringstream out;
         try {
-            program_named("pcp_node_info").print(exchange.rows(), call{}, out);
+            program_named("pcp_node_info").print(exchange.rows(), parsed_args{}, out);
         } catch (const refused&) {
         }
         CHECK(out.str().find('\x1b') == std::string::npos);

@@ -73,7 +73,7 @@ TEST_CASE("Expect: 100-continue is answered once")
 {
     web_reader reader;
     std::string input = "POST / HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 2\r\n\r\n";
-    CHECK(reader.next(input) == web_step::invite);
+    CHECK(reader.next(input) == web_step::send_continue);
     CHECK(reader.next(input) == web_step::wait);
     input = "{}";
     CHECK(reader.next(input) == web_step::request);
@@ -97,19 +97,20 @@ TEST_CASE("REST credentials determine the access level")
 {
     config::settings settings;
     const auto right_of = [&](const std::string& credentials) {
-        return find_visitor(credentials, settings, [] { return users_of("anna", "pass:word"); });
+        return authenticate_client(credentials, settings,
+                                   [] { return users_of("anna", "pass:word"); });
     };
-    CHECK(right_of("").right == web_right::none);
+    CHECK(right_of("").access == web_access_level::none);
     CHECK_FALSE(right_of("").is_denied);
-    CHECK(right_of(basic("anna:pass:word")).right == web_right::act);
+    CHECK(right_of(basic("anna:pass:word")).access == web_access_level::act);
     CHECK(right_of(basic("anna:pass:word")).name == "anna");
     for (const auto* const wrong : {"anna:", "anna:pass", "anna", ":", "bob:pass:word", ""})
         CHECK(right_of(basic(wrong)).is_denied);
     CHECK(right_of("Bearer ").is_denied);  // there are no tokens
     settings.rest_read_token = "r";
     settings.rest_act_token = "a";
-    CHECK(right_of("Bearer r").right == web_right::read);
-    CHECK(right_of("bearer  a").right == web_right::act);
+    CHECK(right_of("Bearer r").access == web_access_level::read);
+    CHECK(right_of("bearer  a").access == web_access_level::act);
     CHECK(right_of("Bearer ra").is_denied);
     CHECK(right_of("Digest a").is_denied);
 }
@@ -134,7 +135,7 @@ TEST_CASE("GET routes change nothing, and every action requires the act privileg
 {
     for (const auto& route : web_routes()) {
         CHECK((route.method == "GET" || route.method == "POST"));
-        CHECK((route.needs == web_right::act) == !route.deed.empty());
-        if (route.method == "GET") CHECK(route.needs != web_right::act);
+        CHECK((route.required_access == web_access_level::act) == !route.action.empty());
+        if (route.method == "GET") CHECK(route.required_access != web_access_level::act);
     }
 }

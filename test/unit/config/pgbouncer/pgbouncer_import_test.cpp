@@ -408,7 +408,7 @@ TEST_CASE("Each row of the PgBouncer table is unique, and names an existing para
         INFO(row.name);
         CHECK(names.emplace(row.section, row.name).second);
         CHECK((row.parameter.empty() || find_plain(row.parameter) != nullptr));
-        CHECK((row.how == carrying::missing) == !row.note.empty());
+        CHECK((row.how == conversion_kind::missing) == !row.note.empty());
     }
 }
 

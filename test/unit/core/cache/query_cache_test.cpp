@@ -128,7 +128,7 @@ TEST_CASE("All cached results of a query text are invalidated, whatever their pa
     CHECK(report.store.count == 2);
     CHECK(report.hits == 1);
     CHECK(report.miss_count() == 1);
-    cache.forget_all();
+    cache.invalidate_all();
     CHECK(report_of(&cache).store.count == 0);
     CHECK_FALSE(report_of(nullptr).is_on);
 }

@@ -21,7 +21,7 @@ cached_result result_of(std::string rows, const std::vector<table_versions::poin
 {
     cached_result made;
     made.rows = std::move(rows);
-    for (const auto& each : tables) made.made_from.push_back({each, each->now()});
+    for (const auto& each : tables) made.dependencies.push_back({each, each->now()});
     return made;
 }
 

@@ -13,15 +13,15 @@ TEST_CASE("A reply of memcached is parsed wherever it is split")
     const std::string whole = first + "END\r\n";
     for (std::size_t cut = 0; cut <= whole.size(); ++cut) {
         std::string input;
-        memcached_answer answer;
+        memcached_response answer;
         bool is_over = false;
         for (const auto& part : {whole.substr(0, cut), whole.substr(cut)}) {
             input += part;
             is_over = is_over || answer.take(input);
         }
         REQUIRE(is_over);
-        CHECK(answer.found() == memcached_answer::values{{"a", "x\r\nEN"}, {"b", ""}});
-        memcached_answer next;
+        CHECK(answer.found() == memcached_response::values{{"a", "x\r\nEN"}, {"b", ""}});
+        memcached_response next;
         CHECK(next.take(input));
         CHECK(next.found().empty());
         CHECK(input.empty());
@@ -31,12 +31,12 @@ TEST_CASE("A reply of memcached is parsed wherever it is split")
           "VALUE a 0 99999999999\r\n", "VALUE a 0 5 7\r\n", "SERVER_ERROR out of memory\r\n"}) {
         INFO(bad);
         std::string input = bad;
-        memcached_answer answer;
+        memcached_response answer;
         CHECK_FALSE(answer.take(input));
         CHECK(answer.is_broken());
     }
     std::string endless(5000, 'x');
-    memcached_answer answer;
+    memcached_response answer;
     CHECK_FALSE(answer.take(endless));
     CHECK(answer.is_broken());
 }

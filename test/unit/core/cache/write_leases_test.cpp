@@ -18,7 +18,7 @@ struct shared_cache_fixture {
     write_leases first{first_name};
     write_leases second{std::string(write_leases::name_bytes, 'b')};
     write_leases reader{std::string(write_leases::name_bytes, 'c')};
-    pgtorii::core::memcached_answer::values items;
+    pgtorii::core::memcached_response::values items;
 
     void run(const std::string& commands)
     {
@@ -43,12 +43,12 @@ struct shared_cache_fixture {
     void begin(write_leases& member, const std::string& write, std::vector<std::string> tables)
     {
         member.begin(write, std::move(tables));
-        run(member.tell("g"));
+        run(member.renew("g"));
     }
     void end(write_leases& member, const std::string& write)
     {
         member.end(write);
-        run(member.tell("g"));
+        run(member.renew("g"));
     }
     void expire_first_lease() { items.erase(item_name("g", 'l', first_name)); }
     write_leases::verdict judge(const std::string& table, const std::string& generation = "g")
@@ -88,12 +88,12 @@ TEST_CASE("A table counts as being written until the last write of a live proces
         CHECK_FALSE(fixture.judge("t").is_written);
         CHECK(fixture.judge("t").lapsed == fixture.first_name);
         CHECK(fixture.judge("u").lapsed.empty());
-        fixture.run(fixture.first.tell("g"));  // the writer was only slow
+        fixture.run(fixture.first.renew("g"));  // the writer was only slow
         CHECK(fixture.judge("t").is_written);
     }
     SECTION("open writes are announced again in a new generation")
     {
-        fixture.run(fixture.second.tell("h"));
+        fixture.run(fixture.second.renew("h"));
         CHECK(fixture.judge("u", "h").is_written);
     }
 }

@@ -66,7 +66,7 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
         CHECK_FALSE(catalog.has_changed_since(begun, ~names));
         catalog.suspect(routing::ddl_scope::relations);
         CHECK(catalog.has_changed_since(begun, ~names));
-        CHECK(catalog.floor_for(begun) == begun);
+        CHECK(catalog.min_revision_for(begun) == begun);
     }
     SECTION("DDL outdates the connections that have used an entry which it makes stale, once")
     {
@@ -104,9 +104,9 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
     SECTION("a new version in memcached concerns the requests under way, too")
     {
         catalog.note_shared_version("a");
-        const auto floor = catalog.floor_for(begun);
+        const auto floor = catalog.min_revision_for(begun);
         CHECK(floor > begun);
         catalog.note_shared_version("a");
-        CHECK(catalog.floor_for(begun) == floor);
+        CHECK(catalog.min_revision_for(begun) == floor);
     }
 }

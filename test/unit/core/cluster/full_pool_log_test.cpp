@@ -11,17 +11,17 @@ using Catch::Contains;
 
 namespace {
 
-pool_load full_pool(std::uintptr_t id, std::string user, turn_bound::kind limit,
+pool_load full_pool(std::uintptr_t id, std::string user, reached_slot_limit::kind limit,
                     clock::duration wait = 2s)
 {
-    return {id, std::move(user), "shop", 0, 3, wait, turn_bound{limit, 8}};
+    return {id, std::move(user), "shop", 0, 3, wait, reached_slot_limit{limit, 8}};
 }
 
 }  // namespace
 
 TEST_CASE("Each limit is logged once a minute, after a wait of a second")
 {
-    using enum turn_bound::kind;
+    using enum reached_slot_limit::kind;
     full_pool_log log;
     const auto start = clock::time_point{} + 1h;
     const std::vector pools{full_pool(1, "ann", database), full_pool(2, "bob", database, 5s),
@@ -38,7 +38,7 @@ TEST_CASE("A failed checkout is logged without a long wait, and at the same rate
 {
     full_pool_log log;
     const auto start = clock::time_point{} + 1h;
-    auto failed = full_pool(1, "ann", turn_bound::kind::pool, 0s);
+    auto failed = full_pool(1, "ann", reached_slot_limit::kind::pool, 0s);
     failed.waiting_count = 0;
     failed.failed_count = 2;
     std::vector pools{failed};
@@ -47,7 +47,7 @@ TEST_CASE("A failed checkout is logged without a long wait, and at the same rate
     };
     CHECK(message_at(0s) == "connection pool is full: 2 clients got no connection");
     CHECK_FALSE(log.take_due(pools, start + 59s));
-    pools.push_back(full_pool(1, "ann", turn_bound::kind::pool, 900ms));
+    pools.push_back(full_pool(1, "ann", reached_slot_limit::kind::pool, 900ms));
     CHECK(
         message_at(60s) ==
         "connection pool is full: 3 clients waiting for up to 0.9 s; 2 clients got no connection");
@@ -65,7 +65,7 @@ TEST_CASE("The entry names the holders of the limit, idle transactions first")
         each.hold_time = i * 1s;
     }
     const auto entry =
-        full_pool_log::describe(full_pool(1, "ann", turn_bound::kind::user), sessions);
+        full_pool_log::describe(full_pool(1, "ann", reached_slot_limit::kind::user), sessions);
     CHECK(entry.message == "connection pool is full: 3 clients waiting for up to 2.0 s");
     CHECK_THAT(entry.detail, Contains("user_connection_limit_list for user \"ann\"") &&
                                  Contains("6 active, 1 idle in transaction; session 100 "));

@@ -10,8 +10,8 @@ TEST_CASE("After a cancel request, only a reply that may report a commit is held
     commit_wait wait;
     wait.note(commit_wait::sign::cancel_sent);
     CHECK(wait.on({.type = 'C', .text = "INSERT 0 1"}) == pass);
-    CHECK(wait.on({.type = 'Z', .text = "I", .is_of_sync = true, .has_failed = true}) == pass);
-    CHECK(wait.on({.type = 'Z', .text = "I", .is_of_sync = true}) == hold);
+    CHECK(wait.on({.type = 'Z', .text = "I", .answers_sync = true, .has_failed = true}) == pass);
+    CHECK(wait.on({.type = 'Z', .text = "I", .answers_sync = true}) == hold);
     CHECK_FALSE(wait.has_later_replies());
 }
 

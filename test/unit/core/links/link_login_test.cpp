@@ -19,7 +19,7 @@ using core::residue;
 using step = link_login::step;
 
 struct fixture {
-    core::link_pool pool{{.count_max = 4, .count_max_of_pool = 4}};
+    core::link_pool pool{{.count_max = 4, .count_max_per_pool = 4}};
     std::unique_ptr<core::server_link> link = pool.make(pool.find("key", "u", "d"), 0);
     protocol::message_buffer says;
 
@@ -73,7 +73,7 @@ TEST_CASE("A server that asks for nothing lets a link in, in whatever pieces it 
 
 TEST_CASE("A pool's credential answers the server, and nobody else is asked")
 {
-    core::link_pool pool{{.count_max = 4, .count_max_of_pool = 4}};
+    core::link_pool pool{{.count_max = 4, .count_max_per_pool = 4}};
     const auto home = pool.find("key", "u", "d", core::credential::of_password("right"));
     const auto link = pool.make(home, 0);
     link_login login{*link, "u", true};

@@ -38,9 +38,9 @@ struct bench {
     }
 };
 
-turn_limits limits_of(std::size_t count)
+slot_limits limits_of(std::size_t count)
 {
-    return {.count_max = count, .count_max_of_pool = count};
+    return {.count_max = count, .count_max_per_pool = count};
 }
 
 pool_slot slot_of(const pgtorii::core::pool& of, int worker = 0)
@@ -295,9 +295,9 @@ TEST_CASE("A turn stays on its worker and with its pool, unless another has wait
 TEST_CASE("A pool, a user and a database may have fewer turns than there are")
 {
     link_pool pool{{.count_max = 6,
-                    .count_max_of_pool = 3,
-                    .of_users = {{"u", 4}},
-                    .of_databases = {{"d", 2}}}};
+                    .count_max_per_pool = 3,
+                    .user_limits = {{"u", 4}},
+                    .database_limits = {{"d", 2}}}};
     const auto a = pool.find("a", "u", "x");
     const auto b = pool.find("b", "u", "y");
     const auto c = pool.find("c", "v", "d");
@@ -309,20 +309,21 @@ TEST_CASE("A pool, a user and a database may have fewer turns than there are")
         return who;
     };
     for (int i = 0; i < 3; ++i) REQUIRE(pool.take_slot(slot_of(*a)));
-    const auto is_bound = [&pool](const auto& who, turn_bound::kind what, std::size_t count) {
+    const auto is_bound = [&pool](const auto& who, reached_slot_limit::kind what,
+                                  std::size_t count) {
         const auto bound = pool.bound_of(*who->slot.account);
         return bound.what == what && bound.count == count;
     };
     const auto of_pool = waiting(a, 1, 'a');
-    CHECK(is_bound(of_pool, turn_bound::kind::pool, 3));
+    CHECK(is_bound(of_pool, reached_slot_limit::kind::pool, 3));
     REQUIRE(pool.take_slot(slot_of(*b)));
     const auto of_user = waiting(b, 2, 'b');
-    CHECK(is_bound(of_user, turn_bound::kind::user, 4));
+    CHECK(is_bound(of_user, reached_slot_limit::kind::user, 4));
     // Those who are held back by limits of their own hold back nobody else.
     REQUIRE(pool.take_slot(slot_of(*c)));
     REQUIRE(pool.take_slot(slot_of(*d)));
     const auto of_database = waiting(c, 0, 'c');
-    CHECK(is_bound(of_database, turn_bound::kind::database, 2));
+    CHECK(is_bound(of_database, reached_slot_limit::kind::database, 2));
     CHECK(pool.turn_count() == 6);
     pool.return_slot(slot_of(*d));
     CHECK(granted == "c");
@@ -331,14 +332,14 @@ TEST_CASE("A pool, a user and a database may have fewer turns than there are")
     pool.return_slot(slot_of(*a));
     CHECK(granted == "cba");
     const auto more = waiting(b, 5, 'm');
-    pool.set_limits({.count_max = 6, .count_max_of_pool = 3, .of_users = {{"u", 5}}});
+    pool.set_limits({.count_max = 6, .count_max_per_pool = 3, .user_limits = {{"u", 5}}});
     CHECK_FALSE(pool.take_slot(slot_of(*d)));  // databases have no limit now, but six are taken
     pool.return_slot(slot_of(*c));
     CHECK(granted == "cbam");
     const auto last = waiting(b, 6, 'l');
     pool.return_slot(slot_of(*c));
     CHECK(granted == "cbam");  // of the user are five
-    pool.set_limits({.count_max = 6, .count_max_of_pool = 3});
+    pool.set_limits({.count_max = 6, .count_max_per_pool = 3});
     CHECK(granted == "cbaml");
     for (const auto& each : {a, a, a, b, b, b}) pool.return_slot(slot_of(*each));
     CHECK(pool.turn_count() == 0);
@@ -348,7 +349,7 @@ TEST_CASE("A node may have fewer links than there are turns, and the primary as 
 {
     bench tools;
     auto limits = limits_of(10);
-    limits.of_nodes = {{0, 5}, {1, 2}};
+    limits.node_limits = {{0, 5}, {1, 2}};
     link_pool pool{limits};
     const auto one = pool.find("a", "u", "d");
     const auto other = pool.find("b", "v", "d");
@@ -374,10 +375,10 @@ TEST_CASE("A node may have fewer links than there are turns, and the primary as 
     bool is_granted = false;
     const auto waiting = waiter_of(other, 0, 1, [&](bool) { is_granted = true; });
     CHECK(pool.take_slot_or_queue(*waiting) == pool_budget::outcome::queued);
-    CHECK(pool.bound_of(*waiting->slot.account).what == turn_bound::kind::node);
+    CHECK(pool.bound_of(*waiting->slot.account).what == reached_slot_limit::kind::node);
     CHECK(pool.bound_of(*waiting->slot.account).count == 3);
     pool.set_primary(2);
-    CHECK(pool.bound_of(*waiting->slot.account).what == turn_bound::kind::all);
+    CHECK(pool.bound_of(*waiting->slot.account).what == reached_slot_limit::kind::all);
     CHECK(pool.bound_of(*waiting->slot.account).count == 10);
     pool.set_primary(0);
     give_back(7);
@@ -396,7 +397,7 @@ TEST_CASE("A node may have fewer links than there are turns, and the primary as 
     CHECK(pool.parked_count() == 0);
     // A limit that is lowered closes nothing that is in use.
     auto third = tools.make(pool, one, 1);
-    limits.of_nodes = {{1, 1}};
+    limits.node_limits = {{1, 1}};
     pool.set_limits(limits);
     CHECK(pool.link_count(1) == 2);
     CHECK(pool.make(one, 1) == nullptr);
@@ -537,16 +538,16 @@ TEST_CASE("Idle connections count against each limit, and only two more can be m
     const char* second_key = "b";
     SECTION("of a pool")
     {
-        limits.count_max_of_pool = 3;
+        limits.count_max_per_pool = 3;
         second_key = "a";
     }
     SECTION("of a user")
     {
-        limits.of_users = {{"u", 3}};
+        limits.user_limits = {{"u", 3}};
     }
     SECTION("of a database")
     {
-        limits.of_databases = {{"d", 3}};
+        limits.database_limits = {{"d", 3}};
     }
     SECTION("of a server")
     {
@@ -637,7 +638,7 @@ TEST_CASE("SHOW sees the parked links, with whose they are")
 
 TEST_CASE("No more sessions wait than may")
 {
-    link_pool pool{{.count_max = 1, .count_max_of_pool = 1, .queue_count_max = 2}};
+    link_pool pool{{.count_max = 1, .count_max_per_pool = 1, .queue_count_max = 2}};
     const auto of = pool.find("key", "u", "d");
     std::vector<std::unique_ptr<waiting_session>> waiting;
     for (int i = 0; i < 5; ++i) waiting.push_back(waiter_of(of, 0, i, [](bool) {}));

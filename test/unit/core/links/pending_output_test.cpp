@@ -39,5 +39,5 @@ void check_order()
 TEST_CASE("Output that the socket has not accepted is sent once and in order")
 {
     check_order<pgtorii::core::pending_output>();
-    check_order<pgtorii::core::rare_output>();
+    check_order<pgtorii::core::lazy_output>();
 }

@@ -18,7 +18,7 @@ struct budget_fixture {
         enum : std::uint8_t { idle, waiting, holding, rejected } state = idle;
     };
 
-    explicit budget_fixture(turn_limits limits) : budget(std::move(limits)) {}
+    explicit budget_fixture(slot_limits limits) : budget(std::move(limits)) {}
 
     budget_account& add_pool(const char* user, const char* database)
     {
@@ -136,12 +136,12 @@ private:
     void reload()
     {
         const auto size = 1 + draw(3);
-        turn_limits limits{.count_max = size * (1 + draw(3)),
-                           .count_max_of_pool = size,
+        slot_limits limits{.count_max = size * (1 + draw(3)),
+                           .count_max_per_pool = size,
                            .queue_count_max = draw(2) * 6};
-        if (draw(2) == 0) limits.of_users["u"] = 1 + draw(2);
-        if (draw(2) == 0) limits.of_databases["d"] = 1 + draw(2);
-        if (draw(2) == 0) limits.of_nodes[1] = 1 + draw(2);
+        if (draw(2) == 0) limits.user_limits["u"] = 1 + draw(2);
+        if (draw(2) == 0) limits.database_limits["d"] = 1 + draw(2);
+        if (draw(2) == 0) limits.node_limits[1] = 1 + draw(2);
         budget.set_limits(limits);
         settle();
     }
@@ -166,11 +166,12 @@ private:
         const auto listed = [](const auto& list, const auto& key) {
             return list.contains(key) ? static_cast<long>(list.at(key)) : 1000;
         };
-        auto pool = static_cast<long>(limits.count_max_of_pool);
-        auto all = std::min(static_cast<long>(limits.count_max), listed(limits.of_nodes, server));
+        auto pool = static_cast<long>(limits.count_max_per_pool);
+        auto all =
+            std::min(static_cast<long>(limits.count_max), listed(limits.node_limits, server));
         auto logins = clients[i].is_unauthenticated ? std::max(1L, all / 4) : 1000;
-        auto user = listed(limits.of_users, user_of(i));
-        auto database = listed(limits.of_databases, database_of(i));
+        auto user = listed(limits.user_limits, user_of(i));
+        auto database = listed(limits.database_limits, database_of(i));
         for (std::size_t k = 0; k < clients.size(); ++k) {
             if (clients[k].state != client::holding || clients[k].slot.account->server() != server)
                 continue;
@@ -227,7 +228,7 @@ TEST_CASE("Budget: random schedules keep the limits and the order, and serve eve
 
 TEST_CASE("Budget: only the holders of an exhausted limit notice its queue")
 {
-    budget_fixture fixture{{.count_max = 3, .count_max_of_pool = 2}};
+    budget_fixture fixture{{.count_max = 3, .count_max_per_pool = 2}};
     auto& calm = fixture.add_pool("a", "d");
     auto& busy = fixture.add_pool("b", "d");
     fixture.request_slot(calm, 0);
@@ -250,9 +251,9 @@ TEST_CASE("Budget: only the holders of an exhausted limit notice its queue")
 TEST_CASE("Budget: a client does not starve between the limits of its user and its database")
 {
     budget_fixture fixture{{.count_max = 9,
-                            .count_max_of_pool = 9,
-                            .of_users = {{"u", 1}},
-                            .of_databases = {{"d", 1}}}};
+                            .count_max_per_pool = 9,
+                            .user_limits = {{"u", 1}},
+                            .database_limits = {{"d", 1}}}};
     auto& of_user = fixture.request_slot(fixture.add_pool("u", "x"));
     auto& of_database = fixture.request_slot(fixture.add_pool("x", "d"));
     const auto& both = fixture.request_slot(fixture.add_pool("u", "d"));
@@ -266,7 +267,7 @@ TEST_CASE("Budget: a client does not starve between the limits of its user and i
 
 TEST_CASE("Budget: a full queue rejects the newest client of the longest queue")
 {
-    budget_fixture fixture{{.count_max = 1, .count_max_of_pool = 1, .queue_count_max = 3}};
+    budget_fixture fixture{{.count_max = 1, .count_max_per_pool = 1, .queue_count_max = 3}};
     auto& leaking = fixture.add_pool("a", "d");
     auto& other = fixture.add_pool("b", "d");
     for (int i = 0; i < 3; ++i) fixture.request_slot(leaking);
@@ -281,7 +282,7 @@ TEST_CASE("Budget: a full queue rejects the newest client of the longest queue")
 
 TEST_CASE("Budget: a small pool keeps its connection while a larger pool's queue advances")
 {
-    budget_fixture fixture{{.count_max = 3, .count_max_of_pool = 3}};
+    budget_fixture fixture{{.count_max = 3, .count_max_per_pool = 3}};
     auto& large = fixture.add_pool("a", "d");
     auto& small = fixture.add_pool("b", "d");
     fixture.request_slot(small);
@@ -301,11 +302,11 @@ TEST_CASE("Budget: a small pool keeps its connection while a larger pool's queue
 
 TEST_CASE("Budget: a slot from before a limit was lowered still gets a connection")
 {
-    budget_fixture fixture{{.count_max = 9, .count_max_of_pool = 9}};
+    budget_fixture fixture{{.count_max = 9, .count_max_per_pool = 9}};
     fixture.budget.set_primary(0);
     auto& account = fixture.add_pool("a", "d");
     for (int i = 0; i < 9; ++i) fixture.request_slot(account);
-    fixture.budget.set_limits({.count_max = 1, .count_max_of_pool = 1});
+    fixture.budget.set_limits({.count_max = 1, .count_max_per_pool = 1});
     CHECK(account.is_contended());
     for (int i = 0; i < 9; ++i) CHECK(fixture.budget.add_connection(*fixture.pools[0], 0));
 }

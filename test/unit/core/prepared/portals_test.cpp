@@ -34,12 +34,12 @@ TEST_CASE("A portal belongs to the server that its segment goes to")
     all.open("", statement(1));
     all.open("c", statement(2));
     CHECK(all.find("c")->node == portal::unplaced);
-    CHECK_FALSE(all.has_away(0));
+    CHECK_FALSE(all.has_on_other_nodes(0));
     all.place(1);
     CHECK(all.find("")->node == 1);
     CHECK(all.find("c")->node == 1);
-    CHECK(all.has_away(0));
-    CHECK_FALSE(all.has_away(1));
+    CHECK(all.has_on_other_nodes(0));
+    CHECK_FALSE(all.has_on_other_nodes(1));
 
     SECTION("one that was closed in the same segment stays closed")
     {
@@ -86,7 +86,7 @@ TEST_CASE("An error undoes the portal changes of the messages that the server sk
 
     SECTION("none was served")
     {
-        all.bring_back();
+        all.undo_unanswered();
         CHECK(id_of(all, "c") == 1);
         CHECK(all.find("c")->node == 0);
         CHECK(all.find("") == nullptr);
@@ -94,7 +94,7 @@ TEST_CASE("An error undoes the portal changes of the messages that the server sk
     SECTION("the first was served")
     {
         all.note_answered('C', 1);
-        all.bring_back();
+        all.undo_unanswered();
         CHECK(all.find("c") == nullptr);
         CHECK(all.find("") == nullptr);
     }
@@ -103,7 +103,7 @@ TEST_CASE("An error undoes the portal changes of the messages that the server sk
         all.note_answered('C', 1);
         all.note_answered('B', 2);
         all.note_answered('B', 3);
-        all.bring_back();
+        all.undo_unanswered();
         CHECK(id_of(all, "c") == 2);
         CHECK(id_of(all, "") == 3);
     }
@@ -120,10 +120,10 @@ TEST_CASE("Rewinding a part of a request undoes its portal changes")
     all.close("c");
     all.keep('B', "d");
     all.open("d", statement(2));
-    all.go_back();
+    all.rewind();
     CHECK(id_of(all, "c") == 1);
     CHECK(all.find("d") == nullptr);
-    all.bring_back();
+    all.undo_unanswered();
     CHECK(all.find("c") == nullptr);
 }
 
@@ -140,6 +140,6 @@ TEST_CASE("The cost of tracking a portal does not grow with the messages in flig
         all.note_sent('B', 0, number);
         if (number > in_flight) all.note_answered('B', number - in_flight);
     }
-    all.bring_back();
+    all.undo_unanswered();
     CHECK(all.find("") != nullptr);
 }

@@ -18,7 +18,7 @@ struct writer {
     bool writes(std::string_view text, message_level level = message_level::log,
                 const std::source_location& where = std::source_location::current())
     {
-        return limiter.lets_pass(level, text, host, where, now);
+        return limiter.should_write(level, text, host, where, now);
     }
     std::uint64_t count_of_written(std::string_view text, int times)
     {

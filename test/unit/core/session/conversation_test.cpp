@@ -2,7 +2,7 @@
 // and the server. Each conversation is played to its end, and then again with either side lost at
 // each step.
 
-#include "test/unit/core/session/session_stage.hpp"
+#include "test/unit/core/session/session_fixture.hpp"
 
 #include <catch2/catch.hpp>
 

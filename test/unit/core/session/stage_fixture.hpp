@@ -6,7 +6,7 @@
 #include "core/session/relay/relay.hpp"
 #include "core/session/route/route.hpp"
 #include "core/session/send/send.hpp"
-#include "test/unit/core/session/session_stage.hpp"
+#include "test/unit/core/session/session_fixture.hpp"
 
 #include <catch2/catch.hpp>
 

@@ -90,7 +90,7 @@ TEST_CASE_METHOD(loop_fixture,
 TEST_CASE("With resolve_commits, COMMIT is withheld until the transaction ID and LSN have arrived")
 {
     loop_fixture fixture{"resolve_commits = on"};
-    (void)fixture.run(fixture.session.lease.take_turn(false));
+    (void)fixture.run(fixture.session.lease.take_primary_slot(false));
     (void)fixture.run(fixture.session.lease.obtain(primary_node, false, false));
     fixture.session.lease.main_link()->run = std::make_unique<primary_run>();
     fixture.play(fixture.client, query("BEGIN"));

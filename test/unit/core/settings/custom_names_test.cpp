@@ -6,7 +6,7 @@
 namespace {
 
 using pgtorii::core::custom_names;
-using pgtorii::core::is_blind_to_custom_names;
+using pgtorii::core::ignores_custom_names;
 using pgtorii::core::session_key;
 
 constexpr session_key setting_session{.worker = 1, .session = 7};
@@ -47,7 +47,7 @@ TEST_CASE("Unknown local names are shared only among sessions that set such name
 {
     constexpr auto sql = "SELECT set_config('a.' || b, '1', true) FROM t";
     CHECK(names_set_by(sql) == names_set_by(sql, other_session));
-    CHECK_FALSE(names_set_by(sql).are_within(names_set_by("SET a.b = 1")));
+    CHECK_FALSE(names_set_by(sql).is_subset_of(names_set_by("SET a.b = 1")));
 }
 
 TEST_CASE("A computed name of a session-level setting is private to its session")
@@ -58,7 +58,7 @@ TEST_CASE("A computed name of a session-level setting is private to its session"
         INFO(sql);
         CHECK_FALSE(names_set_by(sql) == custom_names{});
         CHECK(names_set_by(sql) == names_set_by(sql));
-        CHECK_FALSE(names_set_by(sql).are_within(names_set_by(sql, other_session)));
+        CHECK_FALSE(names_set_by(sql).is_subset_of(names_set_by(sql, other_session)));
         CHECK(custom_names{}.statement_for(names_set_by(sql)).empty());
     }
     custom_names many;
@@ -73,7 +73,7 @@ TEST_CASE("The custom setting names that a server connection lacks are defined t
 {
     auto session = names_set_by("SET a.b = 1; SET c.d = 1");
     auto link = names_set_by("SET c.d = 1; SET e.f = 1");
-    CHECK_FALSE(link.are_within(session));
+    CHECK_FALSE(link.is_subset_of(session));
     CHECK(link.statement_for(session) == "SELECT pg_catalog.set_config('a.b', '', true)");
     CHECK(custom_names{}.statement_for(session) ==
           "SELECT pg_catalog.set_config('a.b', '', true), pg_catalog.set_config('c.d', '', true)");
@@ -86,7 +86,7 @@ TEST_CASE("The custom setting names that a server connection lacks are defined t
 TEST_CASE("A statement that runs no user code cannot reveal which custom settings are defined")
 {
     const auto is_blind = [](std::string_view sql, bool has_begun) {
-        return is_blind_to_custom_names(*pgtorii::routing::analyze(sql, {}), has_begun);
+        return ignores_custom_names(*pgtorii::routing::analyze(sql, {}), has_begun);
     };
     for (const char* sql : {"BEGIN", "COMMIT", "SET LOCAL app.tenant = '1'", "SHOW work_mem", "",
                             "SELECT set_config('app.tenant', '1', true)"}) {
@@ -122,8 +122,8 @@ TEST_CASE("The custom setting names of a failed request count as neither defined
     names.doubt(before, confirmed);
     const auto wanted = names_set_by("SET a.skipped = '1'");
     CHECK_FALSE(names.statement_for(wanted).empty());
-    CHECK_FALSE(names.are_within(names_set_by("SET a.before = '1'; SET a.confirmed = '1'; "
-                                              "SET a.skipped = '1'")));
+    CHECK_FALSE(names.is_subset_of(names_set_by("SET a.before = '1'; SET a.confirmed = '1'; "
+                                                "SET a.skipped = '1'")));
     CHECK(names.statement_for(before).empty());
     CHECK(names.statement_for(confirmed).empty());
 

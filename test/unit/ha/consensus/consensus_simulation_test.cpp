@@ -1,7 +1,7 @@
 // Thousands of simulated watchdog runs with random faults. PGTORII_SIMULATIONS sets their number,
 // PGTORII_SEED sets the first seed, and PGTORII_TRACE prints the events.
 
-#include "test/unit/ha/consensus/consensus_storm.hpp"
+#include "test/unit/ha/consensus/fault_simulation.hpp"
 
 #include "test/unit/rounds.hpp"
 
@@ -99,7 +99,7 @@ TEST_CASE("Disabling any rule of the consensus violates an invariant")
     }
     SECTION("a node holds a pre-vote before it becomes a candidate")
     {
-        rules.asks_before_standing = false;
+        rules.uses_pre_vote = false;
         CHECK(is_caught());
     }
     SECTION("a new leader writes the newest state in its own term")

@@ -1,7 +1,7 @@
 // Tests the watchdog's consensus in specific scenarios. The simulator checks all invariants after
 // each event.
 
-#include "test/unit/ha/consensus/consensus_world.hpp"
+#include "test/unit/ha/consensus/watchdog_simulator.hpp"
 
 #include "test/unit/rounds.hpp"
 
@@ -30,7 +30,7 @@ public:
     explicit cluster(int count) : cluster(configs_of(count)) {}
 
     bool may_write(int id) { return machine(id).may_write(local(at(id))); }
-    std::string mute_reason(int id) { return machine(id).mute_reason(local(at(id))); }
+    std::string no_vote_reason(int id) { return machine(id).no_vote_reason(local(at(id))); }
     void restart(int id)
     {
         crash(id);
@@ -66,11 +66,11 @@ public:
 TEST_CASE("A single watchdog node becomes the leader at once")
 {
     watchdog_simulator alone{configs_of(1), 1};
-    alone.at(0).storage.file = text_of(failover_memory{.epoch = 7, .primary = 1, .candidate = -1});
+    alone.at(0).storage.file = text_of(basic_record{.epoch = 7, .primary = 1, .candidate = -1});
     alone.start(0);
     alone.run_for(100 * millisecond);
     REQUIRE(alone.is_healthy());
-    CHECK(alone.machine(0).agreed().memory == failover_memory{7, 1, -1});
+    CHECK(alone.machine(0).agreed().memory == basic_record{7, 1, -1});
     CHECK(alone.machine(0).lease_until() == pgtorii::clock::time_point::max());
 }
 
@@ -89,7 +89,7 @@ TEST_CASE("Watchdog nodes that start together soon elect a leader")
 TEST_CASE("The decisions of a standalone pgtorii persist when it joins a new watchdog cluster")
 {
     watchdog_simulator three{configs_of(3), 1};
-    three.at(2).storage.file = text_of(failover_memory{.epoch = 7, .primary = 1, .candidate = -1});
+    three.at(2).storage.file = text_of(basic_record{.epoch = 7, .primary = 1, .candidate = -1});
     for (int id = 0; id < 3; ++id) three.start(id);
     three.run_for(3 * election);
     REQUIRE(three.is_healthy());
@@ -233,9 +233,9 @@ TEST_CASE("A leader that stops hands over")
     const int leader = three.leader();
     three.machine(leader).leave(three.local(three.at(leader)));
     three.process_output(leader);
-    CHECK(three.machine(leader).leaves());
+    CHECK(three.machine(leader).is_handing_over());
     three.run_for(second);
-    CHECK_FALSE(three.machine(leader).leaves());
+    CHECK_FALSE(three.machine(leader).is_handing_over());
     CHECK(three.leader() >= 0);
     CHECK(three.leader() != leader);
     CHECK(three.machine(three.leader()).agreed().memory.epoch == 1);
@@ -287,7 +287,7 @@ TEST_CASE("The other nodes write without a pause while the leader hands over")
     }
     SECTION("one of them must not lead")
     {
-        three.machine(one).on_flaw("no network", three.local(three.at(one)));
+        three.machine(one).set_ineligible("no network", three.local(three.at(one)));
     }
     three.run_for(3 * second / 2);
     three.machine(leader).leave(three.local(three.at(leader)), "", keeps_serving);
@@ -295,7 +295,7 @@ TEST_CASE("The other nodes write without a pause while the leader hands over")
     bool has_paused = false;
     for (int i = 0; i < 6000; ++i) {
         three.run_for(millisecond);
-        if (!keeps_serving && three.at(leader).machine && !three.machine(leader).leaves())
+        if (!keeps_serving && three.at(leader).machine && !three.machine(leader).is_handing_over())
             three.crash(leader);
         has_paused |= !three.may_write(one) || !three.may_write(other) ||
                       (keeps_serving && !three.may_write(leader));
@@ -313,7 +313,7 @@ TEST_CASE("A successor that closes writes waits only for inherited grants that m
     five.at((leader + 1) % 5).is_isolated = is_isolated;
     five.machine(leader).leave(five.local(five.at(leader)));
     five.process_output(leader);
-    while (five.machine(leader).leaves()) five.run_for(millisecond);
+    while (five.machine(leader).is_handing_over()) five.run_for(millisecond);
     five.crash(leader);
     five.run_for(second / 2);
     const int next = five.leader();
@@ -381,11 +381,11 @@ TEST_CASE("A watchdog node sends nothing after announcing its shutdown")
     cluster three{3};
     const int leader = three.leader();
     const int leaving = (leader + 1) % 3;
-    three.machine(leaving).say_goodbye(three.local(three.at(leaving)));
+    three.machine(leaving).announce_shutdown(three.local(three.at(leaving)));
     three.process_output(leaving);
     three.run_for(2 * second);  // the node receives heartbeats, but does not answer
     const auto peers = three.machine(leader).peers();
-    const auto found = std::ranges::find(peers, leaving, &peer_sight::id);
+    const auto found = std::ranges::find(peers, leaving, &peer_status::id);
     REQUIRE(found != peers.end());
     CHECK(found->has_left);
     CHECK(three.texts(leader, consensus_event::kind::left).size() == 1);
@@ -396,22 +396,22 @@ TEST_CASE("A drained watchdog node that waits for the others to stop still votes
     cluster three{3};
     const int leader = three.leader();
     const int other = (leader + 1) % 3;
-    const auto is_at_rest = [&](int id) {
+    const auto is_drained = [&](int id) {
         const auto peers = three.machine(leader).peers();
         const auto peer = std::find_if(peers.begin(), peers.end(),
-                                       [id](const peer_sight& each) { return each.id == id; });
-        return three.machine(leader).is_at_rest(*peer, three.local(three.at(leader)));
+                                       [id](const peer_status& each) { return each.id == id; });
+        return three.machine(leader).is_drained(*peer, three.local(three.at(leader)));
     };
-    CHECK_FALSE(is_at_rest(other));
-    three.machine(other).say_rest(three.local(three.at(other)));
+    CHECK_FALSE(is_drained(other));
+    three.machine(other).announce_drained(three.local(three.at(other)));
     three.process_output(other);
     three.crash((leader + 2) % 3);
     three.run_for(election);
-    CHECK(is_at_rest(other));
+    CHECK(is_drained(other));
     CHECK(three.leader() == leader);
     three.run_for(2 * election);
-    CHECK(is_at_rest((leader + 2) % 3));  // a lost node is not awaited
-    CHECK_FALSE(is_at_rest(other));       // its announcement has expired: it may have restarted
+    CHECK(is_drained((leader + 2) % 3));  // a lost node is not awaited
+    CHECK_FALSE(is_drained(other));       // its announcement has expired: it may have restarted
 }
 
 TEST_CASE("A watchdog node whose disk is full reports that, and does not vote")
@@ -422,7 +422,7 @@ TEST_CASE("A watchdog node whose disk is full reports that, and does not vote")
     three.decide(leader, three.machine(leader).newest());
     three.run_for(3 * election);
     CHECK(three.leader() != leader);
-    CHECK(three.mute_reason(leader) == "it could not write its state file");
+    CHECK(three.no_vote_reason(leader) == "it could not write its state file");
     CHECK(three.may_write(leader));  // it follows the new leader, and has the agreed state
     three.at(leader).is_disk_full = false;
     three.run_for(2 * election);
@@ -455,8 +455,8 @@ TEST_CASE(
     three.start(0);
     three.start(1);
     three.run_for(60 * second);
-    CHECK_THAT(three.mute_reason(0), Catch::StartsWith(reason));
-    CHECK_THAT(three.mute_reason(0),
+    CHECK_THAT(three.no_vote_reason(0), Catch::StartsWith(reason));
+    CHECK_THAT(three.no_vote_reason(0),
                Catch::EndsWith("waiting for the state of these watchdog nodes: 2"));
     CHECK(three.leader() < 0);
     three.start(2);
@@ -489,7 +489,7 @@ TEST_CASE("One of two watchdog nodes leads alone only if half of the votes are a
     auto configs = configs_of(2);
     const bool is_half_enough = GENERATE(true, false);
     const bool do_trusted_answer = GENERATE(true, false);
-    for (auto& each : configs) each.takes_half_votes = is_half_enough;
+    for (auto& each : configs) each.allows_half_votes = is_half_enough;
     cluster two{configs};
     REQUIRE(two.is_healthy());
     const int leader = two.leader();
@@ -524,15 +524,15 @@ TEST_CASE("The leader decides on the proposal of any watchdog node")
     {
         const int from = GENERATE_COPY(as<int>{}, leader, other);
         const auto number = ask(from);
-        REQUIRE(three.texts(leader, kind::asked).size() == 1);
+        REQUIRE(three.texts(leader, kind::proposal_received).size() == 1);
         CHECK(three.at(leader).events.back().wanted == proposal{.node = 1});
         answer(from, number, "");
-        CHECK(three.texts(from, kind::answered) == std::vector<std::string>{""});
+        CHECK(three.texts(from, kind::proposal_ended) == std::vector<std::string>{""});
     }
     SECTION("refused")
     {
         answer(other, ask(other), "node 1 is the last one");
-        CHECK(three.texts(other, kind::answered) ==
+        CHECK(three.texts(other, kind::proposal_ended) ==
               std::vector{std::string{"node 1 is the last one"}});
     }
     SECTION("without a leader")
@@ -541,8 +541,8 @@ TEST_CASE("The leader decides on the proposal of any watchdog node")
         three.at(other).is_isolated = true;
         ask(other);
         three.run_for(10 * second);
-        REQUIRE(three.texts(other, kind::answered).size() == 1);
-        CHECK_THAT(three.texts(other, kind::answered)[0], Catch::StartsWith("no leader"));
+        REQUIRE(three.texts(other, kind::proposal_ended).size() == 1);
+        CHECK_THAT(three.texts(other, kind::proposal_ended)[0], Catch::StartsWith("no leader"));
     }
 }
 
@@ -561,7 +561,7 @@ TEST_CASE("A new list of watchdog nodes needs the consent of every node on it")
         const member_list after{before.begin(), before.begin() + 3};
         four.crash(3);
         give(0, after);
-        CHECK_THAT(four.mute_reason(0),
+        CHECK_THAT(four.no_vote_reason(0),
                    Catch::StartsWith("the list of watchdog nodes has changed"));
         CHECK(four.leader() < 0);  // two of four are not a quorum
         give(1, after);
@@ -574,7 +574,7 @@ TEST_CASE("A new list of watchdog nodes needs the consent of every node on it")
     {
         for (int id = 1; id < 4; ++id) four.crash(id);
         give(0, {before[0]});
-        CHECK_THAT(four.mute_reason(0), Catch::Contains("delete their pgtorii_ha"));
+        CHECK_THAT(four.no_vote_reason(0), Catch::Contains("delete their pgtorii_ha"));
         four.run_for(10 * election);
         CHECK(four.leader() < 0);
     }
@@ -591,7 +591,7 @@ TEST_CASE("A watchdog node discards the state file of another cluster")
     cluster others{configs};
     for (int i = 0; i < 3; ++i) others.change_epoch();
     three.crash(0);
-    auto foreign = read_consensus_memory(others.at(0).storage.file);
+    auto foreign = read_persistent_state(others.at(0).storage.file);
     foreign.members = three.at(0).config.members;
     foreign.term = 50;
     three.at(0).storage.file = text_of(foreign);

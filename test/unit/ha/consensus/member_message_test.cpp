@@ -28,9 +28,9 @@ agreed_state rich_state()
     state.timeline = 3;
     state.switch_lsn = 0x1'5000'0000;
     state.is_closed = true;
-    state.servers = {{.is = agreed_server::standing::detached,
+    state.servers = {{.is = agreed_server::attachment::detached,
                       .why = agreed_server::reason::administrator,
-                      .said_by = 2},
+                      .requested_by = 2},
                      {}};
     state.plan = {.what = agreed_plan::kind::failover,
                   .target = 0,
@@ -57,21 +57,25 @@ std::vector<member_message::body> all_bodies()
     server_set some_servers;
     some_servers.set(0).set(63).set(64).set(127);
     std::vector<server_report> reports(3);
-    reports[1] = {
-        .node = 1, .found = server_report::finding::unreachable, .failure_count = 4, .age = 1500ms};
+    reports[1] = {.node = 1,
+                  .found = server_report::reachability::unreachable,
+                  .failure_count = 4,
+                  .age = 1500ms};
     return {
-        member_message::question{member_talk::question::kind::vote, when, {1, 2}, 3},
-        member_message::answer{member_talk::question::kind::look, when, true, rich_state()},
+        member_message::election_request{
+            member_protocol::election_request::kind::vote, when, {1, 2}, 3},
+        member_message::answer{member_protocol::election_request::kind::state_query, when, true,
+                               rich_state()},
         member_message::heartbeat{when, {1, 2}, 3s, when, 4, true, some_servers, greatest_state()},
         member_message::heartbeat{.sent_at = when},
         member_message::heartbeat_answer{when, {1, 2}, true, true, when, reports},
         member_message::handover{},
         member_message::proposal_request{9, {.what = proposal::kind::promote, .node = 2}},
         member_message::proposal_answer{9, "node 2 is not there"},
-        member_message::farewell{},
-        member_message::order{8, member_order::stop_fast},
+        member_message::shutdown_notice{},
+        member_message::order{8, cluster_command::stop_fast},
         member_message::order_answer{8, "logging_collector is disabled"},
-        member_message::rest{},
+        member_message::drained_notice{},
         member_message::status{},
         member_message::status{true, true, some_servers, 7s},
         member_message::succession{some_servers, 3s}};
@@ -85,7 +89,7 @@ member_message message_with(member_message::body body)
             .members = 4,
             .term = 5,
             .priority = -1,
-            .memory = recall::lost,
+            .memory = file_condition::lost,
             .is_witness = true,
             .content = std::move(body)};
 }
@@ -116,16 +120,16 @@ TEST_CASE("Every watchdog message survives encoding and decoding")
 TEST_CASE("A malformed watchdog message is rejected with a reason")
 {
     for (const auto& body : all_bodies()) {
-        const auto whole = encode(message_with(body));
-        for (std::size_t size = 0; size < std::min<std::size_t>(whole.size(), 1000); ++size) {
-            const bytes part{whole.begin(), whole.begin() + static_cast<std::ptrdiff_t>(size)};
+        const auto intact = encode(message_with(body));
+        for (std::size_t size = 0; size < std::min<std::size_t>(intact.size(), 1000); ++size) {
+            const bytes part{intact.begin(), intact.begin() + static_cast<std::ptrdiff_t>(size)};
             CHECK_FALSE(cause_of(part).empty());
         }
-        auto longer = whole;
+        auto longer = intact;
         longer.push_back(std::byte{0});
         CHECK(cause_of(longer) == "unexpected data after end of message");
     }
-    auto other_version = encode(message_with(member_message::farewell{}));
+    auto other_version = encode(message_with(member_message::shutdown_notice{}));
     other_version[0] = std::byte{'2'};
     CHECK_THAT(cause_of(other_version),
                Catch::StartsWith("unrecognized message format or version"));
@@ -148,7 +152,7 @@ TEST_CASE("The decoder survives corrupted watchdog messages")
 
 TEST_CASE("The consensus state file is read back only if it is intact")
 {
-    consensus_memory memory{.memory = recall::whole,
+    persistent_state memory{.memory = file_condition::intact,
                             .self = 1,
                             .members = {{0, "a:9000:9999"}, {1, "b:9000:9999"}},
                             .is_settled = false,
@@ -160,26 +164,26 @@ TEST_CASE("The consensus state file is read back only if it is intact")
     const auto text = text_of(memory);
     SECTION("whole")
     {
-        CHECK(read_consensus_memory(text) == memory);
+        CHECK(read_persistent_state(text) == memory);
     }
     SECTION("cut off or altered at any place")
     {
         for (std::size_t i = 1; i < text.size(); ++i) {
             auto altered = text;
             altered[i] ^= 1;
-            CHECK(read_consensus_memory(altered).memory == recall::lost);
-            CHECK(read_consensus_memory(text.substr(0, i)).memory == recall::lost);
+            CHECK(read_persistent_state(altered).memory == file_condition::lost);
+            CHECK(read_persistent_state(text.substr(0, i)).memory == file_condition::lost);
         }
     }
     SECTION("no file")
     {
-        CHECK(read_consensus_memory("") == consensus_memory{});
+        CHECK(read_persistent_state("") == persistent_state{});
     }
     SECTION("version 1")
     {
-        const failover_memory alone{.epoch = 7, .primary = 1, .candidate = 2};
-        const auto found = read_consensus_memory(text_of(alone));
-        CHECK(found.memory == recall::fresh);
+        const basic_record alone{.epoch = 7, .primary = 1, .candidate = 2};
+        const auto found = read_persistent_state(text_of(alone));
+        CHECK(found.memory == file_condition::fresh);
         CHECK(found.state.memory == alone);
         CHECK(found.state.id == state_id{0, 7});
     }
@@ -187,7 +191,7 @@ TEST_CASE("The consensus state file is read back only if it is intact")
     {
         auto later = text;
         later.replace(later.find('2'), 1, "3");
-        CHECK(read_consensus_memory(later).memory == recall::lost);
+        CHECK(read_persistent_state(later).memory == file_condition::lost);
     }
 }
 
@@ -197,10 +201,10 @@ TEST_CASE("Texts in the agreed state are limited to one line and a maximum lengt
     state.plan.evidence = "two\nlines\t" + std::string(500, 'x');
     state.plan.steps[0].name = "two words";
     const auto text = text_of(state);
-    std::string_view rest = text;
-    const auto read = take_agreed_state(rest);
+    std::string_view drained_notice = text;
+    const auto read = take_agreed_state(drained_notice);
     REQUIRE(read.has_value());
-    CHECK(rest.empty());
+    CHECK(drained_notice.empty());
     CHECK(read->plan.evidence.substr(0, 10) == "two lines ");
     CHECK(read->plan.evidence.size() == agreed_state::text_bytes_max);
     CHECK(read->plan.steps[0].name == "two_words");

@@ -2,7 +2,7 @@
 #include "ha/client/conninfo.hpp"
 #include "ha/failover/failover_candidate.hpp"
 #include "ha/failover/failover_command.hpp"
-#include "ha/view/failover_memory.hpp"
+#include "ha/view/basic_record.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -142,17 +142,17 @@ TEST_CASE("The placeholders of failover scripts are replaced with quoted values"
 
 TEST_CASE("The failover state file is read back only if it is intact")
 {
-    const failover_memory memory{.epoch = 7, .primary = 1, .candidate = -1};
+    const basic_record memory{.epoch = 7, .primary = 1, .candidate = -1};
     const auto text = text_of(memory);
     CHECK(text.starts_with("version 1\nepoch 7\nprimary 1\ncandidate -1\nchecksum "));
-    CHECK(read_failover_memory(text) == memory);
+    CHECK(read_basic_record(text) == memory);
     for (std::size_t i = 0; i < text.size(); ++i) {
         auto damaged = text;
         damaged[i] = damaged[i] == '5' ? '6' : '5';
-        CHECK_FALSE(read_failover_memory(damaged).has_value());
-        CHECK_FALSE(read_failover_memory(text.substr(0, i)).has_value());
+        CHECK_FALSE(read_basic_record(damaged).has_value());
+        CHECK_FALSE(read_basic_record(text.substr(0, i)).has_value());
     }
-    CHECK_FALSE(read_failover_memory(text + "x").has_value());
+    CHECK_FALSE(read_basic_record(text + "x").has_value());
 }
 
 TEST_CASE("Repointing a standby changes only the address in its connection string")

@@ -79,7 +79,7 @@ public:
         trace(fmt::format("request {} for node {}", static_cast<int>(what), node));
         answer.reset();
         ++unanswered_count;
-        machine_->on_request({.what = what, .node = node, .until_left = 1s});
+        machine_->on_request({.what = what, .node = node, .drain_timeout = 1s});
         wake_at_ = now_;
     }
 

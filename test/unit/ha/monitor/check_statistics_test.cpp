@@ -8,7 +8,7 @@ using namespace std::chrono_literals;
 
 namespace {
 
-using check_outcome = check_tally::outcome;
+using check_outcome = check_counter::outcome;
 
 /// Health check counters with a simulated clock.
 struct timed_checks {
@@ -21,17 +21,17 @@ struct timed_checks {
     check_statistics::wall_time wall() const { return check_statistics::wall_time(now); }
 
     clock::duration now = 1h;
-    check_tally tally;
+    check_counter tally;
 };
 
 }  // namespace
 
 TEST_CASE("Before the first health check all statistics are zero")
 {
-    const check_tally tally;
-    CHECK(tally.figures() == check_statistics{});
-    CHECK(tally.figures().average_duration() == 0);
-    CHECK(tally.figures().average_retry_count() == 0);
+    const check_counter tally;
+    CHECK(tally.statistics() == check_statistics{});
+    CHECK(tally.statistics().average_duration() == 0);
+    CHECK(tally.statistics().average_retry_count() == 0);
 }
 
 TEST_CASE("A health check is an attempt with its retries")
@@ -48,50 +48,50 @@ TEST_CASE("A health check is an attempt with its retries")
     checks.attempt(check_outcome::retry, 1ms);
     checks.attempt(check_outcome::success, 1ms);
 
-    const auto& figures = checks.tally.figures();
-    CHECK(figures.total_count == 3);
-    CHECK(figures.success_count == 2);
-    CHECK(figures.fail_count == 1);
-    CHECK(figures.retry_count == 3);
-    CHECK(figures.retry_count_max == 2);
-    CHECK(figures.average_retry_count() == 1);
-    CHECK(figures.duration_max == 2030ms);
-    CHECK(figures.duration_min == 2ms);
-    CHECK(figures.average_duration() == Approx(2036.0 / 3));
-    CHECK(figures.last == checks.wall());
-    CHECK(figures.last_success == checks.wall());
-    CHECK(figures.last_failure == failed);
-    CHECK_FALSE(figures.last_skip);
+    const auto& statistics = checks.tally.statistics();
+    CHECK(statistics.total_count == 3);
+    CHECK(statistics.success_count == 2);
+    CHECK(statistics.fail_count == 1);
+    CHECK(statistics.retry_count == 3);
+    CHECK(statistics.retry_count_max == 2);
+    CHECK(statistics.average_retry_count() == 1);
+    CHECK(statistics.duration_max == 2030ms);
+    CHECK(statistics.duration_min == 2ms);
+    CHECK(statistics.average_duration() == Approx(2036.0 / 3));
+    CHECK(statistics.last == checks.wall());
+    CHECK(statistics.last_success == checks.wall());
+    CHECK(statistics.last_failure == failed);
+    CHECK_FALSE(statistics.last_skip);
 }
 
 TEST_CASE("A skipped health check is counted, except in the averages")
 {
     timed_checks checks;
     checks.tally.on_skip(checks.wall());
-    CHECK(checks.tally.figures().average_duration() == 0);
+    CHECK(checks.tally.statistics().average_duration() == 0);
     checks.attempt(check_outcome::retry, 5ms);
     checks.tally.on_skip(checks.wall());  // the server was detached meanwhile
     checks.now += 1h;
     checks.attempt(check_outcome::success, 5ms);
-    const auto& figures = checks.tally.figures();
-    CHECK(figures.total_count == 3);
-    CHECK(figures.skip_count == 2);
-    CHECK(figures.duration_min == 5ms);
-    CHECK(figures.duration_max == 5ms);
-    CHECK(figures.retry_count_max == 0);
-    CHECK(figures.average_duration() == 5);
+    const auto& statistics = checks.tally.statistics();
+    CHECK(statistics.total_count == 3);
+    CHECK(statistics.skip_count == 2);
+    CHECK(statistics.duration_min == 5ms);
+    CHECK(statistics.duration_max == 5ms);
+    CHECK(statistics.retry_count_max == 0);
+    CHECK(statistics.average_duration() == 5);
 }
 
 TEST_CASE("The shared health check statistics hold the last value for each node")
 {
     check_board board;
     CHECK(board.all().empty());
-    check_statistics figures;
-    figures.total_count = 7;
-    board.put(2, figures);
+    check_statistics statistics;
+    statistics.total_count = 7;
+    board.put(2, statistics);
     board.put(0, {});
     const auto all = board.all();
     REQUIRE(all.size() == 3);
-    CHECK(all[2] == figures);
+    CHECK(all[2] == statistics);
     CHECK(all[1] == check_statistics{});
 }

@@ -2,14 +2,14 @@
 
 #include <catch2/catch.hpp>
 
-using pgtorii::ha::calls_down;
+using pgtorii::ha::is_marked_down;
 
 TEST_CASE("A line with a node ID, a tab and \"down\" marks that node down")
 {
-    CHECK(calls_down("1\tdown\n", 1));
-    CHECK(calls_down("0\talready_down\n1\tdown", 1));
-    CHECK(calls_down("1 down\r\n", 1));
-    CHECK(calls_down("1\tup\n1\tdown\n", 1));
+    CHECK(is_marked_down("1\tdown\n", 1));
+    CHECK(is_marked_down("0\talready_down\n1\tdown", 1));
+    CHECK(is_marked_down("1 down\r\n", 1));
+    CHECK(is_marked_down("1\tup\n1\tdown\n", 1));
 }
 
 TEST_CASE("Lines for other nodes and malformed lines do not mark a node down")
@@ -18,5 +18,5 @@ TEST_CASE("Lines for other nodes and malformed lines do not mark a node down")
         GENERATE("", "\n\n", "0\tdown\n", "10\tdown\n", "1\talready_down\n", "1\tdowned\n", "1\n",
                  "down\n", "1\n\tdown\n", "one\tdown\n", "99999999999\tdown\n", "1\tDOWN\n");
     CAPTURE(text);
-    CHECK_FALSE(calls_down(text, 1));
+    CHECK_FALSE(is_marked_down(text, 1));
 }

@@ -55,8 +55,8 @@ struct handshake_pair {
     }
     bool both_authenticated() const
     {
-        return caller.present() == handshake_state::proven &&
-               listener.present() == handshake_state::proven;
+        return caller.current_state() == handshake_state::authenticated &&
+               listener.current_state() == handshake_state::authenticated;
     }
 };
 
@@ -85,10 +85,10 @@ TEST_CASE("Watchdog nodes authenticate each other however their messages are spl
         CHECK(handshake.to_listener.empty());
 
         std::string line;
-        handshake.caller.sealer().seal(plain_bytes("question"), line);
-        CHECK(plain_text(**handshake.listener.opener().open(line)) == "question");
-        handshake.listener.sealer().seal(plain_bytes("answer"), line);
-        CHECK(plain_text(**handshake.caller.opener().open(line)) == "answer");
+        handshake.caller.signer().sign(plain_bytes("question"), line);
+        CHECK(plain_text(**handshake.listener.verifier().open(line)) == "question");
+        handshake.listener.signer().sign(plain_bytes("answer"), line);
+        CHECK(plain_text(**handshake.caller.verifier().open(line)) == "answer");
     }
 }
 
@@ -106,7 +106,7 @@ TEST_CASE("A truncated handshake message authenticates no peer")
             handshake.play();
             CHECK(handshake.both_authenticated() == !is_cut);
             const auto& receiver = step % 2 == 0 ? handshake.listener : handshake.caller;
-            if (is_cut) CHECK(receiver.present() == handshake_state::talks);
+            if (is_cut) CHECK(receiver.current_state() == handshake_state::in_progress);
         }
     }
 }
@@ -126,8 +126,8 @@ TEST_CASE("A handshake with any bit changed on its way fails")
             CAPTURE(step, bit);
             CHECK(handshake.both_authenticated() == !is_changed);
             if (is_changed)
-                CHECK((handshake.caller.present() == handshake_state::refused ||
-                       handshake.listener.present() == handshake_state::refused));
+                CHECK((handshake.caller.current_state() == handshake_state::refused ||
+                       handshake.listener.current_state() == handshake_state::refused));
         }
     }
 }
@@ -200,8 +200,8 @@ TEST_CASE("Both ends of a failed handshake report the reason")
         caller_cause = "wd_ssl differs: remote node has on, this node has off";
     }
     handshake.play();
-    CHECK(handshake.listener.present() == handshake_state::refused);
-    CHECK(handshake.caller.present() == handshake_state::refused);
+    CHECK(handshake.listener.current_state() == handshake_state::refused);
+    CHECK(handshake.caller.current_state() == handshake_state::refused);
     CHECK(handshake.listener.peer() == handshake.caller_id);
     CHECK(handshake.listener.cause() == listener_cause);
     CHECK(handshake.caller.cause() == caller_cause);
@@ -216,8 +216,8 @@ TEST_CASE("With TLS the handshake continues encrypted, and each certificate must
     handshake.caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
     handshake.listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
     handshake.play();
-    REQUIRE(handshake.caller.present() == handshake_state::encrypts);
-    REQUIRE(handshake.listener.present() == handshake_state::encrypts);
+    REQUIRE(handshake.caller.current_state() == handshake_state::starting_tls);
+    REQUIRE(handshake.listener.current_state() == handshake_state::starting_tls);
     CHECK(handshake.message_count == 2);
     const auto verifier_for = [](int expected, bool is_wrong) {
         return [=](int member) {
@@ -257,21 +257,21 @@ TEST_CASE("Replayed handshake messages are rejected")
         auto listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('c'));
         listener.take(recorded[0]);
         listener.take(recorded[2]);
-        CHECK(listener.present() == handshake_state::refused);
+        CHECK(listener.current_state() == handshake_state::refused);
     }
     SECTION("to a caller")
     {
         auto caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('c'));
         caller.take(recorded[1]);
         caller.take(recorded[3]);
-        CHECK(caller.present() == handshake_state::refused);
+        CHECK(caller.current_state() == handshake_state::refused);
     }
     SECTION("reflected to their sender")
     {
         auto caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('c'));
         auto hello = caller.take_output();
         caller.take(hello);
-        CHECK(caller.present() == handshake_state::refused);
+        CHECK(caller.current_state() == handshake_state::refused);
     }
 }
 
@@ -288,8 +288,8 @@ TEST_CASE("An attacker cannot make a watchdog node answer its own challenge")
     auto proof = caller.take_output();
     REQUIRE_FALSE(proof.empty());
     listener.take(proof);
-    CHECK(listener.present() == handshake_state::refused);
-    CHECK(caller.present() == handshake_state::talks);
+    CHECK(listener.current_state() == handshake_state::refused);
+    CHECK(caller.current_state() == handshake_state::in_progress);
 }
 
 TEST_CASE("A peer that uses another protocol is rejected at once, without a reply")
@@ -301,7 +301,7 @@ TEST_CASE("A peer that uses another protocol is rejected at once, without a repl
     auto listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'));
     listener.take(sent);
     const bool may_become_a_hello = input == "p";
-    CHECK((listener.present() == handshake_state::refused) == !may_become_a_hello);
+    CHECK((listener.current_state() == handshake_state::refused) == !may_become_a_hello);
     CHECK(listener.take_output().empty());
 }
 
@@ -316,25 +316,25 @@ TEST_CASE("Random bytes never complete a handshake")
         for (std::size_t left = random() % 64; left > 0; --left)
             input += static_cast<char>(random());
         victim.take(input);
-        CHECK(victim.present() != handshake_state::proven);
+        CHECK(victim.current_state() != handshake_state::authenticated);
     }
 }
 
 TEST_CASE("Signed messages arrive in order, unaltered and once, or the connection ends")
 {
-    message_sealer sealer{members_key};
-    message_opener opener{members_key};
+    message_signer signer{members_key};
+    message_verifier verifier{members_key};
     std::string first;
     std::string second;
-    sealer.seal(plain_bytes("first"), first);
-    sealer.seal({}, second);
+    signer.sign(plain_bytes("first"), first);
+    signer.sign({}, second);
     SECTION("cut at every byte")
     {
         std::string input;
         int found = 0;
         for (const char each : first + second) {
             input += each;
-            const auto message = opener.open(input);
+            const auto message = verifier.open(input);
             REQUIRE(message.has_value());
             if (*message) ++found;
         }
@@ -347,36 +347,36 @@ TEST_CASE("Signed messages arrive in order, unaltered and once, or the connectio
             auto input = first;
             input[offset] = static_cast<char>(input[offset] ^ 0x10);
             input.resize(100 + member_message::bytes_max);  // enough for a length that has grown
-            message_opener fresh{members_key};
+            message_verifier fresh{members_key};
             CHECK(fresh.open(input).has_error());
         }
     }
     SECTION("repeated")
     {
         auto input = first + first;
-        CHECK(opener.open(input).has_value());
-        CHECK(opener.open(input).error().cause == "message is out of sequence");
+        CHECK(verifier.open(input).has_value());
+        CHECK(verifier.open(input).error().cause == "message is out of sequence");
     }
     SECTION("one is missing")
     {
-        CHECK(opener.open(second).error().cause == "message is out of sequence");
+        CHECK(verifier.open(second).error().cause == "message is out of sequence");
     }
     SECTION("of another connection")
     {
-        message_opener other{other_key};
+        message_verifier other{other_key};
         CHECK(other.open(first).has_error());
     }
     SECTION("an oversized message is rejected by its header")
     {
         std::string input{"\x01\x00\x01\x00", 4};
-        CHECK(opener.open(input).error().cause == "message is too long");
+        CHECK(verifier.open(input).error().cause == "message is too long");
     }
     SECTION("a message of the maximum length")
     {
         const std::string longest(member_message::bytes_max, 'x');
         std::string input;
-        message_sealer fresh{members_key};
-        fresh.seal(plain_bytes(longest), input);
-        CHECK(plain_text(**opener.open(input)) == longest);
+        message_signer fresh{members_key};
+        fresh.sign(plain_bytes(longest), input);
+        CHECK(plain_text(**verifier.open(input)) == longest);
     }
 }

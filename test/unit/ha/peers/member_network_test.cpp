@@ -1,6 +1,6 @@
 #include "ha/peers/member_network_io.hpp"
 
-#include "ha/peers/complaint_list.hpp"
+#include "ha/peers/log_throttle.hpp"
 #include "ha/peers/member_queue.hpp"
 #include "ha/peers/peer_connection_io.hpp"
 #include "test/unit/core/tls_files.hpp"
@@ -39,11 +39,11 @@ public:
     watchdog_host(const watchdog_host&) = delete;
     watchdog_host& operator=(const watchdog_host&) = delete;
 
-    member_place place() const
+    member_address place() const
     {
         return {.id = id_, .hosts = {"127.0.0.1"}, .port = port_.local_endpoint().port()};
     }
-    void begin(std::vector<member_place> members, std::string_view key = "abracadabra",
+    void begin(std::vector<member_address> members, std::string_view key = "abracadabra",
                runtime::tls_context_ptr tls = nullptr, std::string settings = {})
     {
         network = std::make_unique<member_network>(
@@ -94,7 +94,7 @@ private:
     {
         port_.async_accept([this](error_code failure, tcp::socket socket) {
             if (failure) return;
-            if (network) network->take_in(runtime::descriptor{socket.release()});
+            if (network) network->accept_connection(runtime::descriptor{socket.release()});
             accept();
         });
     }
@@ -115,7 +115,7 @@ bool run_until_true(boost::asio::io_context& control, Condition holds, clock::du
 
 bool is_connected(const watchdog_host& from, int to)
 {
-    return from.network->trouble_with(to).empty();
+    return from.network->connection_error(to).empty();
 }
 
 /// Sends until something arrives: a message may get lost.
@@ -154,16 +154,16 @@ TEST_CASE("A new heartbeat replaces a queued one, and a full queue drops its old
 
 TEST_CASE("A connection error is logged once a minute, and the number of distinct ones is limited")
 {
-    complaint_list limiter;
+    log_throttle limiter;
     const clock::time_point start{1h};
-    CHECK(limiter.lets_pass("wrong key", start));
-    CHECK_FALSE(limiter.lets_pass("wrong key", start + 59s));
-    CHECK(limiter.lets_pass("wrong id", start + 59s));
-    CHECK(limiter.lets_pass("wrong key", start + 60s));
+    CHECK(limiter.should_log("wrong key", start));
+    CHECK_FALSE(limiter.should_log("wrong key", start + 59s));
+    CHECK(limiter.should_log("wrong id", start + 59s));
+    CHECK(limiter.should_log("wrong key", start + 60s));
     std::size_t count = 0;
     for (int i = 0; i < 1000; ++i)
-        count += limiter.lets_pass(std::to_string(i), start + 61s) ? 1 : 0;
-    CHECK(count == complaint_list::count_max - 2);
+        count += limiter.should_log(std::to_string(i), start + 61s) ? 1 : 0;
+    CHECK(count == log_throttle::count_max - 2);
 }
 
 TEST_CASE("Two watchdog nodes exchange messages, including the last one before a shutdown")
@@ -173,8 +173,8 @@ TEST_CASE("Two watchdog nodes exchange messages, including the last one before a
     watchdog_host two{control, 2};
     const std::vector all{one.place(), two.place()};
     one.begin(all);
-    CHECK(one.network->trouble_with(2) == "not connected yet");
-    CHECK(one.network->trouble_with(3) == "it is not configured");
+    CHECK(one.network->connection_error(2) == "not connected yet");
+    CHECK(one.network->connection_error(3) == "it is not configured");
     two.begin(all);
     REQUIRE(run_until_true(control, [&] { return is_connected(one, 2) && is_connected(two, 1); }));
     one.send(2, 7);
@@ -185,10 +185,10 @@ TEST_CASE("Two watchdog nodes exchange messages, including the last one before a
     CHECK(std::get<member_message::proposal_answer>(two.received[0].content).number == 7);
 
     two.received.clear();
-    one.network->send({.from = 1, .to = 2, .content = member_message::farewell{}});
+    one.network->send({.from = 1, .to = 2, .content = member_message::shutdown_notice{}});
     one.end();
     REQUIRE(run_until_true(control, [&] { return !two.received.empty(); }));
-    CHECK(std::holds_alternative<member_message::farewell>(two.received[0].content));
+    CHECK(std::holds_alternative<member_message::shutdown_notice>(two.received[0].content));
     REQUIRE(run_until_true(control, [&] { return !is_connected(two, 1); }));
 }
 
@@ -204,8 +204,8 @@ TEST_CASE("Three watchdog nodes reconnect after restarts, and reject a node with
     three.begin(all, "sesame");
     REQUIRE(reaches(control, one, two, 1, 2));
     const auto is_reported = [&] {
-        return one.network->trouble_with(3) == "wd_authkey does not match" &&
-               three.network->trouble_with(2) == "wd_authkey does not match";
+        return one.network->connection_error(3) == "wd_authkey does not match" &&
+               three.network->connection_error(2) == "wd_authkey does not match";
     };
     REQUIRE(run_until_true(control, is_reported));
     CHECK(three.received.empty());
@@ -245,12 +245,12 @@ TEST_CASE("Watchdog nodes connect over TLS only with valid certificates")
     one.begin(all, "", tls_of(files, "good"));
     const auto find_causes = [&](std::string_view first_cause, std::string_view second_cause) {
         const auto is_found = [&] {
-            return one.network->trouble_with(2).starts_with(first_cause) &&
-                   two.network->trouble_with(1).starts_with(second_cause);
+            return one.network->connection_error(2).starts_with(first_cause) &&
+                   two.network->connection_error(1).starts_with(second_cause);
         };
         const bool is_reported = run_until_true(control, is_found);
-        INFO(one.network->trouble_with(2));
-        INFO(two.network->trouble_with(1));
+        INFO(one.network->connection_error(2));
+        INFO(two.network->connection_error(1));
         CHECK(is_reported);
         CHECK(one.received.empty());
         CHECK(two.received.empty());
@@ -303,16 +303,16 @@ TEST_CASE("Watchdog nodes with incompatible settings report the difference, and 
     one.begin(all, "", nullptr, "!the time=5 s\n");
     two.begin(all, "", nullptr, "!the time=9 s\n");
     const auto is_reported = [&] {
-        return one.network->trouble_with(2) ==
+        return one.network->connection_error(2) ==
                    "the time differs: remote node has 9 s, this node has 5 s" &&
-               two.network->trouble_with(1) ==
+               two.network->connection_error(1) ==
                    "the time differs: remote node has 5 s, this node has 9 s";
     };
     CHECK(run_until_true(control, is_reported));
     two.network->set_settings("!the time=5 s\n");
     REQUIRE(reaches(control, one, two, 1, 2));
     REQUIRE(run_until_true(control, [&] {
-        two.network->say(1, "hello");
+        two.network->send_text(1, "hello");
         return one.received_text == "hello";
     }));
 }
@@ -340,7 +340,8 @@ TEST_CASE("A watchdog node is reached at its second address if the first refuses
     const tcp::socket taken{control, tcp::endpoint{closed, place.port}};
     one.begin({one.place(), place});
     REQUIRE(run_until_true(control, [&] {
-        return one.network->trouble_with(2).starts_with("Connection refused; ");  // one per address
+        return one.network->connection_error(2).starts_with(
+            "Connection refused; ");  // one per address
     }));
     two.begin({{.id = 1, .hosts = {}, .port = 0}, two.place()});
     REQUIRE(reaches(control, one, two, 1, 2));
@@ -362,16 +363,16 @@ TEST_CASE("A watchdog node cannot impersonate another")
         const auto where = literal_address("127.0.0.1", one.place().port);
         const bool has_connected = co_await two->connect(*where);
         has_authenticated = has_connected && co_await two->shake_hands();
-        if (has_authenticated) two->say("s");  // the settings message
+        if (has_authenticated) two->send_text("s");  // the settings message
     });
     REQUIRE(run_until_true(control, [&] { return has_authenticated && is_connected(one, 2); }));
-    two->send({.from = 3, .to = 1, .content = member_message::farewell{}});
-    two->send({.from = 2, .to = 3, .content = member_message::farewell{}});
-    two->send({.from = 2, .to = 1, .content = member_message::farewell{}});
+    two->send({.from = 3, .to = 1, .content = member_message::shutdown_notice{}});
+    two->send({.from = 2, .to = 3, .content = member_message::shutdown_notice{}});
+    two->send({.from = 2, .to = 1, .content = member_message::shutdown_notice{}});
     REQUIRE(run_until_true(control, [&] { return !one.received.empty(); }));
     CHECK(one.received.size() == 1);
     CHECK(one.received[0].from == 2);
-    CHECK(one.network->trouble_with(3) == "not connected yet");
+    CHECK(one.network->connection_error(3) == "not connected yet");
     two->end("it was a test");
 }
 
@@ -400,7 +401,7 @@ TEST_CASE("Unauthenticated connections block no watchdog node, and are closed")
             return runtime::receive_some(each.native_handle(), {&unread, 1}).has_error();
         });
     };
-    CHECK(run_until_true(control, are_gone, peer_connection::proof_limit + 5s));
+    CHECK(run_until_true(control, are_gone, peer_connection::handshake_timeout + 5s));
     CHECK(is_connected(one, 2));
 }
 

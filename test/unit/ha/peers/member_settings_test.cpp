@@ -78,7 +78,7 @@ delegate_ip = '10.0.0.100'
 )"));
     CHECK(found.refusal.empty());
     CHECK(
-        found.remark ==
+        found.notice ==
         "auto_promote differs: remote node has on, this node has off; delegate_ip differs: remote "
         "node has 10.0.0.100, this node has no value"
         "; failover_require_consensus differs: remote node has off, this node has on; and 2 more");
@@ -89,9 +89,9 @@ TEST_CASE("The settings of a remote node are truncated and escaped for the log")
     std::string remote_settings = "node 0=db1\x1b[31m:1\nno value\n=\n";
     remote_settings += "auto_promote=" + std::string(100'000, 'x');
     const auto found = difference_to(remote_settings);
-    CHECK(found.remark.size() < 1000);
-    CHECK(found.remark.find('\x1b') == std::string::npos);
+    CHECK(found.notice.size() < 1000);
+    CHECK(found.notice.find('\x1b') == std::string::npos);
     std::string many;
     for (int i = 0; i < 10'000; ++i) many += fmt::format("node {}=db{}:1\n", i, i);
-    CHECK(difference_to(many).remark.size() < 1000);
+    CHECK(difference_to(many).notice.size() < 1000);
 }

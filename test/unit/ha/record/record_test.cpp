@@ -59,14 +59,14 @@ cluster_record full_record()
 TEST_CASE("A record survives the file and the watchdog's messages")
 {
     const auto record = full_record();
-    const consensus_memory memory{.state = with_record({}, record)};
+    const persistent_state memory{.state = with_record({}, record)};
     const auto file = text_of(memory);
     CHECK(file.starts_with("version 3\n"));
-    CHECK(read_consensus_memory(file) == memory);
+    CHECK(read_persistent_state(file) == memory);
     const auto message = text_of(memory.state);
     std::string_view rest = message;
     CHECK(record_of(take_agreed_state(rest).value()) == record);
-    CHECK(memory.state.memory == failover_memory{3, 0, 2});
+    CHECK(memory.state.memory == basic_record{3, 0, 2});
     CHECK(is_promoting(memory.state));
 }
 
@@ -158,7 +158,7 @@ TEST_CASE("A state file of release 0.2.0 is read completely")
         "\n"
         R"x(checksum d413c7cb)x"
         "\n";
-    auto state = read_consensus_memory(file).state;
+    auto state = read_persistent_state(file).state;
     const auto record = record_of(state);
     REQUIRE((record.primary == 1 && record.is_paused && record.slots.size() == 1));
     // Node 0 was down, and had stopped counting as a synchronous standby.

@@ -1,5 +1,5 @@
 #include "ha/recovery/recovery_plan.hpp"
-#include "ha/recovery/recovery_talk.hpp"
+#include "ha/recovery/recovery_queries.hpp"
 #include "ha/view/error.hpp"
 #include "protocol/byte_reader.hpp"
 
@@ -63,7 +63,7 @@ recovery_plan plan_for_node_2()
     return std::get<recovery_plan>(plan_recovery(four_nodes(), settings_of_recovery(), 2));
 }
 
-void log_in(recovery_talk& session)
+void log_in(recovery_queries& session)
 {
     const std::array<std::byte, 4> secret{};
     message_buffer reply;
@@ -73,7 +73,7 @@ void log_in(recovery_talk& session)
 }
 
 /// Returns the bytes that were sent, with each zero byte replaced by "|".
-std::string sent_text(recovery_talk& session)
+std::string sent_text(recovery_queries& session)
 {
     auto sent = std::string(protocol::as_text(session.output()));
     session.on_sent();
@@ -131,7 +131,7 @@ TEST_CASE("Scripts get seven values, none of which is part of the statement")
     auto plan = plan_for_node_2();
     plan.first_stage_command = "it's.sh";
     plan.source.hostname = "/run/postgresql";
-    recovery_talk session(plan.login);
+    recovery_queries session(plan.login);
     log_in(session);
     session.lift_limits();
     CHECK(sent_text(session).find("'statement_timeout'") != std::string::npos);
@@ -159,7 +159,7 @@ TEST_CASE("Scripts get seven values, none of which is part of the statement")
 TEST_CASE("A failed recovery call keeps the primary's error message until the next call")
 {
     const auto plan = plan_for_node_2();
-    recovery_talk session(plan.login);
+    recovery_queries session(plan.login);
     log_in(session);
     session.start_target(plan);
     CHECK(sent_text(session).find("SELECT pgpool_remote_start(") != std::string::npos);
@@ -182,7 +182,7 @@ TEST_CASE("A failed recovery call keeps the primary's error message until the ne
 TEST_CASE("A rejected login of recovery_user is reported with the primary's message")
 {
     const auto plan = plan_for_node_2();
-    recovery_talk session(plan.login);
+    recovery_queries session(plan.login);
     message_buffer reply;
     reply.error_response({.severity = "FATAL",
                           .sqlstate = "28000",

@@ -11,12 +11,12 @@ using namespace std::chrono_literals;
 
 namespace {
 
-std::optional<interface_place> place(std::string_view command, std::string_view ip = "10.0.0.100")
+std::optional<interface_binding> place(std::string_view command, std::string_view ip = "10.0.0.100")
 {
-    return place_from(command, config::ip_address::parse(ip).value());
+    return binding_from(command, config::ip_address::parse(ip).value());
 }
 
-interface_place at(std::string device, int prefix_bits, std::string label = {})
+interface_binding at(std::string device, int prefix_bits, std::string label = {})
 {
     return {.device = std::move(device), .prefix_bits = prefix_bits, .label = std::move(label)};
 }

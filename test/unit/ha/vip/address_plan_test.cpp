@@ -110,7 +110,7 @@ private:
         case kind::set:
             ordered.push_back(fmt::format("set {}", what.lifetime.count()));
             how = change_result;
-            how.is_there = has_address();
+            how.is_present = has_address();
             if (how.is_done) address_until = now + what.lifetime;
             break;
         case kind::remove:
@@ -122,8 +122,8 @@ private:
             ordered.emplace_back("announce");
             how = announce_result;
             break;
-        case kind::look:
-            how.is_there = has_address();
+        case kind::check:
+            how.is_present = has_address();
             how.is_permanent = address_until == clock::time_point::max();
             how.label = label;
             break;
@@ -136,7 +136,7 @@ address_config native()
 {
     return {.text = "10.0.0.100",
             .address = config::ip_address::parse("10.0.0.100"),
-            .place = interface_place{.device = "eth0", .prefix_bits = 24, .label = "eth0:0"},
+            .place = interface_binding{.device = "eth0", .prefix_bits = 24, .label = "eth0:0"},
             .up_command = "up",
             .down_command = "down",
             .announce_command = "arping",
@@ -219,9 +219,9 @@ TEST_CASE("A leader that steps down removes the virtual IP first")
     node.log();
     node.give_up();
     CHECK(node.orders() == texts{"remove", "resign"});
-    CHECK_FALSE(node.plan.is_at_rest());
+    CHECK_FALSE(node.plan.is_released());
     node.finish_command("resign");
-    CHECK(node.plan.is_at_rest());
+    CHECK(node.plan.is_released());
     CHECK(node.log() == texts{"watchdog: de-escalation started",
                               "successfully released the delegate IP:\"10.0.0.100\"",
                               "watchdog de-escalation successful"});
@@ -366,7 +366,7 @@ TEST_CASE("Without CAP_NET_ADMIN, if_up_cmd and if_down_cmd manage the virtual I
     node.give_up();
     CHECK(node.orders() == texts{"down"});
     node.finish_command("down");
-    CHECK(node.plan.is_at_rest());
+    CHECK(node.plan.is_released());
 }
 
 TEST_CASE("Without the privilege to send ARP packets, arping_cmd announces the virtual IP")
@@ -419,7 +419,7 @@ TEST_CASE("A virtual IP that if_up_cmd adds too late is removed again")
     }
     node.finish_command("down");
     CHECK_FALSE(node.has_address());
-    CHECK(node.plan.is_at_rest());
+    CHECK(node.plan.is_released());
 }
 
 TEST_CASE("A new leader waits for a pending removal before it adds the virtual IP")
@@ -531,7 +531,7 @@ TEST_CASE("The removal of the virtual IP is attempted five times")
         node.advance_to(node.now + 1s);
     }
     CHECK(node.commands.size() == 1);  // arping
-    CHECK(node.plan.is_at_rest());
+    CHECK(node.plan.is_released());
     CHECK(node.logs("failed to release the delegate IP:\"10.0.0.100\""));
 }
 
@@ -572,7 +572,7 @@ TEST_CASE("Without delegate_ip only the commands of the escalation run")
     node.give_up();
     node.finish_command("resign");
     CHECK(node.orders() == texts{"escalate", "resign"});
-    CHECK(node.plan.is_at_rest());
+    CHECK(node.plan.is_released());
 }
 
 TEST_CASE("A reload changes the commands of the escalation")
@@ -619,7 +619,7 @@ TEST_CASE("The virtual IP ends with its lease under any schedule of commands and
         end_commands();
         node.advance_to(node.now + 10s);
         end_commands();
-        CHECK(node.plan.is_at_rest());
+        CHECK(node.plan.is_released());
         CHECK_FALSE(node.has_address());
     }
 }

@@ -37,7 +37,7 @@ config::ip_address ip(std::string_view text)
     return config::ip_address::parse(text).value();
 }
 
-const interface_place veth0{.device = "veth0", .prefix_bits = 24, .label = "veth0:0"};
+const interface_binding veth0{.device = "veth0", .prefix_bits = 24, .label = "veth0:0"};
 
 /// A netlink address dump from Linux 6.18 on a little-endian host: 127.0.0.1, 10.1.1.1 for 4 s,
 /// ::1, fe80::94f8:1eff:fe76:c46b (not yet usable), and fd00::1 for 4 s.
@@ -75,7 +75,7 @@ TEST_CASE("An address is set with a lifetime")
 TEST_CASE("A broadcast address is the highest one of the network")
 {
     const auto request_for = [](int prefix_bits) {
-        const interface_place place{
+        const interface_binding place{
             .device = "veth0", .prefix_bits = prefix_bits, .has_broadcast = true};
         return hex(request_to_set(ip("10.1.1.1"), place, 3, 4s, 7));
     };

@@ -1,6 +1,6 @@
 #include "ha/watchdog/peer_reports.hpp"
 
-#include "test/unit/ha/consensus/consensus_world.hpp"
+#include "test/unit/ha/consensus/watchdog_simulator.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -11,10 +11,10 @@ using namespace std::chrono_literals;
 namespace {
 
 /// Returns the evidence of a watchdog node that cannot reach its only server.
-cluster_evidence lost_server(pgtorii::clock::time_point looked_at)
+cluster_evidence lost_server(pgtorii::clock::time_point probed_at)
 {
     server_evidence server;
-    server.looked_at = looked_at;
+    server.probed_at = probed_at;
     server.is_lost = server.has_failed = true;
     return {.servers = {server}};
 }
@@ -34,8 +34,8 @@ TEST_CASE("The leader considers a server down when a majority reports it unreach
         three.run_for(2 * second);
     };
     const auto judged = [&](cluster_evidence seen) {
-        return judged_sight(std::move(seen), three.machine(leader), {},
-                            three.local(three.at(leader)))
+        return apply_peer_votes(std::move(seen), three.machine(leader), {},
+                                three.local(three.at(leader)))
             .servers.front();
     };
     send_report(leader);
@@ -68,22 +68,22 @@ TEST_CASE("A standby that a majority cannot reach is down for all nodes, includi
     auto seen = lost_server(now);
     const auto reported = reports_of(seen, now);
     seen.servers.front().is_lost = false;  // the leader still reaches the server
-    const auto missed = [&] {
-        return missed_standbys(seen, three.machine(leader), {}, three.local(three.at(leader)));
+    const auto unreachable_servers = [&] {
+        return unreachable_standbys(seen, three.machine(leader), {}, three.local(three.at(leader)));
     };
     const auto send_report = [&](int id) {
         three.machine(id).on_reports(reported, three.local(three.at(id)));
         three.run_for(2 * second);
     };
     send_report(others[0]);
-    CHECK(missed().none());
+    CHECK(unreachable_servers().none());
     send_report(others[1]);
-    CHECK(missed().count() == 1);
-    three.machine(leader).on_missed(missed());
+    CHECK(unreachable_servers().count() == 1);
+    three.machine(leader).set_unreachable(unreachable_servers());
     three.run_for(2 * second);
-    CHECK(three.machine(others[0]).missed()[0]);
+    CHECK(three.machine(others[0]).unreachable_servers()[0]);
     seen.primary = 0;
-    CHECK(missed().none());
+    CHECK(unreachable_servers().none());
 }
 
 TEST_CASE("A leader detects that only it cannot reach the primary, also with a witness")
@@ -95,22 +95,22 @@ TEST_CASE("A leader detects that only it cannot reach the primary, also with a w
     three.run_for(15 * second);
     const int leader = three.leader();
     REQUIRE(leader >= 0);
-    const auto send_report = [&](int id, server_report::finding found) {
+    const auto send_report = [&](int id, server_report::reachability found) {
         three.machine(id).on_reports({{.node = 0, .found = found}}, three.local(three.at(id)));
         three.run_for(second);
     };
     const auto misses = [&] {
-        return misses_primary_alone(lost_server({}), 0, three.machine(leader),
-                                    three.local(three.at(leader)));
+        return only_peers_reach_primary(lost_server({}), 0, three.machine(leader),
+                                        three.local(three.at(leader)));
     };
-    send_report(leader, server_report::finding::unreachable);
+    send_report(leader, server_report::reachability::unreachable);
     CHECK_FALSE(misses());  // the other node has not reported yet
-    send_report(1 - leader, server_report::finding::unreachable);
+    send_report(1 - leader, server_report::reachability::unreachable);
     CHECK_FALSE(misses());
-    send_report(1 - leader, server_report::finding::answers);
+    send_report(1 - leader, server_report::reachability::answers);
     CHECK(misses());  // the other node can lead with the vote of the witness
     three.crash(2);
     three.run_for(12 * second);
-    send_report(1 - leader, server_report::finding::answers);
+    send_report(1 - leader, server_report::reachability::answers);
     CHECK_FALSE(misses());
 }

@@ -1,6 +1,6 @@
 #include "ha/watchdog/server_votes.hpp"
 #include "ha/watchdog/watchdog_state.hpp"
-#include "test/unit/ha/consensus/consensus_world.hpp"
+#include "test/unit/ha/consensus/watchdog_simulator.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -19,22 +19,22 @@ public:
         for (int id = 0; id < count(); ++id) start(id);
         run_for(15 * second);
     }
-    void report(int id, server_report::finding found, std::uint32_t failures = 1,
+    void report(int id, server_report::reachability found, std::uint32_t failures = 1,
                 std::chrono::milliseconds age = 0ms)
     {
         machine(id).on_reports({{.node = 0, .found = found, .failure_count = failures, .age = age}},
                                local(at(id)));
         run_for(2 * second);
     }
-    down_verdict judge(down_rules rules = {})
+    down_vote_result judge(down_rules rules = {})
     {
         rules.age_max = 10s;
-        return judge_server(0, machine(leader()), rules, local(at(leader())));
+        return count_down_votes(0, machine(leader()), rules, local(at(leader())));
     }
     watchdog_state state_of(int id) { return own_state(machine(id), local(at(id))); }
 };
 
-constexpr auto not_seen = server_report::finding::unreachable;
+constexpr auto not_seen = server_report::reachability::unreachable;
 
 }  // namespace
 
@@ -60,7 +60,7 @@ TEST_CASE("A server is down when a majority of the watchdog nodes cannot reach i
     }
     SECTION("a server that refuses is alive")
     {
-        three.report(other, server_report::finding::refuses);
+        three.report(other, server_report::reachability::refuses);
         CHECK_FALSE(three.judge().is_down);
     }
     SECTION("old reports are ignored")
@@ -70,7 +70,7 @@ TEST_CASE("A server is down when a majority of the watchdog nodes cannot reach i
     }
     SECTION("without failover_require_consensus only the leader's own report counts")
     {
-        three.report(leader, server_report::finding::answers);
+        three.report(leader, server_report::reachability::answers);
         three.report(other, not_seen);
         CHECK_FALSE(three.judge({.failover_require_consensus = false}).is_down);
         CHECK(three.judge({.failover_when_quorum_exists = false}).is_down);

@@ -35,7 +35,7 @@ std::string refusal_of(const std::string& node_id)
 {
     try {
         static_cast<void>(made_from(node_id));
-    } catch (const ha::watchdog_refusal& wrong) {
+    } catch (const ha::watchdog_config_error& wrong) {
         return wrong.what();
     }
     return {};
@@ -47,8 +47,8 @@ TEST_CASE("The watchdog nodes are taken from the configuration")
 {
     const auto made = made_from(" 1\n");
     CHECK(made.consensus.self == 1);
-    CHECK(made.own_place().hostname == "db2");
-    CHECK(made.own_place().addresses == std::vector<std::string>{"db2", "10.1.0.2"});
+    CHECK(made.own_node().hostname == "db2");
+    CHECK(made.own_node().addresses == std::vector<std::string>{"db2", "10.1.0.2"});
     CHECK(made.consensus.members ==
           ha::member_list{{0, "db1:9000:9999"}, {1, "db2:9001:9998"}, {3, "db4:9003:9996"}});
     CHECK(made.listen_addresses == std::vector<std::string>{"db2"});

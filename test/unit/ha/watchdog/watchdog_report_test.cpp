@@ -13,7 +13,7 @@ struct isolated_node {
     {
         for (const int id : {0, 1, 2}) {
             const auto host = "db" + std::to_string(id);
-            config.places.push_back(
+            config.nodes.push_back(
                 {.id = id, .hostname = host, .pgpool_port = 9999, .wd_port = 9000});
             config.consensus.members.push_back({.id = id, .place = host + ":9000:9999"});
         }

@@ -30,15 +30,15 @@ TEST_CASE("Sessions write only to the primary that the watchdog nodes agree on")
     const auto seen = two_servers();
     SECTION("the agreed primary is writable")
     {
-        const auto view = restricted_view(seen, {.is = granted::open, .primary = 0}, 9);
+        const auto view = restricted_view(seen, {.level = granted::open, .primary = 0}, 9);
         CHECK(view->primary == 0);
         CHECK(view->epoch == 9);
-        CHECK(restricted_view(seen, {.is = granted::open, .primary = -1}, 9)->primary == 0);
+        CHECK(restricted_view(seen, {.level = granted::open, .primary = -1}, 9)->primary == 0);
     }
     SECTION("a standby that a majority cannot reach is down")
     {
-        write_permission allowed{.is = granted::open, .primary = 0};
-        allowed.missed.set(0).set(1).set(100);
+        write_permission allowed{.level = granted::open, .primary = 0};
+        allowed.unreachable_servers.set(0).set(1).set(100);
         const auto view = restricted_view(seen, allowed, 9);
         CHECK(view->primary == 0);
         CHECK(view->nodes[0].status == node_status::up);
@@ -46,8 +46,8 @@ TEST_CASE("Sessions write only to the primary that the watchdog nodes agree on")
     }
     SECTION("no transaction begins while the permission expires, or if another primary is agreed")
     {
-        for (const auto& allowed : {write_permission{.is = granted::ending, .primary = 0},
-                                    write_permission{.is = granted::open, .primary = 1}}) {
+        for (const auto& allowed : {write_permission{.level = granted::ending, .primary = 0},
+                                    write_permission{.level = granted::open, .primary = 1}}) {
             const auto view = restricted_view(seen, allowed, 9);
             CHECK(view->primary == -1);
             CHECK(view->leaving == 0);
@@ -56,7 +56,7 @@ TEST_CASE("Sessions write only to the primary that the watchdog nodes agree on")
     }
     SECTION("without the permission the primary is quarantined")
     {
-        const auto view = restricted_view(seen, {.is = granted::closed, .primary = 0}, 9);
+        const auto view = restricted_view(seen, {.level = granted::closed, .primary = 0}, 9);
         CHECK(view->primary == -1);
         CHECK(view->leaving == -1);
         CHECK(view->nodes[0].status == node_status::quarantine);

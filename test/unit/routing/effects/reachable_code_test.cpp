@@ -174,14 +174,15 @@ TEST_CASE("A new table can shadow another only if the search_path contains both"
         source.table(id, schema, "t");
         const entry_key key{entry_kind::relation_name, 0, "t"};
         source.store.put(key, make_entry(key, source.rows[key], nullptr), source.now);
-        return resolve_text(source.store, source.now, "key", *analyze("TABLE t", {})).has_new_rival;
+        return resolve_text(source.store, source.now, "key", *analyze("TABLE t", {}))
+            .may_shadow_object;
     };
     source.table(20'001, "b", "t");
     source.facts("TABLE t");
     CHECK_FALSE(is_rival_in("tenant", 20'002));
     CHECK(is_rival_in("a", 20'003));
     CHECK_FALSE(
-        resolve_text(source.store, source.now, "key", *analyze("TABLE t", {})).has_new_rival);
+        resolve_text(source.store, source.now, "key", *analyze("TABLE t", {})).may_shadow_object);
 }
 
 TEST_CASE("DDL on roles and tablespaces needs no lookup")

@@ -114,9 +114,9 @@ TEST_CASE("The lists of safe and unsafe tables decide whether a result is cached
 TEST_CASE("Special time values such as now are matched only as whole words")
 {
     for (const char* text : {"'unknown'", "snow", "nowhere", "'todays'", ""})
-        CHECK_FALSE(may_name_moment(text));
+        CHECK_FALSE(may_have_relative_time(text));
     for (const char* text :
          {"now", "'unknown', ' NOW'", "10:00today", "E'\\nnow'", "E'\\U0000000anow'"})
-        CHECK(may_name_moment(text));
-    CHECK(may_name_moment(std::string(3, '\0') + "anow" + std::string('a' - 3, ' ')));
+        CHECK(may_have_relative_time(text));
+    CHECK(may_have_relative_time(std::string(3, '\0') + "anow" + std::string('a' - 3, ' ')));
 }

@@ -43,7 +43,7 @@ TEST_CASE("set_config() is translated with constants, casts and several calls")
           "pg_catalog.set_config('a.b', NULL, false)");
     CHECK(as_call("a", R"(SET LOCAL "a" TO '" TO ')") ==
           R"(pg_catalog.set_config('a', '" TO ', true))");
-    CHECK(as_lasting(path) == "SELECT pg_catalog.set_config('search_path', 'a,b', false)");
+    CHECK(as_session_level(path) == "SELECT pg_catalog.set_config('search_path', 'a,b', false)");
 }
 
 TEST_CASE("set_config() is translated with parameters in text and binary format")

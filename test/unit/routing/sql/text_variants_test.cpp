@@ -215,10 +215,10 @@ TEST_CASE("A comment or list that takes a text over a bound leaves it unparsed")
 
 TEST_CASE("Comments do not change a text's slot in the cache of recent statements")
 {
-    CHECK(shape_place("BEGIN /* 1 */") == shape_place("BEGIN /* 234 */"));
-    CHECK(shape_place("ROLLBACK -- 1") == shape_place("ROLLBACK -- 234"));
-    CHECK(shape_place("/* 1 */ BEGIN") == shape_place("/* 234 */ BEGIN"));
-    CHECK(shape_place("/* 1 */ BEGIN") != shape_place("/* 1 */ COMMIT"));
+    CHECK(shape_bucket("BEGIN /* 1 */") == shape_bucket("BEGIN /* 234 */"));
+    CHECK(shape_bucket("ROLLBACK -- 1") == shape_bucket("ROLLBACK -- 234"));
+    CHECK(shape_bucket("/* 1 */ BEGIN") == shape_bucket("/* 234 */ BEGIN"));
+    CHECK(shape_bucket("/* 1 */ BEGIN") != shape_bucket("/* 1 */ COMMIT"));
 }
 
 TEST_CASE("The continuation of an escape string hides no statement")

@@ -16,7 +16,7 @@ TEST_CASE_METHOD(stage_fixture,
     auto* const link = run(core::check_out(session, request, chosen));
     REQUIRE(link);
     CHECK(link->node() == standby_node);
-    CHECK(session.lease.has_turn());
+    CHECK(session.lease.has_primary_slot());
     CHECK(check_out_at_once(session, request, chosen) == link);
 }
 

@@ -100,17 +100,17 @@ TEST_CASE("A request and a transaction stay on the node where they began")
     pgtorii::routing::session_tracker tracker;
     transaction current{tracker};
     CHECK(current.main_node(0) == 0);
-    current.begin_unit(0);
+    current.enter_request(0);
     CHECK(current.main_node(1) == 0);
     tracker.ready('T');
     current.set_node(0);
-    current.end_unit();
+    current.exit_request();
     CHECK(current.main_node(1) == 0);
     SECTION("the transaction ends")
     {
         tracker.ready('I');
         CHECK(current.main_node(1) == 1);
-        CHECK(current.unit_node() == 0);
+        CHECK(current.request_node() == 0);
     }
     SECTION("the transaction is lost with its server")
     {
@@ -124,9 +124,9 @@ TEST_CASE("A request that has reached no server may move to another node")
 {
     pgtorii::routing::session_tracker tracker;
     transaction current{tracker};
-    current.begin_unit(0);
-    current.move_unit(-1);
+    current.enter_request(0);
+    current.move_request(-1);
     CHECK(current.main_node(1) == 1);
-    current.move_unit(1);
+    current.move_request(1);
     CHECK(current.main_node(2) == 1);
 }

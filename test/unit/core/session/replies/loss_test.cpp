@@ -25,17 +25,17 @@ TEST_CASE("The outcome of a lost server connection depends on the state of the s
     }
     SECTION("a pinned session ends")
     {
-        now.is_bound = now.may_be_committed = true;
+        now.has_unmovable_state = now.may_be_committed = true;
         CHECK(loss_of(now) == loss::session_ends);
     }
     SECTION("an administrator has ended the session's connection")
     {
-        now.is_by_hand = now.in_transaction = true;
+        now.is_terminated_by_admin = now.in_transaction = true;
         CHECK(loss_of(now) == loss::session_ends);
     }
     SECTION("a lost standby fails only the statement or its transaction")
     {
-        CHECK(loss_of({.is_bound = true}) == loss::failed);
+        CHECK(loss_of({.has_unmovable_state = true}) == loss::failed);
         CHECK(loss_of({.in_transaction = true}) == loss::rolled_back);
     }
 }

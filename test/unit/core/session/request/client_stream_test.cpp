@@ -32,9 +32,9 @@ std::vector<found_request> requests_of(std::span<const std::byte> all, const set
     std::vector<found_request> requests;
     std::size_t begin = 0;
     std::size_t end = 0;
-    bool is_in_unit = false;
+    bool is_in_request = false;
     for (;;) {
-        const auto next = stream.next(all.subspan(begin, end - begin), limits, is_in_unit);
+        const auto next = stream.next(all.subspan(begin, end - begin), limits, is_in_request);
         if (next.what == step::wait) {
             REQUIRE(next.bytes > end - begin);
             if (end == all.size()) return requests;
@@ -45,7 +45,7 @@ std::vector<found_request> requests_of(std::span<const std::byte> all, const set
                                   next.found.has_end);
             if (next.found.type == unit::kind::terminate) return requests;
             begin += next.found.bytes;
-            is_in_unit = !next.found.has_end;
+            is_in_request = !next.found.has_end;
         } else {
             REQUIRE(next.what != step::refuse);
             begin += next.bytes;
@@ -100,17 +100,17 @@ TEST_CASE("A query that is too long to be buffered is streamed")
     CHECK_FALSE(next.found.is_whole);
     CHECK(next.found.bytes == early.bytes);
 
-    stream.begin_passing(all.size() - early.bytes);
+    stream.begin_streaming(all.size() - early.bytes);
     SECTION("it is forwarded to its end")
     {
-        stream.note_passed(all.size() - early.bytes);
+        stream.note_streamed(all.size() - early.bytes);
         CHECK(stream.next({}, limits, false).what == step::wait);
     }
     SECTION("the rest is dropped if the server is lost")
     {
-        stream.note_passed(10);
+        stream.note_streamed(10);
         stream.drop_rest();
-        CHECK(stream.passing_bytes() == 0);
+        CHECK(stream.streaming_bytes() == 0);
         const auto rest = all.subspan(early.bytes + 10);
         const auto dropped = stream.next(rest, limits, false);
         CHECK(dropped.what == step::drop);
@@ -143,7 +143,7 @@ TEST_CASE("If a client pauses within a request, the messages received so far are
     sent.parse("", "SELECT 1");
     client_stream stream;
     REQUIRE(stream.next(sent.bytes(), limits, false).what == step::wait);
-    CHECK(stream.has_begun_unit(sent.size()));
+    CHECK(stream.has_partial_request(sent.size()));
     stream.note_pause(true);
     const auto next = stream.next(sent.bytes(), limits, false);
     REQUIRE(next.what == step::serve);

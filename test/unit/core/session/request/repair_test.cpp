@@ -20,7 +20,7 @@ struct reply_collector {
     std::string received;
     void pass(repair& retry_state, std::string_view reply)
     {
-        if (!retry_state.takes(bytes(reply))) received += reply;
+        if (!retry_state.try_hold(bytes(reply))) received += reply;
     }
     void release(repair& retry_state)
     {
@@ -36,7 +36,7 @@ TEST_CASE("Replies are held back while a request may still be retried")
 {
     repair under_test;
     reply_collector client;
-    under_test.offer(bytes("SELECT"), false);
+    under_test.save_request(bytes("SELECT"), false);
     client.pass(under_test, "notice,");
     CHECK(client.received.empty());
     SECTION("the server succeeds: all replies are sent once and in order")
@@ -44,60 +44,60 @@ TEST_CASE("Replies are held back while a request may still be retried")
         client.release(under_test);
         client.pass(under_test, "row");
         CHECK(client.received == "notice,row");
-        CHECK_FALSE(under_test.may_run_again());
-        CHECK_FALSE(under_test.is_due_by("25006"));
+        CHECK_FALSE(under_test.can_retry());
+        CHECK_FALSE(under_test.schedule_for_error("25006"));
     }
     SECTION("the standby refuses the request: its replies are discarded")
     {
-        REQUIRE(under_test.is_due_by("25006"));
+        REQUIRE(under_test.schedule_for_error("25006"));
         client.pass(under_test, "ready");
-        const auto again = under_test.begin_again();
+        const auto again = under_test.begin_retry();
         CHECK(std::string_view{reinterpret_cast<const char*>(again.data()), again.size()} ==
               "SELECT");
         client.pass(under_test, "row");
         CHECK(client.received == "row");
-        CHECK(under_test.has_shown_write());
+        CHECK(under_test.was_rejected_as_write());
     }
     SECTION("a recovery conflict does not mark the request as a write")
     {
-        REQUIRE(under_test.is_due_by("40001"));
-        (void)under_test.begin_again();
-        CHECK_FALSE(under_test.has_shown_write());
+        REQUIRE(under_test.schedule_for_error("40001"));
+        (void)under_test.begin_retry();
+        CHECK_FALSE(under_test.was_rejected_as_write());
     }
     SECTION("an ordinary error causes no retry")
     {
-        CHECK_FALSE(under_test.is_due_by("42P01"));
-        CHECK(under_test.may_run_again());
+        CHECK_FALSE(under_test.schedule_for_error("42P01"));
+        CHECK(under_test.can_retry());
     }
     under_test.forget();
-    CHECK_FALSE(under_test.may_run_again());
+    CHECK_FALSE(under_test.can_retry());
     CHECK(under_test.messages().empty());
 }
 
 TEST_CASE("A read on the primary is retried after a lost connection, but not after an error")
 {
     repair under_test;
-    under_test.offer(bytes("SELECT"), true);
-    CHECK_FALSE(under_test.is_due_by("25006"));
+    under_test.save_request(bytes("SELECT"), true);
+    CHECK_FALSE(under_test.schedule_for_error("25006"));
     SECTION("the request turns out to do more than read")
     {
-        under_test.forbid_repetition();
-        CHECK_FALSE(under_test.may_run_again());
+        under_test.forbid_retry_on_primary();
+        CHECK_FALSE(under_test.can_retry());
     }
     SECTION("the request only reads")
     {
-        under_test.be_due();
+        under_test.schedule();
         CHECK(under_test.is_due());
-        (void)under_test.begin_again();
-        CHECK(under_test.runs_again());
-        CHECK_FALSE(under_test.may_run_again());
+        (void)under_test.begin_retry();
+        CHECK(under_test.is_retrying());
+        CHECK_FALSE(under_test.can_retry());
     }
 }
 
 TEST_CASE("A request on a standby can be retried whatever its effects are")
 {
     repair under_test;
-    under_test.offer(bytes("SELECT"), false);
-    under_test.forbid_repetition();
-    CHECK(under_test.may_run_again());
+    under_test.save_request(bytes("SELECT"), false);
+    under_test.forbid_retry_on_primary();
+    CHECK(under_test.can_retry());
 }

@@ -59,7 +59,7 @@ TEST_CASE("A request needs another Flush only after more has been sent")
     }
     SECTION("a change of the session")
     {
-        progress.sent_record_change();
+        progress.sent_state_change();
     }
     CHECK(progress.take_flush());
 }

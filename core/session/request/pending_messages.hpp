@@ -1,0 +1,103 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+#include <vector>
+
+namespace pgtorii::core {
+
+/// Stores a value for each message that a server has yet to answer, under the message's tag in the
+/// connection's ledger. Replies arrive in order, so even an endless request needs memory only for
+/// its unanswered messages.
+template <class Note>
+class pending_messages {
+public:
+    /// Returns the tag of the new entry, which is never zero.
+    std::uint32_t add(Note note)
+    {
+        notes_.push_back(std::move(note));
+        return tag_at(notes_.size() - 1);
+    }
+
+    /// Returns null if the tag is unknown or already answered. The pointer is valid until the next
+    /// add().
+    Note* find(std::uint32_t tag)
+    {
+        const auto index = index_of(tag);
+        return index < notes_.size() ? &notes_[index] : nullptr;
+    }
+
+    /// Removes the entry with this tag and all earlier ones. Calls `visit` with that entry first,
+    /// if it exists.
+    template <class Visit>
+    void answered(std::uint32_t tag, Visit visit)
+    {
+        const auto index = index_of(tag);
+        if (index >= notes_.size()) return;
+        visit(std::as_const(notes_[index]));
+        if (index + 1 == notes_.size()) {
+            first_ = static_cast<std::uint32_t>((first_ + notes_.size()) % tag_max);
+            notes_.clear();
+            begin_ = 0;
+            return;
+        }
+        for (; begin_ <= index; ++begin_) notes_[begin_] = Note{};
+        if (begin_ >= move_count_min && begin_ > notes_.size() / 2) forget_first(begin_);
+    }
+
+    void answered(std::uint32_t tag)
+    {
+        answered(tag, [](const Note&) {});
+    }
+
+    /// Calls `visit` with each unanswered entry, the oldest first.
+    template <class Visit>
+    void for_each(Visit visit) const
+    {
+        for (std::size_t index = begin_; index < notes_.size(); ++index) visit(notes_[index]);
+    }
+
+    std::size_t size() const { return notes_.size() - begin_; }
+    std::size_t capacity() const { return notes_.capacity(); }
+
+    /// Drops all entries when no more replies will arrive.
+    void clear()
+    {
+        if (notes_.capacity() == 0) return;
+        notes_.clear();
+        begin_ = 0;
+        first_ = 0;
+    }
+
+private:
+    /// Tags wrap around after this value. It is far above a ledger's capacity, and below the tags
+    /// of internal messages.
+    static constexpr std::uint32_t tag_max = 0x7fff'ffff;
+    static constexpr std::size_t move_count_min = 1024;
+
+    std::uint32_t tag_at(std::size_t index) const
+    {
+        return static_cast<std::uint32_t>((first_ + index) % tag_max) + 1;
+    }
+    /// Returns an index past the end if no entry has this tag.
+    std::size_t index_of(std::uint32_t tag) const
+    {
+        if (tag == 0 || tag > tag_max) return notes_.size();
+        const std::size_t before = tag - 1;
+        const auto index = before >= first_ ? before - first_ : before + tag_max - first_;
+        return index < begin_ ? notes_.size() : index;
+    }
+    void forget_first(std::size_t count)
+    {
+        notes_.erase(notes_.begin(), notes_.begin() + static_cast<std::ptrdiff_t>(count));
+        first_ = static_cast<std::uint32_t>((first_ + count) % tag_max);
+        begin_ = 0;
+    }
+
+    std::vector<Note> notes_;
+    std::size_t begin_ = 0;    // the index of the first unanswered entry
+    std::uint32_t first_ = 0;  // entries erased from the front since the last clear()
+};
+
+}  // namespace pgtorii::core
