@@ -155,7 +155,7 @@ foreach(name config protocol routing)
   pgtorii_compile_together(pgtorii_${name} core/base/precompiled.hpp)
 endforeach()
 foreach(name runtime ha core admin)
-  pgtorii_compile_together(pgtorii_${name} core/runtime/precompiled.hpp)
+  pgtorii_compile_together(pgtorii_${name} core/runtime/control/precompiled.hpp)
 endforeach()
 pgtorii_compile_together(pgtorii_session core/session/precompiled.hpp)
 # In one translation unit, the stages would be inlined into serve_request() before its coroutine frame is laid out. The

@@ -1,6 +1,6 @@
 #include "core/abandoned_connections.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/sql_connection_io.hpp"
 
 #include <fmt/format.h>

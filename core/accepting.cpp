@@ -1,6 +1,6 @@
 #include "core/accepting.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <boost/asio/posix/basic_stream_descriptor.hpp>
 #include <boost/asio/this_coro.hpp>

@@ -2,8 +2,8 @@
 
 #include "core/base/result.hpp"
 #include "core/listener.hpp"
-#include "core/runtime/descriptor.hpp"
-#include "core/runtime/executor.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <chrono>
 #include <functional>

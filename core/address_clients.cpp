@@ -1,7 +1,7 @@
 #include "core/address_clients.hpp"
 
-#include "core/runtime/descriptor.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <algorithm>
 #include <array>

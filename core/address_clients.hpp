@@ -2,7 +2,7 @@
 
 #include "config/auth/ip_address.hpp"
 #include "core/listener.hpp"
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <cstdint>
 #include <optional>

@@ -1,10 +1,10 @@
 #pragma once
 
 #include "core/accepting.hpp"
-#include "core/runtime/deadlines.hpp"
-#include "core/runtime/event_set.hpp"
-#include "core/runtime/readiness.hpp"
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/deadlines.hpp"
+#include "core/runtime/loop/event_set.hpp"
+#include "core/runtime/loop/readiness.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "core/session/worker/session_home.hpp"
 
 #include <list>

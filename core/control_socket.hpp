@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/result.hpp"
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <filesystem>
 #include <optional>

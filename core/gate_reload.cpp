@@ -3,7 +3,7 @@
 #include "core/gate.hpp"
 
 #include "core/peers/cancel_forwarder.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/password_source_io.hpp"
 
 #include <tuple>

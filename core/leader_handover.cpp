@@ -2,7 +2,7 @@
 
 #include "core/address_clients.hpp"
 #include "core/base/counted.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/vip/interface_address_io.hpp"
 
 #include <fmt/format.h>

@@ -3,7 +3,7 @@
 #include "config/auth/ip_address.hpp"
 #include "core/listener.hpp"
 #include "core/operations.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "core/session/worker/hosted_session.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
 

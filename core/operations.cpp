@@ -1,6 +1,6 @@
 #include "core/operations.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/watchdog/command_tracker.hpp"
 
 namespace pgtorii::core {

@@ -4,8 +4,8 @@
 #include "config/parameters/names.hpp"
 #include "core/base/scope_exit.hpp"
 #include "core/login_files.hpp"
-#include "core/runtime/log.hpp"
-#include "core/runtime/tls_loading.hpp"
+#include "core/runtime/log/log.hpp"
+#include "core/runtime/tls/tls_loading.hpp"
 #include "ha/patroni/patroni_api.hpp"
 
 #include <fmt/format.h>

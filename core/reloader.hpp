@@ -5,8 +5,8 @@
 #include "core/command_line.hpp"
 #include "core/login/login_rules.hpp"
 #include "core/reload_result.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "core/secret_files.hpp"
 #include "ha/view/refusal.hpp"
 

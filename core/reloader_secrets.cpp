@@ -6,9 +6,9 @@
 #include "config/text/text.hpp"
 #include "core/base/scope_exit.hpp"
 #include "core/login_files.hpp"
-#include "core/runtime/background_job.hpp"
-#include "core/runtime/log.hpp"
-#include "core/runtime/subprocess.hpp"
+#include "core/runtime/control/background_job.hpp"
+#include "core/runtime/control/subprocess.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

@@ -1,7 +1,7 @@
 #include "core/secret_files.hpp"
 
 #include "config/text/secret_file.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 
 #include <fmt/format.h>
 

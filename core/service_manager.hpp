@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <string_view>
 #include <vector>

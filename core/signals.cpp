@@ -1,6 +1,6 @@
 #include "core/signals.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <csignal>
 #include <utility>

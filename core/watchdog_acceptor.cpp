@@ -1,7 +1,7 @@
 #include "core/watchdog_acceptor.hpp"
 
 #include "core/accepting.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <fmt/format.h>
 

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "core/listener.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/watchdog/watchdog_config.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
 

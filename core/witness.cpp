@@ -1,7 +1,7 @@
 #include "core/witness.hpp"
 
-#include "core/runtime/log.hpp"
-#include "core/runtime/tls_loading.hpp"
+#include "core/runtime/log/log.hpp"
+#include "core/runtime/tls/tls_loading.hpp"
 #include "core/service_manager.hpp"
 
 #include <fmt/format.h>

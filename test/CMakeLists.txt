@@ -49,7 +49,7 @@ function(pgtorii_unit_test folder)
   set_target_properties(unit_${folder} PROPERTIES UNITY_BUILD_MODE BATCH UNITY_BUILD_BATCH_SIZE 10)
   target_precompile_headers(unit_${folder} PRIVATE <catch2/catch.hpp>)
   if(folder MATCHES "^(ha|core|admin)$")
-    target_precompile_headers(unit_${folder} PRIVATE ${PROJECT_SOURCE_DIR}/core/runtime/precompiled.hpp)
+    target_precompile_headers(unit_${folder} PRIVATE ${PROJECT_SOURCE_DIR}/core/runtime/control/precompiled.hpp)
   endif()
   if(NOT PGTORII_SANITIZE AND NOT folder MATCHES "^(ha|routing)$")
     # Optimizing the tests takes longer than running them, except for the simulations in those two.

@@ -14,6 +14,7 @@ def stack(top, names):
 
 
 CONFIG = stack("config", "text parameters load auth pgbouncer")
+RUNTIME = stack("core/runtime", "loop log control tls net")
 HA = stack("ha", "view record client monitor causal recovery vip consensus peers watchdog patroni discovery "
                  "orders failover")
 SESSION = [*stack("core/session", "request worker parts startup read analyze route cache replies failure "
@@ -24,14 +25,14 @@ ADMIN = [*stack("admin", "server show problems metrics pcp rest control cli comm
                          "pcp_client route check init rejoin"),
          "admin"]
 ROUTING = stack("routing", "sql catalog effects rules")
-BELOW_CORE = [*CONFIG, "protocol", "core/runtime", *HA, *ROUTING]
+BELOW_CORE = [*CONFIG, "protocol", *RUNTIME, *HA, *ROUTING]
 # Each group, and what it may include besides core/base. Within a group a folder may include those before it.
 GROUPS = [
     (["core/base"], []),
     (CONFIG, []),
     (["protocol"], []),
-    (["core/runtime"], CONFIG),
-    (HA, [*CONFIG, "protocol", "core/runtime"]),
+    (RUNTIME, CONFIG),
+    (HA, [*CONFIG, "protocol", *RUNTIME]),
     (ROUTING, [*CONFIG, "protocol"]),
     (CORE, BELOW_CORE),
     (ADMIN, [*BELOW_CORE, *CORE]),
@@ -96,8 +97,8 @@ def problems():
                 yield f"{name}:{number}: I/O of ha belongs into files named *_io"
         if path.suffix == ".hpp" and "#pragma once" not in text.splitlines()[0:1]:
             yield f"{name}:1: a header begins with #pragma once"
-        if re.search(r"\bco_spawn\s*\(", text) and name not in ("core/runtime/task_group.hpp",
-                                                                "core/runtime/task_group.cpp"):
+        if re.search(r"\bco_spawn\s*\(", text) and name not in ("core/runtime/control/task_group.hpp",
+                                                                "core/runtime/control/task_group.cpp"):
             yield f"{name}: only task_group calls co_spawn"
         if re.search(r"\bsession_state\s*[&*]", text) and not WHOLE_SESSION.match(name):
             yield f"{name}: takes the whole session; take its parts, or a view of stage_parts.hpp"

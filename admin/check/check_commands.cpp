@@ -3,7 +3,7 @@
 #include "admin/check/check_findings.hpp"
 #include "config/text/text.hpp"
 #include "core/base/absent_file.hpp"
-#include "core/runtime/pid_file.hpp"
+#include "core/runtime/control/pid_file.hpp"
 #include "ha/view/shell_word.hpp"
 
 #include <fmt/format.h>

@@ -2,7 +2,7 @@
 
 #include "admin/problems/discovery_problems.hpp"
 #include "core/base/counted.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/client/password_source_io.hpp"
 #include "ha/discovery/reconciler.hpp"
 #include "ha/discovery/sources_io.hpp"

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/check/check_findings.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 
 #include <vector>
 

@@ -3,7 +3,7 @@
 #include "admin/check/check_findings.hpp"
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
-#include "core/runtime/tls_error.hpp"
+#include "core/runtime/tls/tls_error.hpp"
 #include "ha/view/error.hpp"
 
 #include <fmt/format.h>

@@ -10,7 +10,7 @@
 #include "core/base/sql_text.hpp"
 #include "core/cache/memcached_replies.hpp"
 #include "core/login/user_directory.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/client/password_source_io.hpp"

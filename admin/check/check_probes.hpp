@@ -2,7 +2,7 @@
 
 #include "admin/check/check_facts.hpp"
 #include "core/login/login_rules.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 
 namespace pgtorii::admin::check {
 

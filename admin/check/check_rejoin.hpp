@@ -2,7 +2,7 @@
 
 #include "admin/check/check_facts.hpp"
 #include "config/load/load.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 
 #include <vector>
 

@@ -2,7 +2,7 @@
 
 #include "admin/check/check_findings.hpp"
 #include "core/listener.hpp"
-#include "core/runtime/pid_file.hpp"
+#include "core/runtime/control/pid_file.hpp"
 #include "ha/watchdog/watchdog_io.hpp"
 
 #include <fmt/format.h>

@@ -18,7 +18,7 @@
 #include "admin/cli/check_config.hpp"
 #include "admin/problems/certificate_problems.hpp"
 #include "core/login_files.hpp"
-#include "core/runtime/pid_file.hpp"
+#include "core/runtime/control/pid_file.hpp"
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>

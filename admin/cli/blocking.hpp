@@ -1,7 +1,7 @@
 #pragma once
 
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
 
 #include <boost/asio/io_context.hpp>
 

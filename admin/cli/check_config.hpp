@@ -3,7 +3,7 @@
 #include "config/load/load.hpp"
 #include "core/command_line.hpp"
 #include "core/login/login_rules.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 
 #include <iosfwd>
 

@@ -8,7 +8,7 @@
 #include "config/text/secret_file.hpp"
 #include "config/text/text.hpp"
 #include "core/login/login_rules.hpp"
-#include "core/runtime/tls_loading.hpp"
+#include "core/runtime/tls/tls_loading.hpp"
 #include "ha/client/probe_io.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/pcp_packet.hpp"

@@ -1,6 +1,6 @@
 #include "admin/cli/secret_prompt.hpp"
 
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <cerrno>
 #include <csignal>

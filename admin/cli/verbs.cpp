@@ -1,8 +1,8 @@
 #include "admin/cli/verbs.hpp"
 
 #include "admin/control/control_client.hpp"
-#include "core/runtime/descriptor.hpp"
-#include "core/runtime/pid_file.hpp"
+#include "core/runtime/control/pid_file.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <fmt/format.h>
 

@@ -2,7 +2,7 @@
 
 #include "config/load/load.hpp"
 #include "core/control_socket.hpp"
-#include "core/runtime/pid_file.hpp"
+#include "core/runtime/control/pid_file.hpp"
 
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>

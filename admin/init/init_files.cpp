@@ -7,8 +7,8 @@
 #include "config/auth/password_cipher.hpp"
 #include "config/text/secret_file.hpp"
 #include "config/text/text.hpp"
-#include "core/runtime/self_signed.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/self_signed.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "protocol/pcp_packet.hpp"
 #include "protocol/scram_keys.hpp"
 

@@ -6,7 +6,7 @@
 #include "admin/init/init_names.hpp"
 #include "config/text/text.hpp"
 #include "core/base/sql_text.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/client/sql_connection_io.hpp"
 #include "ha/record/standby_names.hpp"

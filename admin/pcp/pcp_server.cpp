@@ -2,7 +2,7 @@
 
 #include "admin/pcp/pcp_commands.hpp"
 #include "admin/pcp/pcp_rejoin_user.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <boost/asio/deferred.hpp>
 #include <boost/asio/post.hpp>

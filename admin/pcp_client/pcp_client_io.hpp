@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/pcp_client/pcp_client_conversation.hpp"
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <chrono>
 #include <iosfwd>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "admin/problems/problem.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 
 #include <chrono>
 #include <string_view>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "admin/problems/login_problems.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <string>

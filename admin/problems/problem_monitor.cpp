@@ -10,8 +10,8 @@
 #include "admin/problems/wording.hpp"
 #include "config/text/text.hpp"
 #include "core/login/user_directory.hpp"
-#include "core/runtime/background_job.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/control/background_job.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/password_source_io.hpp"
 #include "ha/orders/sql_action_io.hpp"
 

@@ -2,7 +2,7 @@
 
 #include "admin/rejoin/rejoin_failure.hpp"
 #include "config/text/secret_file.hpp"
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <fmt/format.h>
 

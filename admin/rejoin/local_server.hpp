@@ -2,7 +2,7 @@
 
 #include "admin/rejoin/durable_files.hpp"
 #include "admin/rejoin/rejoin_options.hpp"
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <optional>
 #include <string>

@@ -3,7 +3,7 @@
 #include "admin/rest/web_message.hpp"
 #include "admin/server/json_text.hpp"
 #include "core/base/clock.hpp"
-#include "core/runtime/executor.hpp"
+#include "core/runtime/control/executor.hpp"
 #include "ha/view/refusal.hpp"
 
 #include <boost/json/object.hpp>

@@ -6,7 +6,7 @@
 #include "admin/rest/web_message.hpp"
 #include "core/command_line.hpp"
 #include "core/operations.hpp"
-#include "core/runtime/executor.hpp"
+#include "core/runtime/control/executor.hpp"
 
 #include <boost/json/object.hpp>
 

@@ -3,8 +3,8 @@
 #include "admin/rest/web_access.hpp"
 #include "core/address_clients.hpp"
 #include "core/control_socket.hpp"
-#include "core/runtime/log.hpp"
-#include "core/runtime/pid_file.hpp"
+#include "core/runtime/control/pid_file.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <boost/asio/deferred.hpp>
 #include <boost/asio/post.hpp>

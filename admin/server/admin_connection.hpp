@@ -3,10 +3,10 @@
 #include "core/accepting.hpp"
 #include "core/base/clock.hpp"
 #include "core/base/result.hpp"
-#include "core/runtime/descriptor.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/tls_context.hpp"
-#include "core/runtime/tls_stream.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
+#include "core/runtime/tls/tls_context.hpp"
+#include "core/runtime/tls/tls_stream.hpp"
 
 #include <boost/asio/posix/basic_stream_descriptor.hpp>
 

@@ -2,8 +2,8 @@
 
 #include "admin/server/admin_connection.hpp"
 #include "core/listener.hpp"
-#include "core/runtime/log.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <functional>
 #include <string>

@@ -3,7 +3,7 @@
 #include "config/parameters/database_names.hpp"
 #include "config/text/text.hpp"
 #include "core/base/ascii.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "protocol/byte_reader.hpp"
 
 #include <fmt/format.h>

@@ -1,7 +1,7 @@
 #include "core/cache/shared_results.hpp"
 
 #include "core/base/time_limits.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>

@@ -4,8 +4,8 @@
 #include "core/cache/memcached_replies.hpp"
 #include "core/cache/sealed_result.hpp"
 #include "core/cache/write_leases.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/client/probe_io.hpp"
 

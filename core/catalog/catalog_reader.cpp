@@ -1,6 +1,6 @@
 #include "core/catalog/catalog_reader.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "routing/catalog/queries.hpp"
 #include "routing/rules/choose_node.hpp"
 #include "routing/sql/lexer.hpp"

@@ -2,7 +2,7 @@
 
 #include "core/base/ascii.hpp"
 #include "core/catalog/defaults_check.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "protocol/startup.hpp"
 
 #include <fmt/format.h>

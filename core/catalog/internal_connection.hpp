@@ -1,9 +1,9 @@
 #pragma once
 
 #include "core/links/link_home.hpp"
-#include "core/runtime/deadlines.hpp"
-#include "core/runtime/event_set.hpp"
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/deadlines.hpp"
+#include "core/runtime/loop/event_set.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "protocol/writer.hpp"
 
 #include <cstdint>

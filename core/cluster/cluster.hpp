@@ -3,7 +3,7 @@
 #include "core/cluster/cluster_operations.hpp"
 #include "core/cluster/full_pool_log.hpp"
 #include "core/cluster/switchover_sessions.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "core/session/worker/cluster_context.hpp"
 #include "ha/causal/causal_watch_io.hpp"
 #include "ha/failover/failover_io.hpp"

@@ -3,7 +3,7 @@
 #include "core/cluster/cluster.hpp"
 
 #include "core/base/counted.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <algorithm>
 

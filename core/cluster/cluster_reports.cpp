@@ -2,7 +2,7 @@
 
 #include "core/cluster/cluster.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "core/session/worker/session_census.hpp"
 #include "ha/discovery/discovery_io.hpp"
 

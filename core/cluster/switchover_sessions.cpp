@@ -1,6 +1,6 @@
 #include "core/cluster/switchover_sessions.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <algorithm>
 #include <iterator>

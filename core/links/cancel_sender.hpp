@@ -1,11 +1,11 @@
 #pragma once
 
 #include "core/links/server_dial.hpp"
-#include "core/runtime/deadlines.hpp"
-#include "core/runtime/event_set.hpp"
-#include "core/runtime/task.hpp"
-#include "core/runtime/transport.hpp"
-#include "core/runtime/worker.hpp"
+#include "core/runtime/loop/deadlines.hpp"
+#include "core/runtime/loop/event_set.hpp"
+#include "core/runtime/loop/task.hpp"
+#include "core/runtime/loop/worker.hpp"
+#include "core/runtime/net/transport.hpp"
 
 #include <functional>
 #include <string>

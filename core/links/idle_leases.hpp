@@ -2,9 +2,9 @@
 
 #include "core/base/session_key.hpp"
 #include "core/links/link_pool.hpp"
-#include "core/runtime/event_set.hpp"
-#include "core/runtime/task.hpp"
-#include "core/runtime/worker.hpp"
+#include "core/runtime/loop/event_set.hpp"
+#include "core/runtime/loop/task.hpp"
+#include "core/runtime/loop/worker.hpp"
 
 #include <atomic>
 #include <cstddef>

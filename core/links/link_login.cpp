@@ -1,7 +1,7 @@
 #include "core/links/link_login.hpp"
 
 #include "core/links/link_pool.hpp"
-#include "core/runtime/tls_stream.hpp"
+#include "core/runtime/tls/tls_stream.hpp"
 #include "ha/view/error.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"

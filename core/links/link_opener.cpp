@@ -1,7 +1,7 @@
 #include "core/links/link_opener.hpp"
 
-#include "core/runtime/keepalive.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
+#include "core/runtime/net/keepalive.hpp"
 
 #include <utility>
 

@@ -2,7 +2,7 @@
 
 #include "core/links/link_opener.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/password_source_io.hpp"
 
 #include <fmt/format.h>

@@ -2,7 +2,7 @@
 
 #include "core/links/server_link.hpp"
 #include "core/login/credential.hpp"
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "protocol/pg_error.hpp"
 
 #include <fmt/format.h>

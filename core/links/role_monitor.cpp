@@ -1,7 +1,7 @@
 #include "core/links/role_monitor.hpp"
 
 #include "core/login/user_directory.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>

@@ -3,7 +3,7 @@
 #include "core/links/link_pool.hpp"
 #include "core/login/lockout.hpp"
 #include "core/login/lookup_connection.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "core/settings/shared_settings.hpp"
 
 #include <boost/asio/io_context.hpp>

@@ -1,6 +1,6 @@
 #include "core/links/server_dial.hpp"
 
-#include "core/runtime/tls_stream.hpp"
+#include "core/runtime/tls/tls_stream.hpp"
 #include "protocol/writer.hpp"
 
 #include <array>

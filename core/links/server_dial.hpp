@@ -1,9 +1,9 @@
 #pragma once
 
-#include "core/runtime/event_set.hpp"
-#include "core/runtime/readiness.hpp"
-#include "core/runtime/tls_context.hpp"
-#include "core/runtime/transport.hpp"
+#include "core/runtime/loop/event_set.hpp"
+#include "core/runtime/loop/readiness.hpp"
+#include "core/runtime/net/transport.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "ha/view/error.hpp"
 

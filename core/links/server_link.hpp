@@ -11,7 +11,7 @@
 #include "core/links/pool_slot.hpp"
 #include "core/prepared/plan_age.hpp"
 #include "core/prepared/prepared_statements.hpp"
-#include "core/runtime/transport.hpp"
+#include "core/runtime/net/transport.hpp"
 #include "core/settings/custom_names.hpp"
 #include "core/settings/listed_settings.hpp"
 #include "core/settings/session_settings.hpp"

@@ -6,7 +6,7 @@
 #include "config/parameters/settings.hpp"
 #include "config/text/problem.hpp"
 #include "core/login/credential.hpp"
-#include "core/runtime/side_threads.hpp"
+#include "core/runtime/loop/side_threads.hpp"
 #include "protocol/scram_keys.hpp"
 
 #include <cstdint>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "core/login/user_talk.hpp"
-#include "core/runtime/control_connection.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/net/control_connection.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <string>

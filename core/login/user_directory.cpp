@@ -1,6 +1,6 @@
 #include "core/login/user_directory.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>

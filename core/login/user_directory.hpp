@@ -3,9 +3,9 @@
 #include "config/parameters/settings.hpp"
 #include "core/login/credential.hpp"
 #include "core/login/lookup_connection.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/client/probe_io.hpp"
 #include "ha/view/cluster_view.hpp"
 

@@ -1,7 +1,7 @@
 #include "core/notify/listening_connection.hpp"
 
 #include "core/links/link_opener.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"
 #include "protocol/server_messages.hpp"

@@ -2,9 +2,9 @@
 
 #include "core/links/link_home.hpp"
 #include "core/notify/channel_table.hpp"
-#include "core/runtime/deadlines.hpp"
-#include "core/runtime/event_set.hpp"
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/deadlines.hpp"
+#include "core/runtime/loop/event_set.hpp"
+#include "core/runtime/loop/task.hpp"
 
 namespace pgtorii::core {
 

@@ -4,7 +4,7 @@
 #include "core/links/cancel_registry.hpp"
 #include "core/peers/cancel_budget.hpp"
 #include "core/peers/peer_directory.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "core/statistics/session_stats.hpp"
 
 #include <deque>

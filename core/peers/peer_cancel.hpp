@@ -2,8 +2,8 @@
 
 #include "core/base/result.hpp"
 #include "core/links/cancel_registry.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "ha/watchdog/peer_queries_io.hpp"
 

@@ -1,6 +1,6 @@
 #include "core/peers/peer_directory.hpp"
 
-#include "core/runtime/background_job.hpp"
+#include "core/runtime/control/background_job.hpp"
 #include "ha/client/address_source_io.hpp"
 
 #include <algorithm>

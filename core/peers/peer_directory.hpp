@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/parameters/address_lists.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <functional>

@@ -3,7 +3,7 @@
 
 #include "core/session/console_client.hpp"
 
-#include "core/runtime/awaited_value.hpp"
+#include "core/runtime/loop/awaited_value.hpp"
 #include "core/session/worker/session_home.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/message.hpp"

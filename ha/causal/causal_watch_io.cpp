@@ -1,6 +1,6 @@
 #include "ha/causal/causal_watch_io.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/causal/position_talk.hpp"
 #include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"

@@ -2,9 +2,9 @@
 
 #include "config/parameters/settings.hpp"
 #include "core/base/result.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/causal/causal_board.hpp"
 #include "ha/causal/causal_sampler.hpp"
 #include "ha/view/cluster_config.hpp"

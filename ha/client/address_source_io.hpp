@@ -1,8 +1,8 @@
 #pragma once
 
 #include "core/base/result.hpp"
-#include "core/runtime/background_job.hpp"
-#include "core/runtime/executor.hpp"
+#include "core/runtime/control/background_job.hpp"
+#include "core/runtime/control/executor.hpp"
 #include "ha/view/cluster_view.hpp"
 
 #include <functional>

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "core/runtime/control_connection.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/net/control_connection.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/client/server_talk.hpp"
 #include "ha/view/cluster_view.hpp"
 

@@ -1,6 +1,6 @@
 #include "ha/client/password_source_io.hpp"
 
-#include "core/runtime/subprocess.hpp"
+#include "core/runtime/control/subprocess.hpp"
 
 #include <boost/asio/post.hpp>
 #include <fmt/format.h>

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/client/password_cache.hpp"
 
 #include <mutex>

@@ -1,6 +1,6 @@
 #include "ha/client/probe_io.hpp"
 
-#include "core/runtime/background_job.hpp"
+#include "core/runtime/control/background_job.hpp"
 #include "ha/client/login_io.hpp"
 #include "ha/view/error.hpp"
 #include "protocol/writer.hpp"

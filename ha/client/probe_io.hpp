@@ -1,7 +1,7 @@
 #pragma once
 
-#include "core/runtime/control_connection.hpp"
-#include "core/runtime/executor.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/net/control_connection.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/client/login_keys.hpp"
 #include "ha/client/probe.hpp"

@@ -1,6 +1,6 @@
 #include "ha/discovery/discovery_io.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <fmt/format.h>
 

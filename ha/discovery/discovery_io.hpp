@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/discovery/reconciler.hpp"
 #include "ha/discovery/sources_io.hpp"
 #include "ha/monitor/monitor_io.hpp"

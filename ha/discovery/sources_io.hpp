@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/runtime/background_job.hpp"
+#include "core/runtime/control/background_job.hpp"
 #include "ha/client/probe_io.hpp"
 #include "ha/discovery/server_list_query.hpp"
 #include "ha/patroni/patroni_io.hpp"

@@ -1,6 +1,6 @@
 #include "ha/failover/failover_io.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/orders/script_io.hpp"
 #include "ha/record/node_identity.hpp"

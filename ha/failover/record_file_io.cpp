@@ -1,7 +1,7 @@
 #include "ha/failover/record_file_io.hpp"
 
 #include "config/text/secret_file.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/consensus/agreed_record.hpp"
 #include "ha/consensus/consensus_file.hpp"
 #include "ha/view/status_file_io.hpp"

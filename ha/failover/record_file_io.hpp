@@ -2,8 +2,8 @@
 
 #include "config/parameters/settings.hpp"
 #include "config/text/problem.hpp"
-#include "core/runtime/background_job.hpp"
-#include "core/runtime/executor.hpp"
+#include "core/runtime/control/background_job.hpp"
+#include "core/runtime/control/executor.hpp"
 #include "ha/record/cluster_record.hpp"
 
 #include <optional>

@@ -1,8 +1,8 @@
 #include "ha/monitor/monitor_io.hpp"
 
 #include "core/base/always_assert.hpp"
-#include "core/runtime/log.hpp"
-#include "core/runtime/subprocess.hpp"
+#include "core/runtime/control/subprocess.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/monitor/check_schedule.hpp"
 #include "ha/monitor/delay_command.hpp"

@@ -1,7 +1,7 @@
 #include "ha/orders/demotion_actions_io.hpp"
 
 #include "core/base/sql_text.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/conninfo.hpp"
 #include "ha/orders/demotion_conninfo.hpp"
 #include "ha/orders/slot_actions_io.hpp"

@@ -1,6 +1,6 @@
 #include "ha/orders/fork_check_io.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/orders/archive_guard_io.hpp"
 #include "ha/view/number_text.hpp"
 

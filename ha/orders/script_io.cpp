@@ -1,7 +1,7 @@
 #include "ha/orders/script_io.hpp"
 
-#include "core/runtime/log.hpp"
-#include "core/runtime/subprocess.hpp"
+#include "core/runtime/control/subprocess.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <fmt/format.h>
 

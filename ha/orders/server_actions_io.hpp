@@ -1,7 +1,7 @@
 #pragma once
 
-#include "core/runtime/executor.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/client/sql_connection_io.hpp"
 #include "ha/orders/failover_order.hpp"
 #include "ha/view/cluster_config.hpp"

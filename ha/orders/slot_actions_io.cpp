@@ -1,6 +1,6 @@
 #include "ha/orders/slot_actions_io.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 
 #include <fmt/ranges.h>
 

@@ -2,7 +2,7 @@
 
 #include "config/text/text.hpp"
 #include "core/base/base64.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/probe_io.hpp"
 #include "protocol/byte_reader.hpp"
 

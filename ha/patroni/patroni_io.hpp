@@ -1,8 +1,8 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/monitor/monitor_io.hpp"
 #include "ha/patroni/patroni_api.hpp"
 

@@ -1,7 +1,7 @@
 #include "ha/peers/member_handshake.hpp"
 
 #include "core/base/always_assert.hpp"
-#include "core/runtime/tls_stream.hpp"
+#include "core/runtime/tls/tls_stream.hpp"
 #include "ha/consensus/member_list.hpp"
 
 #include <fmt/format.h>

@@ -1,8 +1,8 @@
 #include "ha/peers/member_network_io.hpp"
 
 #include "core/base/always_assert.hpp"
-#include "core/runtime/log.hpp"
-#include "core/runtime/tls_stream.hpp"
+#include "core/runtime/log/log.hpp"
+#include "core/runtime/tls/tls_stream.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/peers/member_settings.hpp"
 #include "ha/peers/peer_connection_io.hpp"

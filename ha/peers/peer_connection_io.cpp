@@ -1,8 +1,8 @@
 #include "ha/peers/peer_connection_io.hpp"
 
 #include "core/base/always_assert.hpp"
-#include "core/runtime/descriptor.hpp"
-#include "core/runtime/tls_error.hpp"
+#include "core/runtime/loop/descriptor.hpp"
+#include "core/runtime/tls/tls_error.hpp"
 
 #include <boost/asio/deferred.hpp>
 #include <boost/asio/error.hpp>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "core/base/result.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/tls_stream.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/tls/tls_stream.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/peers/member_handshake.hpp"
 #include "ha/peers/member_queue.hpp"

@@ -1,6 +1,6 @@
 #include "ha/recovery/recovery_io.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/address_source_io.hpp"
 #include "ha/client/login_io.hpp"
 #include "ha/client/probe_io.hpp"

@@ -1,9 +1,9 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
-#include "core/runtime/tls_context.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
+#include "core/runtime/tls/tls_context.hpp"
 #include "ha/recovery/recovery_board.hpp"
 #include "ha/recovery/recovery_plan.hpp"
 #include "ha/view/cluster_view.hpp"

@@ -1,9 +1,9 @@
 #include "ha/view/status_file_io.hpp"
 
 #include "config/text/secret_file.hpp"
-#include "core/runtime/background_job.hpp"
-#include "core/runtime/descriptor.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/control/background_job.hpp"
+#include "core/runtime/log/log.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 
 #include <fmt/format.h>
 

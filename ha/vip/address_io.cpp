@@ -1,7 +1,7 @@
 #include "ha/vip/address_io.hpp"
 
-#include "core/runtime/log.hpp"
-#include "core/runtime/subprocess.hpp"
+#include "core/runtime/control/subprocess.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/vip/interface_address_io.hpp"
 
 #include <algorithm>

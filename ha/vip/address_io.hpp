@@ -1,8 +1,8 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/vip/address_plan.hpp"
 
 #include <boost/asio/io_context.hpp>

@@ -1,6 +1,6 @@
 #include "ha/vip/interface_address_io.hpp"
 
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 #include "ha/vip/address_announcement.hpp"
 
 #include <linux/netlink.h>

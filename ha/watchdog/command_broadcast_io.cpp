@@ -1,6 +1,6 @@
 #include "ha/watchdog/command_broadcast_io.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/view/boot_clock.hpp"
 
 #include <fmt/format.h>

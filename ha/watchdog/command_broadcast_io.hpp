@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/runtime/executor.hpp"
+#include "core/runtime/control/executor.hpp"
 #include "ha/consensus/consensus.hpp"
 #include "ha/view/refusal.hpp"
 #include "ha/watchdog/command_tracker.hpp"

@@ -1,6 +1,6 @@
 #include "ha/watchdog/life_check_io.hpp"
 
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/client/sql_connection_io.hpp"
 #include "protocol/proxy_header.hpp"
 

@@ -1,7 +1,7 @@
 #pragma once
 
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/consensus/consensus.hpp"
 #include "ha/peers/member_network_io.hpp"
 

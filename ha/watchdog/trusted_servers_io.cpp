@@ -1,6 +1,6 @@
 #include "ha/watchdog/trusted_servers_io.hpp"
 
-#include "core/runtime/subprocess.hpp"
+#include "core/runtime/control/subprocess.hpp"
 #include "ha/view/shell_word.hpp"
 
 #include <algorithm>

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "config/parameters/settings.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
 
 #include <chrono>
 #include <functional>

@@ -1,7 +1,7 @@
 #include "ha/watchdog/watchdog_io.hpp"
 
 #include "config/text/secret_file.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/peers/member_settings.hpp"
 #include "ha/view/basic_record.hpp"
 #include "ha/view/boot_clock.hpp"

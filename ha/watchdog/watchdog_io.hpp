@@ -2,9 +2,9 @@
 
 #include "config/parameters/settings.hpp"
 #include "config/text/problem.hpp"
-#include "core/runtime/background_job.hpp"
-#include "core/runtime/executor.hpp"
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/background_job.hpp"
+#include "core/runtime/control/executor.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/consensus/consensus.hpp"
 #include "ha/peers/member_network_io.hpp"
 #include "ha/view/evidence.hpp"

@@ -2,7 +2,7 @@
 // is renewed twice a second. On SIGTERM it releases the address and exits.
 
 #include "config/load/load.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "ha/vip/address_io.hpp"
 
 #include <boost/asio/io_context.hpp>

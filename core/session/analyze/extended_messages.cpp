@@ -1,6 +1,6 @@
 #include "core/session/analyze/extended_messages.hpp"
 
-#include "core/runtime/log_text.hpp"
+#include "core/runtime/log/log_text.hpp"
 #include "core/session/analyze/bound_settings.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"

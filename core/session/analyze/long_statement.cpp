@@ -1,6 +1,6 @@
 #include "core/session/analyze/long_statement.hpp"
 
-#include "core/runtime/awaited_value.hpp"
+#include "core/runtime/loop/awaited_value.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"

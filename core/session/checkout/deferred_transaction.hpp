@@ -3,7 +3,7 @@
 // Starts a deferred transaction on the primary: see local/deferred_begin.hpp.
 
 #include "core/links/server_link.hpp"
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {

@@ -4,7 +4,7 @@
 // connection. Every statement that could change, show or notify the channels runs on a connection
 // that has them, so PostgreSQL itself applies its rules for transactions, names and ordering.
 
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {

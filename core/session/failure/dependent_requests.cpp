@@ -1,6 +1,6 @@
 #include "core/session/failure/dependent_requests.hpp"
 
-#include "core/runtime/descriptor.hpp"
+#include "core/runtime/loop/descriptor.hpp"
 #include "core/session/analyze/long_statement.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"

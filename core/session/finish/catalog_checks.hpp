@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {

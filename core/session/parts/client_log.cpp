@@ -1,7 +1,7 @@
 // Writes a client's log lines, and sends them as notices. Scripts depend on their wording.
 
-#include "core/runtime/log.hpp"
-#include "core/runtime/log_text.hpp"
+#include "core/runtime/log/log.hpp"
+#include "core/runtime/log/log_text.hpp"
 #include "core/session/parts/client.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/runtime/worker.hpp"
+#include "core/runtime/loop/worker.hpp"
 
 #include <cstddef>
 #include <cstdint>

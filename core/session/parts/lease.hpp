@@ -4,7 +4,7 @@
 #include "core/links/link_opening.hpp"
 #include "core/links/link_pool.hpp"
 #include "core/links/server_link.hpp"
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "core/session/parts/client.hpp"
 #include "core/session/parts/listener_state.hpp"
 #include "core/session/parts/node_review.hpp"

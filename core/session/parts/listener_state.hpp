@@ -2,7 +2,7 @@
 
 #include "core/notify/channel_transfer.hpp"
 #include "core/notify/subscription.hpp"
-#include "core/runtime/deadlines.hpp"
+#include "core/runtime/loop/deadlines.hpp"
 #include "core/session/worker/hosted_session.hpp"
 
 namespace pgtorii::core {

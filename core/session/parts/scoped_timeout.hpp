@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/clock.hpp"
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "core/session/parts/client.hpp"
 
 #include <cstdint>

@@ -1,6 +1,6 @@
 #include "core/session/parts/statement_log.hpp"
 
-#include "core/runtime/log_text.hpp"
+#include "core/runtime/log/log_text.hpp"
 #include "protocol/message.hpp"
 
 #include <algorithm>

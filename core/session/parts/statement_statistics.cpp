@@ -1,6 +1,6 @@
 #include "core/session/parts/statement_statistics.hpp"
 
-#include "core/runtime/log_text.hpp"
+#include "core/runtime/log/log_text.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"
 #include "protocol/message.hpp"

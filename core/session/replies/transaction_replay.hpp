@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/links/server_link.hpp"
-#include "core/runtime/task.hpp"
+#include "core/runtime/loop/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
 
 namespace pgtorii::core {

@@ -1,6 +1,6 @@
 #include "core/session/request/client_stream.hpp"
 
-#include "core/runtime/worker.hpp"
+#include "core/runtime/loop/worker.hpp"
 #include "core/session/request/session_limits.hpp"
 
 namespace pgtorii::core {

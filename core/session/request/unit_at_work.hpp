@@ -4,7 +4,7 @@
 #include "core/prepared/portals.hpp"
 #include "core/prepared/prepared_statements.hpp"
 #include "core/prepared/request_names.hpp"
-#include "core/runtime/deadlines.hpp"
+#include "core/runtime/loop/deadlines.hpp"
 #include "core/session/request/pending_messages.hpp"
 #include "core/session/request/pipeline.hpp"
 #include "core/session/request/process_id_state.hpp"

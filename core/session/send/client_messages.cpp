@@ -1,7 +1,7 @@
 #include "core/session/send/client_messages.hpp"
 
 #include "core/cache/query_cache.hpp"
-#include "core/runtime/log_text.hpp"
+#include "core/runtime/log/log_text.hpp"
 #include "core/session/analyze/extended_messages.hpp"
 #include "core/session/analyze/named_statements.hpp"
 #include "core/session/analyze/parameter_types.hpp"

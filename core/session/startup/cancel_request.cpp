@@ -1,7 +1,7 @@
 #include "core/session/startup/cancel_request.hpp"
 
 #include "core/peers/cancel_forwarder.hpp"
-#include "core/runtime/awaited_value.hpp"
+#include "core/runtime/loop/awaited_value.hpp"
 
 #include <fmt/format.h>
 

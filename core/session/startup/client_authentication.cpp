@@ -5,7 +5,7 @@
 #include "core/login/ldap_check.hpp"
 #include "core/login/pam_check.hpp"
 #include "core/login/peer_name.hpp"
-#include "core/runtime/tls_stream.hpp"
+#include "core/runtime/tls/tls_stream.hpp"
 #include "protocol/authentication.hpp"
 #include "protocol/byte_reader.hpp"
 #include "protocol/client_messages.hpp"

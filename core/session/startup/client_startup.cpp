@@ -4,7 +4,7 @@
 
 #include "core/base/counted.hpp"
 #include "core/links/connection_budget.hpp"
-#include "core/runtime/tls_stream.hpp"
+#include "core/runtime/tls/tls_stream.hpp"
 #include "core/session/startup/cancel_request.hpp"
 #include "core/session/startup/proxied_client.hpp"
 #include "protocol/proxy_header.hpp"

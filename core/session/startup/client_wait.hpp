@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/runtime/deadlines.hpp"
+#include "core/runtime/loop/deadlines.hpp"
 #include "core/session/parts/client.hpp"
 
 #include <optional>

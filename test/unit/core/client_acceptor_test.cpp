@@ -1,5 +1,5 @@
 #include "core/client_acceptor.hpp"
-#include "core/runtime/log.hpp"
+#include "core/runtime/log/log.hpp"
 #include "test/unit/core/session/session_fixture.hpp"
 
 #include <catch2/catch.hpp>

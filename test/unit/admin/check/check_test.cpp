@@ -3,7 +3,7 @@
 #include "admin/check/detection_time.hpp"
 #include "admin/check/rehearsal.hpp"
 #include "config/load/load.hpp"
-#include "core/runtime/tls_error.hpp"
+#include "core/runtime/tls/tls_error.hpp"
 #include "ha/view/error.hpp"
 
 #include <catch2/catch.hpp>

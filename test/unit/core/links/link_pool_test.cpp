@@ -1,6 +1,6 @@
 #include "core/links/link_pool.hpp"
 
-#include "core/runtime/event_set.hpp"
+#include "core/runtime/loop/event_set.hpp"
 
 #include <catch2/catch.hpp>
 

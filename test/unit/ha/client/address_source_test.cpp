@@ -1,6 +1,6 @@
 #include "ha/client/address_source_io.hpp"
 
-#include "core/runtime/task_group.hpp"
+#include "core/runtime/control/task_group.hpp"
 #include "ha/view/error.hpp"
 
 #include <catch2/catch.hpp>

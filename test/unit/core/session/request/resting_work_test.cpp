@@ -1,4 +1,4 @@
-#include "core/runtime/frame_store.hpp"
+#include "core/runtime/loop/frame_store.hpp"
 #include "core/session/request/unit_at_work.hpp"
 
 #include <catch2/catch.hpp>
