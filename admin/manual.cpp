@@ -15,7 +15,7 @@
 namespace pgtorii::admin {
 namespace {
 
-/// Text as man shows it letter by letter.
+/// Escapes text so that man displays it literally.
 std::string roff(std::string_view text)
 {
     std::string escaped;
@@ -41,7 +41,7 @@ std::string title(std::string_view name, int section)
     return fmt::format(".TH {} {} \"\" \"pgtorii {}\"\n", name, section, core::pgtorii_version);
 }
 
-/// The --help of a verb, as it is.
+/// Returns a man page section that contains a subcommand's --help text verbatim.
 std::string help_section(std::string_view verb, std::string_view help)
 {
     return fmt::format(".SH PGTORII {}\n.nf\n{}.fi\n", verb, roff(help));
@@ -121,7 +121,7 @@ std::string config_page()
     return text + ".SH SEE ALSO\n.BR pgtorii (1)\n";
 }
 
-/// Text in a cell of a Markdown table.
+/// Escapes text for a cell of a Markdown table.
 std::string cell(std::string_view text)
 {
     std::string escaped;
@@ -132,7 +132,7 @@ std::string cell(std::string_view text)
     return escaped;
 }
 
-/// A value in a cell: as code, in which only the table's own sign has to be escaped.
+/// Formats a value as inline code for a Markdown table. Only the column separator needs escaping.
 std::string code(std::string_view text)
 {
     if (text.empty()) return {};
@@ -176,7 +176,7 @@ here. A name that ends in 0 is set once for each node, with the node's ID in pla
     return text + fmt::format("\n## Old names\n\nThese names are still accepted: {}.\n", old_names);
 }
 
-/// Completes verbs, options, files and server names.
+/// Returns the bash completion script for subcommands, options, files and server names.
 std::string completion()
 {
     std::string words;

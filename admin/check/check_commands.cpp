@@ -82,7 +82,7 @@ bool can_access(const fs::path& path, const process_user& account, int mode)
 {
     if (account.is_self) return ::faccessat(AT_FDCWD, path.c_str(), mode, AT_EACCESS) == 0;
     struct stat found{};
-    // This process cannot check, so assume access.
+    // This process cannot inspect the file, so assume that the user has access.
     if (::stat(path.c_str(), &found) != 0) return true;
     if (account.user == 0)
         return mode == R_OK || S_ISDIR(found.st_mode) || (found.st_mode & 0111) != 0;
@@ -188,7 +188,7 @@ bool command_starts_server(std::string_view text)
     std::ifstream file{*program, std::ios::binary};
     file.read(script.data(), static_cast<std::streamsize>(script.size()));
     script.resize(static_cast<std::size_t>(file.gcount()));
-    // A script can pass commands to ssh in ways that only a shell can follow.
+    // Skip scripts that use ssh: only a shell could determine where their commands run.
     return script.starts_with("#!") && script.find("ssh") == std::string::npos &&
            starts_local_server(script);
 }

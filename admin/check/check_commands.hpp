@@ -77,7 +77,7 @@ bool has_service();
 /// is running and the service is installed, the capabilities of the service are assumed.
 process_user find_process_user(const std::filesystem::path& pid_file);
 
-/// Checks whether the user can run `program`, which is a result of program_of().
+/// Checks whether the user can run `program`, which is a path or a name to search in PATH.
 program_facts inspect_program(const std::string& program, const process_user& account);
 
 /// Returns the finding for a program, or nullopt if it can be run.
@@ -89,7 +89,8 @@ std::optional<config::diagnostic> check_program(const std::string& file, std::st
 std::optional<config::diagnostic> check_command(const std::string& file, const command& what,
                                                 const process_user& account);
 
-/// Checks all commands of commands_of().
+/// Checks that the first program of each command in commands_of() can be run, and warns if a
+/// command starts PostgreSQL on this host.
 std::vector<config::diagnostic> check_commands(const configuration& conf,
                                                const process_user& account);
 

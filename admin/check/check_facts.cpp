@@ -45,7 +45,8 @@ ha::cluster_evidence evidence_of(const configuration& conf, const cluster_facts&
         server.is_absent = server.is_lost = server.has_failed = verdict == ha::verdict::absent;
         server.probed_at = when;
         if (!server.answers) continue;
-        // The probes overlap: none has ended before another began.
+        // Treat all probes as simultaneous, so that no server seems to have become writable before
+        // another.
         server.progress.answered_at = when;
         server.progress.answer_ended = server.progress.writable_since = when + clock::duration{1};
     }

@@ -29,7 +29,7 @@ using problems::purpose;
 
 /// A login attempt and its result.
 struct attempt {
-    login by;
+    login by;  ///< The login that was tried.
     ha::observation observed;
 };
 
@@ -51,7 +51,8 @@ struct rewind_facts {
 struct replication_facts {
     int version = 0;  ///< server_version_num, or 0 if the server did not respond.
     std::string synchronous_commit{};
-    std::string reload_error{};                ///< See ha::reload_error_query.
+    /// The error in the server's configuration files that would make a reload fail, or empty.
+    std::string reload_error{};
     bool has_unlimited_delay = false;          ///< max_standby_streaming_delay is -1.
     bool lacks_feedback = false;               ///< A standby with hot_standby_feedback off.
     std::optional<std::string> slot_name{};    ///< primary_slot_name
@@ -84,7 +85,8 @@ struct secret_facts {
     ha::observation observed;
     /// For a SCRAM verifier, whether the server stores the identical one. Nullopt if unknown.
     std::optional<bool> is_same_verifier;
-    bool is_for_servers = false;  ///< The name in pool_passwd has config::server_user_prefix.
+    /// The entry is for logins to the servers, not for clients (config::server_user_prefix).
+    bool is_for_servers = false;
 };
 
 /// An address in peer_hosts that does not respond as a client port.
@@ -106,12 +108,13 @@ struct cluster_facts {
     std::vector<secret_facts> secrets;
     std::map<std::string, ha::observation>
         command_logins;  ///< The results of logins with server_password_command, by user.
+    /// The number of passwords that a time or count limit has left untested.
     std::size_t untried_secret_count = 0;
     std::vector<std::string> patroni_failures;
     std::string memcached_failure;  ///< Empty if memcached responds or is not used.
     std::size_t watchdog_node_count = 0;
     std::vector<int> unreachable_watchdog_nodes;
-    std::vector<std::string> unresolved_peers;
+    std::vector<std::string> unresolved_peers;  ///< Names in peer_hosts.
     std::vector<peer_failure> peer_failures;
 };
 

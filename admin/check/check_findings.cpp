@@ -23,7 +23,7 @@ std::string place_of(const ha::node_config& node)
 std::string cause_of(const ha::observation& observed)
 {
     if (!observed.message.empty()) return shortened(observed.message);
-    // The standard message of this error names the timeout of another check.
+    // The default message of this error names a timeout that `pgtorii check` does not use.
     if (observed.failure == ha::errc::check_late) return "no response within connect_timeout";
     return observed.failure.message();
 }

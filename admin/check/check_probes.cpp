@@ -240,7 +240,8 @@ private:
                 [this, address, port = host->port] { return reach_peer(address, port); });
     }
 
-    /// pgtorii declines a GSSENCRequest without a log message, even if it expects a PROXY header.
+    /// Tests a peer's client port with a GSSENCRequest. pgtorii declines that request without a log
+    /// message, even if it expects a PROXY header.
     awaitable<void> reach_peer(ha::socket_address address, int port)
     {
         const std::vector addresses{address};
@@ -463,7 +464,7 @@ private:
         if (!users_) co_return;
         std::map<std::string, core::credential_ptr> sorted{users_->credentials.begin(),
                                                            users_->credentials.end()};
-        // With a server user for every database, no server sees the secrets of clients.
+        // If server_user_list covers every database, client passwords never reach a server.
         if (has_server_user_everywhere(conf_.values)) sorted.clear();
         for (const auto& [user, known] : users_->server_credentials) sorted[user] = known;
         for (const auto& [user, observed] : facts_.command_logins) sorted.erase(user);

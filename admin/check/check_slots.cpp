@@ -65,7 +65,8 @@ private:
             warn(candidate.node,
                  "a failover to this node will lose logical failover slots of the primary",
                  "Enable sync_replication_slots on this node.");
-        // In this case, pgtorii removes the slots of the new and the old primary from the setting.
+        // True if a failover removes the replication slots of the new and the old primary from
+        // synchronized_standby_slots.
         const bool is_adapted = ha::manages_slots(conf_.cluster.failover) &&
                                 candidate.role_check.observed.facts.may_alter_system;
         for (const auto& name : candidate.replication.awaited_slots) {

@@ -122,7 +122,7 @@ public:
     std::vector<config::diagnostic> take() { return std::move(findings_); }
 
 private:
-    /// RuntimeDirectory exists only while the service runs.
+    /// systemd creates this directory (RuntimeDirectory) only while the service runs.
     static bool is_made_by_service(const std::filesystem::path& directory)
     {
         return directory == "/run/pgtorii" && has_service();

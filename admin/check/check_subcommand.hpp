@@ -6,7 +6,8 @@
 
 namespace pgtorii::admin {
 
-/// `servers` leaves out the paths, ports and programs, for files that are meant for another host.
+/// The extent of a check. `servers` omits paths and ports, for a configuration that is meant for
+/// another host.
 enum class check_scope { everything, servers };
 
 /// `pgtorii check`: does what `--check-config` does, probes the servers and checks the commands.

@@ -212,6 +212,7 @@ private:
                            blocks ? "off" : "on"));
     }
 
+    // Warns if a failover cannot disconnect ("seal") enough standbys from the old primary.
     void check_sealing(const server& primary)
     {
         if (!rules_.requires_proof() || !rules_.fence_command.empty()) return;

@@ -25,7 +25,7 @@ std::optional<config::diagnostic> check_privileged(const std::string& file, cons
     const auto program = std::filesystem::path{program_of(cmd.text).value_or("")};
     const auto name = program.filename();
     if (name != "sudo" && name != "ip" && name != "arping") return issue;
-    // arping comes with a file capability. ip has none, but old recipes use a setuid copy.
+    // arping has a file capability. ip has none, but older Pgpool-II setups use a setuid copy.
     using std::filesystem::perms;
     std::error_code failure;
     const bool is_setuid = (status(program, failure).permissions() & perms::set_uid) != perms::none;

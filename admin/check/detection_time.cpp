@@ -23,7 +23,7 @@ double seconds_or_never(std::chrono::milliseconds setting)
                                 : std::chrono::duration<double>{setting}.count();
 }
 
-/// Follows the schedule of ha::cluster_state.
+/// Returns the worst-case detection times, given how ha::cluster_state schedules its checks.
 detection_time detection_time_of(const ha::node_config& node)
 {
     using namespace std::chrono_literals;

@@ -14,7 +14,8 @@
 namespace pgtorii::admin::check {
 namespace {
 
-/// In the order of ha::server_facts::hot_standby_settings.
+/// The settings that must be at least as high on a standby as on its primary, in the order of
+/// ha::server_facts::hot_standby_settings.
 constexpr std::array hot_standby_names{"max_connections", "max_worker_processes", "max_wal_senders",
                                        "max_prepared_transactions", "max_locks_per_transaction"};
 constexpr std::size_t wal_senders_index = 2;
@@ -100,7 +101,7 @@ private:
         return {};
     }
 
-    /// Adds a risk to the verdict, and a warning with its cause and remedy.
+    /// Adds a risk to the prediction, and a warning with its cause and remedy.
     void warn(const std::string& effect, std::string_view cause, std::string_view hint)
     {
         risks_.push_back(effect);
@@ -193,7 +194,7 @@ private:
         int missing_count = 0;
         for (const auto& each : facts_.servers) {
             if (&each == &candidate_ || exists(slot_of(each))) continue;
-            // A former primary gets a slot if its successor has used one.
+            // A former primary gets a replication slot if the new primary used one as a standby.
             if (&each == &primary_
                     ? !slot_of(candidate_).empty() && !exists(ha::default_slot_name(each.node))
                     : !slot_of(each).empty())

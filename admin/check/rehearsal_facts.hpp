@@ -23,7 +23,7 @@ struct rehearsal_facts {
         std::string user;
         ha::observation observed;
     };
-    std::optional<int> free_slot_count{};
+    std::optional<int> free_slot_count{};  ///< Free replication slots; nullopt if unknown.
     /// A hash of the pg_hba.conf lines that apply to clients; empty if they cannot be read.
     std::string client_rules{};
     /// The first user of pool_passwd that the primary accepts and this server does not.

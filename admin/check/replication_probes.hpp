@@ -5,7 +5,7 @@
 
 namespace pgtorii::admin::check {
 
-/// Reads a server's replication settings and slots.
+/// Reads a server's replication settings, including the names of its replication slots.
 runtime::awaitable<replication_facts> read_replication_facts(ha::sql_connection& server);
 
 }  // namespace pgtorii::admin::check

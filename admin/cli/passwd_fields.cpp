@@ -53,7 +53,7 @@ secret key_of(const options& opts, const secret_prompt& prompt, std::ostream& te
 
 config::settings settings_in(const std::string& config_file)
 {
-    std::error_code unknown;  // load_file() reports such an error
+    std::error_code unknown;  // load_file() reports an access error
     if (!std::filesystem::exists(config_file, unknown) && !unknown)
         throw refused{fmt::format("file {} does not exist; specify pgpool.conf with -f",
                                   config::in_quotes(config_file))};
@@ -250,7 +250,7 @@ void provide_key(options& opts, std::ostream& terminal)
         std::filesystem::exists(opts.key_file, ignored))
         return;
     const auto passwords = pool_passwd_path(opts.config_file);
-    // A new key would hide the key that the existing passwords were encrypted with.
+    // A new key file would take precedence over the key that encrypted the existing passwords.
     if (core::needs_key(settings_in(opts.config_file), config::load_pool_passwd(passwords).entries))
         throw refused{
             fmt::format("encryption key not provided: no key found in {}; specify the key of the "

@@ -12,7 +12,7 @@ namespace pgtorii::admin {
 
 namespace {
 
-/// The first steps of a login, for ha::converse.
+/// Performs a login up to the server's password challenge. ha::converse() does the I/O.
 class challenge_conversation {
 public:
     challenge_conversation(const ha::check_login& as, std::string nonce)

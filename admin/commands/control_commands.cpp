@@ -145,7 +145,7 @@ report hand_over(control_client& process, const options&)
 }
 
 struct command_row {
-    std::string_view name;  ///< As in core::usage_forms().
+    std::string_view name;  ///< The subcommand, as listed in core::usage_forms().
     report (*run)(control_client&, const options&);
 };
 

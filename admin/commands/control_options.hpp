@@ -23,12 +23,12 @@ struct options {
     bool wants_help = false;
     bool wants_json = false;
     bool is_graceful = false;
-    bool terminates = false;
+    bool terminates = false;  ///< --terminate: terminate the sessions that block a switchover.
     bool is_dry_run = false;
     bool is_forced = false;
 };
 
-/// `arguments` begin with the command. Throws core::bad_usage.
+/// Parses `arguments`, which begin with the subcommand. Throws core::bad_usage.
 options parse_options(std::span<const std::string> arguments);
 
 /// Returns the long options of a command, separated by spaces.

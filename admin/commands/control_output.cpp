@@ -17,7 +17,7 @@ namespace {
 
 using row = std::vector<std::string>;
 
-/// Aligns rows under the first one. Omits a column that has no values.
+/// Formats a table whose first row is the header. Omits a column that has no values.
 std::string table(const std::vector<row>& rows)
 {
     const auto width_of = [](const std::string& cell) {

@@ -11,9 +11,9 @@ namespace pgtorii::admin::control {
 
 namespace json = boost::json;
 
-/// Returns null if `object` has no such key.
+/// Returns the value of `key`, or a JSON null if `object` has no such key.
 const json::value& field(const json::value& object, std::string_view key);
-/// Returns an empty array if the key does not have an array.
+/// Returns the array under `key`, or an empty array if there is none.
 const json::array& items(const json::value& object, std::string_view key);
 /// Returns a value without quotes or control characters; an empty string for null.
 std::string text(const json::value& object, std::string_view key);
@@ -28,7 +28,8 @@ std::string label_of(const json::value& server);
 /// Returns true if sessions may use the server.
 bool is_serving(const json::value& server);
 
-/// `status` is the response of /api/servers with the keys "watchdog" and "problems".
+/// Formats the output of `pgtorii status`. `status` is the response of /api/servers with the
+/// additional keys "watchdog" and "problems".
 std::string status_text(const json::value& status);
 std::string history_text(const json::value& events, const json::value& servers);
 /// `servers` is the response of /api/servers after the switchover. If the switchover was refused,

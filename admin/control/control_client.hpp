@@ -47,7 +47,7 @@ public:
     /// Waits indefinitely, because the process applies its own timeout to each operation.
     control_response post(std::string_view path, const boost::json::object& body = {});
 
-    /// Returns zero if the process is in another PID namespace.
+    /// Returns the ID of the pgtorii process, or zero if it is in another PID namespace.
     pid_t pid() const { return pid_; }
 
 private:

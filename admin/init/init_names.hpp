@@ -19,7 +19,8 @@ std::vector<std::string> host_names_of(const std::string& numeric, std::string_v
 /// Whether the primary's synchronous_standby_names contains the server's current name.
 bool is_listed_as_synchronous(const survey& cluster, const found_server& server);
 
-/// Replaces the default names of PostgreSQL and Debian with the first label of the host name.
+/// Replaces each default application_name of PostgreSQL or Debian with the first label of the
+/// server's host name.
 survey named_after_hosts(survey cluster);
 
 /// Returns a unique backend_application_name for each server. A server keeps its current name if no

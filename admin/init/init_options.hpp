@@ -21,14 +21,14 @@ struct request {
     std::string virtual_ip;               ///< An address or a name, with an optional "/BITS".
     std::vector<std::string> interfaces;  ///< None, or one for each host.
     std::chrono::seconds detection_time{0};
-    bool is_synchronous = false;
-    bool applies = false;
+    bool is_synchronous = false;  ///< --synchronous
+    bool applies = false;         ///< --apply
     bool wants_help = false;
 
     bool is_site() const { return !hosts.empty(); }
 };
 
-/// Throws `failure`.
+/// Parses the command line. Throws `failure`.
 request read_request(std::span<const std::string> arguments);
 
 /// Whether a host or interface name can be used in a path, a script and a certificate.

@@ -122,8 +122,8 @@ int plan::pool_size() const
     const int limit = smallest_server_limit();
     const int instances = std::max(1, static_cast<int>(opts.hosts.size()));
     const int left = limit - limit / 10 - instances * core::own_connection_count_max;
-    // Only the holder of a virtual IP has clients. Its successor can use the same connections if it
-    // may terminate those of a lost host.
+    // With a virtual IP, only the leader has clients, so it gets all connections. After a host
+    // failure, the next leader frees them by terminating the old leader's backends.
     return std::max(1, promotes() && !site.virtual_ip.empty() ? left : left / instances);
 }
 

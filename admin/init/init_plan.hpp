@@ -28,7 +28,7 @@ struct check_times {
     static constexpr int retry_delay = 1;
     int period = 0;
     int timeout = 0;
-    int leader_timeout = 0;
+    int leader_timeout = 0;  ///< wd_heartbeat_deadtime
 };
 
 check_times check_times_for(std::chrono::seconds detection_time);
@@ -42,7 +42,7 @@ struct plan {
     survey cluster;
     site_layout site{};  ///< Empty without --hosts.
     host_plan host{};
-    std::vector<std::string> node_names{};
+    std::vector<std::string> node_names{};  ///< backend_application_name, by node ID.
 
     /// Whether pgtorii is to promote standbys.
     bool promotes() const;
@@ -52,8 +52,8 @@ struct plan {
     std::string failover_role() const { return cluster.role + "_failover"; }
     std::string rejoin_role() const { return cluster.role + "_rejoin"; }
     int smallest_server_limit() const;
-    /// Returns the connections to each server that the sessions of an instance may use. A tenth of
-    /// the smallest server's connections is left to direct clients.
+    /// Returns the number of connections to each server that the sessions of an instance may use. A
+    /// tenth of the smallest server's connections is left to direct clients.
     int pool_size() const;
 };
 

@@ -44,7 +44,7 @@ constexpr std::string_view interface_test =
     R"(grep -q '^ *{0}:' /proc/net/dev || fail "interface {0} does not exist: correct it in pgpool.conf and in this script"
 )";
 
-/// The unit of a running server is the name of its control group.
+/// Finds the systemd unit of a running server in the name of its control group.
 constexpr std::string_view unit_from_process =
     R"sh($(sed -n 's,.*/\([^/]*postgres[^/]*\)\.service$,\1,p' "/proc/$(head -n 1 {})/cgroup" | head -n 1))sh";
 

@@ -14,9 +14,10 @@ struct site_host {
     std::string name;
     std::optional<std::size_t> watchdog_id{};  ///< Nullopt if the host runs only PostgreSQL.
     std::vector<std::size_t> servers{};        ///< The node IDs of its PostgreSQL servers.
-    std::string interface{};
+    std::string interface{};                   ///< The network interface for the virtual IP.
 };
 
+/// The hosts of a high-availability installation (a "site").
 struct site_layout {
     std::vector<site_host> hosts;  ///< The watchdog nodes first.
     std::string virtual_ip;        ///< Numeric; empty if there is none.

@@ -22,7 +22,7 @@ std::string setup_sql(const plan& setup, const role_verifiers& verifiers);
 /// the reload. A query returns no row if the setting is sufficient.
 std::vector<std::string> setting_queries(const plan& setup, std::size_t node);
 
-/// The name of the psql script with these queries.
+/// Returns the name of the psql script that contains a node's setting_queries().
 std::string settings_file_name(std::size_t node);
 
 }  // namespace pgtorii::admin::init

@@ -25,7 +25,8 @@ void print_cluster(const survey& cluster, std::ostream& terminal)
     for (const auto& each : cluster.warnings) terminal << "WARNING: " << each << '\n';
 }
 
-/// Returns false if a server could not be changed. The roles exist by then, so the files must stay.
+/// Runs ALTER SYSTEM on each server, and returns false if that fails on any. It does not throw,
+/// because the roles already exist and the files with their passwords must be kept.
 bool change_settings(const plan& setup, std::ostream& terminal)
 {
     bool is_complete = true;

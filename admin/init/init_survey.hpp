@@ -20,6 +20,7 @@ struct found_server {
     bool can_rewind = false;  ///< Data checksums or wal_log_hints are on.
 };
 
+/// The servers of a cluster and the user's privileges, as found by `pgtorii init`.
 struct survey {
     std::vector<found_server> servers;  ///< The primary first.
     std::vector<std::string> warnings;  ///< About standbys that were not found or need a setting.
@@ -27,9 +28,9 @@ struct survey {
     bool is_superuser = false;          ///< The user in the connection string is a superuser.
     bool uses_md5 = false;              ///< password_encryption is md5.
     bool creates_roles = false;
-    bool reads_passwords = false;  ///< The user can create the function for auth_query.
-    std::string synchronous_names;
-    int major = 0;
+    bool reads_passwords = false;   ///< The user can create the function for auth_query.
+    std::string synchronous_names;  ///< The primary's synchronous_standby_names.
+    int major = 0;                  ///< PostgreSQL's major version.
 };
 
 /// Finds the primary among the servers of `where`, and the standbys that stream from it, directly

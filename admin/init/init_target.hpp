@@ -30,6 +30,7 @@ struct address {
 /// Parses HOST or HOST:PORT. An IPv6 address with a port must be in brackets. Throws `failure`.
 address address_from(std::string_view text, int default_port);
 
+/// The servers and the login from the connection string.
 struct target {
     std::vector<address> servers;  ///< Never empty.
     ha::check_login login;         ///< Without a password if none was found.

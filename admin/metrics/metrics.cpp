@@ -45,7 +45,8 @@ void add_problems(metrics_page& page, const std::vector<problems::problem>& curr
 {
     page.begin("pgtorii_problem", "gauge",
                "A current problem. /api/problems has its cause and remedy.");
-    // Problems that differ only in their subject, such as two slots of a node, share a series.
+    // Problems that differ only in their subject, such as two replication slots of a node, share a
+    // time series.
     std::set<std::tuple<std::string_view, std::string_view, int>> series;
     for (const auto& each : current) series.emplace(each.code, each.severity_name(), each.node);
     for (const auto& [code, level, node] : series)

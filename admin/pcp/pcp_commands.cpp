@@ -137,7 +137,7 @@ awaitable<outcome> execute_on_all_nodes(core::operations& proxy, const pcp_reque
     co_return std::nullopt;
 }
 
-/// Each node has its own files, and applies or rejects them by itself.
+/// Reloads this watchdog node or all of them. Each node applies or rejects its own files.
 awaitable<outcome> reload_config(core::operations& proxy, bool is_cluster_wide, std::string& out)
 {
     outcome remote_error;

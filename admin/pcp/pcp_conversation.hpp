@@ -17,7 +17,7 @@ namespace pgtorii::admin {
 
 /// A command of a client that has logged in.
 struct pcp_request {
-    char letter = 0;
+    char letter = 0;         ///< The packet type.
     int number = 0;          ///< A node ID; for packet type P, a process ID.
     std::string text = {};   ///< The argument as sent; for type A, the parameter name.
     std::string value = {};  ///< For type A, the parameter value.
@@ -51,7 +51,7 @@ public:
     /// that closes the connection.
     step next(std::string& input, std::string& out);
 
-    /// Valid until next() is called again.
+    /// Returns the parsed command, which is valid until next() is called again.
     const pcp_request& request() const { return request_; }
     bool is_logged_in() const { return !user_.empty(); }
     const std::string& user() const { return user_; }

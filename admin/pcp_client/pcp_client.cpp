@@ -51,7 +51,8 @@ std::optional<config::secret> password_for(const parsed_args& args, const connec
     return args.never_prompts ? std::nullopt : prompt("Password: ");
 }
 
-/// Scripts that bring their own password file get Pgpool-II's output unchanged.
+/// Explains a login that failed for lack of a password. Returns an empty string if PCPPASSFILE
+/// names an existing file, so that scripts get Pgpool-II's output unchanged.
 std::string missing_password_text(const parsed_args& args)
 {
     const auto file = password_file_path();

@@ -7,8 +7,8 @@
 #include <string>
 #include <string_view>
 
-/// The password file of the programs: lines of host:port:user:password. Source: Pgpool-II, "PCP
-/// password file".
+/// The password file of the pcp_* programs: lines of host:port:user:password.
+/// Source: Pgpool-II, "PCP password file".
 namespace pgtorii::admin::pcp_client {
 
 /// Returns the password of the first matching line. A field `*` matches anything, and a backslash

@@ -34,7 +34,8 @@ std::string number(const parsed_args& args)
     return std::to_string(args.number.value_or(All)) + '\0';
 }
 
-/// In Pgpool-II, "s" also promotes the server, and "n" changes only the recorded role.
+/// Returns the body of a promotion request. In Pgpool-II, the option "s" also promotes the server,
+/// and "n" changes only the recorded role.
 std::string promotion(const parsed_args& args)
 {
     return fmt::format("{} ", args.number.value_or(0)) + '\0' + (args.is_switchover ? 's' : 'n');

@@ -16,8 +16,8 @@ struct certificate {
     std::chrono::sys_seconds not_after;
 };
 
-/// Returns the loaded certificates, which may be older than the files. Of a chain, it returns the
-/// one that expires first.
+/// Returns the loaded certificates, which may be older than the files. For a chain, returns the
+/// certificate that expires first.
 std::vector<certificate> certificates_of(const runtime::tls_contexts& tls);
 
 /// Warns in the last 14 days, but no earlier than in the last fifth of a certificate's life.

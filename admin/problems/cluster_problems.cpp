@@ -87,7 +87,8 @@ std::optional<problem> find_lag(const ha::delay_config& limits, const ha::node_v
                       : fmt::format("The lag is {} bytes, and delay_threshold is {}.",
                                     node.replication_delay, limits.threshold_bytes),
         .hint = "Check the standby's load and network, and look for queries that hold up replay.",
-        // The primary and the standby are checked at different moments.
+        // The primary and the standby are checked at different moments, so a brief lag may be
+        // spurious.
         .grace = limits.period / 2};
 }
 
@@ -167,7 +168,7 @@ private:
         if (server.is_detached) return found;
         if (server.answers && node.id != record_.primary)
             found = find_unverified(server, evidence_.find(record_.primary)).value_or(found);
-        // A server that is removed on purpose may stop before its source reports that.
+        // A server that is removed on purpose may stop before backend_discovery stops listing it.
         found.grace = std::chrono::seconds{1} + 4 * conf_.cluster.discovery_period;
         return found;
     }

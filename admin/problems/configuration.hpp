@@ -9,10 +9,10 @@ namespace pgtorii::admin::problems {
 
 /// The configuration that the problem rules and `pgtorii check` examine.
 struct configuration {
-    std::string file;         ///< The path of pgpool.conf.
-    std::string passwd_file;  ///< The path of pool_passwd.
-    config::settings written;
-    config::settings values;  ///< Includes the passwords that the checks take from pool_passwd.
+    std::string file;          ///< The path of pgpool.conf.
+    std::string passwd_file;   ///< The path of pool_passwd.
+    config::settings written;  ///< The settings as written in pgpool.conf.
+    config::settings values;   ///< Includes the passwords that the checks take from pool_passwd.
     ha::cluster_config cluster;
 
     const ha::node_config& node(int id) const

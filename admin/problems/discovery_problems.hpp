@@ -9,7 +9,7 @@
 
 namespace pgtorii::admin::problems {
 
-/// `failure` is empty if the last result of backend_discovery was applied.
+/// Reports that backend_discovery has failed. `failure` is its error, or empty after a success.
 std::optional<problem> find_failed_discovery(const configuration& conf, const std::string& failure);
 
 /// Explains why a discovered server that responds is not used as a standby. `primary` may be null.

@@ -30,8 +30,8 @@ struct login {
 struct lookup_test {
     int node = -1;                                   ///< The first server that was tried.
     std::optional<ha::login_rejection> rejection{};  ///< Set if that server rejected the login.
-    bool is_rejected_by_all = false;
-    std::string query_sqlstate{};  ///< Empty unless auth_query has failed.
+    bool is_rejected_by_all = false;                 ///< Every server rejected the login.
+    std::string query_sqlstate{};                    ///< Empty unless auth_query has failed.
     std::string query_error{};
 };
 

@@ -21,14 +21,14 @@ public:
     /// Replaces the list with `found`, and returns the problems that have appeared or are resolved.
     changes update(std::vector<problem> found, ha::moment when);
 
-    /// Errors come first.
+    /// Returns the current problems, with errors before warnings.
     const std::vector<problem>& current() const { return current_; }
 
 private:
     using key = std::tuple<std::string_view, int, std::string>;
     struct entry {
         ha::moment first_found;
-        bool is_listed = false;
+        bool is_listed = false;  ///< The problem has outlasted its grace period.
     };
 
     static key key_of(const problem& item) { return {item.code, item.node, item.subject}; }

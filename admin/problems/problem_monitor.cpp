@@ -50,7 +50,8 @@ std::optional<problem> find_reload_problem(const core::reload_result& last)
                    .hint = "Restart pgtorii, or undo the change and run pgtorii reload."};
 }
 
-/// Omits the faults of removed servers, and the rejections by servers that have stopped since.
+/// Reports failures of server_password_command. Omits removed servers, and passwords that were
+/// rejected by a server that has since stopped.
 std::vector<problem> find_password_problems(const ha::password_source& passwords,
                                             const ha::cluster_evidence& evidence)
 {
@@ -169,8 +170,9 @@ runtime::awaitable<> problem_monitor::refresh_periodically()
     }
 }
 
-/// The leader waits until the other nodes have run their checks: if they have the same fault, a
-/// handover would only disconnect its clients.
+/// Informs the watchdog if failing logins keep this node from serving clients. The leader first
+/// waits until the other nodes have run their checks: if they have the same fault, a handover would
+/// only disconnect its clients.
 void problem_monitor::report_impairment()
 {
     const auto is_listed = [this](std::string_view code) {
@@ -201,7 +203,8 @@ runtime::awaitable<> problem_monitor::test_pcp_conf()
     }
 }
 
-/// The server parses its files for this query, so it is not part of each replication check.
+/// Periodically checks the servers' configuration files for errors. The query makes a server parse
+/// those files, so it is not part of each replication check.
 runtime::awaitable<> problem_monitor::test_server_files()
 {
     constexpr std::chrono::seconds period_min{10};

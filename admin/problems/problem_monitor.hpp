@@ -19,7 +19,8 @@ public:
     /// Runs until the admin tasks of the process are stopped.
     void start();
 
-    /// Applies the rules to the latest check results. The list is valid until the caller suspends.
+    /// Recomputes the problems from the latest check results. The list is valid until the caller
+    /// suspends.
     const std::vector<problem>& refresh();
 
     /// Returns true if no client can log in, because pool_hba.conf rejects all or users cannot be
@@ -37,9 +38,9 @@ private:
     core::operations& process_;
     core::operations::settings_ptr settings_;  // the source of configuration_
     configuration configuration_;
-    lookup_test lookup_;
+    lookup_test lookup_;  // the result of the last auth_query test
     clock::time_point lookup_due_{};
-    clock::time_point unimpaired_at_{};
+    clock::time_point unimpaired_at_{};  // when this node was last able to serve clients
     std::vector<problem> server_file_errors_;
     std::string pcp_file_;
     std::optional<problem> pcp_file_error_;

@@ -62,7 +62,8 @@ problem extra_primary(const ha::server_evidence& extra, const ha::server_evidenc
             .hint = rejoin};
 }
 
-/// Whether PostgreSQL, a cluster manager or pgtorii advances an inactive slot of a standby.
+/// Whether PostgreSQL, a cluster manager or pgtorii advances this inactive replication slot on a
+/// standby.
 bool is_maintained(const configuration& conf, int node, const ha::replication_slot& slot,
                    const ha::cluster_record& record)
 {
@@ -228,7 +229,7 @@ std::vector<problem> find_slot_problems(const configuration& conf,
                                        owner, drop)
                          : drop + ", unless its consumer will return."});
         if (conf.cluster.failover.has_manager && slot.is_physical) {
-            // The standbys' slots are inactive for a while after each promotion.
+            // The standbys' replication slots are inactive for a while after each promotion.
             found.back().grace = std::chrono::minutes{1};
             found.back().hint = "Make its standby stream again. Drop the slot only if the cluster "
                                 "manager does not maintain it.";

@@ -19,18 +19,20 @@ bool is_candidate(const ha::server_evidence& server);
 std::vector<problem> find_extra_primaries(const ha::cluster_evidence& evidence,
                                           const ha::cluster_record& record);
 
-/// Roles are the same on all servers of a cluster, so one server is enough.
+/// Reports a privilege that sr_check_user lacks. Roles are the same on all servers of a cluster, so
+/// one server is enough.
 std::optional<problem> find_missing_privilege(const configuration& conf,
                                               const ha::server_evidence& server);
 
-/// Ignores a primary that a switchover has made read-only.
+/// Reports a primary with default_transaction_read_only on, unless a switchover has set it.
 std::optional<problem> find_read_only_primary(const ha::server_evidence& server);
 
-/// `primary` is null if it is not known.
+/// Reports a standby that receives no WAL. `primary` is null if it is not known.
 std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
                                           const ha::node_config* primary);
 
-/// Reports a standby that synchronous_mode cannot list.
+/// Reports a standby whose application_name differs from backend_application_name, so that
+/// synchronous_mode cannot use it.
 std::optional<problem> find_wrong_standby_name(const configuration& conf,
                                                const ha::server_evidence& standby);
 
@@ -48,7 +50,7 @@ std::optional<problem> find_zero_priorities(const ha::cluster_evidence& evidence
 std::optional<problem> find_paused_failover(const configuration& conf,
                                             const ha::cluster_record& record);
 
-/// `error` is the result of ha::reload_error_query.
+/// Reports a server that cannot reload because its configuration files contain `error`.
 problem unreloadable_server(int node, std::string error);
 
 problem detached_node(int node);

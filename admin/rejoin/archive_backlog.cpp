@@ -47,7 +47,7 @@ archive_backlog::archive_backlog(const action_context& context)
       obstacle_(archive_obstacle(context.server))
 {
     const auto mode = context.server.setting("archive_mode");
-    // After an interruption, the status files may be the primary's.
+    // After an interrupted run, the files in archive_status may be copies of the primary's.
     if (context.local.unfinished || (mode != "on" && !context.chosen.copies())) return;
     for (const auto& name : wal_.unarchived_files(mode != "off")) {
         if (is_common_wal(name, context.chosen.common, context.local.control.segment_bytes))
@@ -82,8 +82,8 @@ void archive_backlog::clear()
         unarchived_.c_str());
 }
 
-/// A failure does not end the attempts: a command may reject a file that it stored just before the
-/// server crashed.
+/// Runs archive_command for one file. After a failure, later files are still tried: the command may
+/// reject a file that it stored just before the server crashed.
 bool archive_backlog::archive(const fs::path& file)
 {
     if (!obstacle_.empty() || time_lost_ >= archive_timeout) return false;
@@ -106,7 +106,7 @@ bool archive_backlog::archive(const fs::path& file)
 
 void archive_backlog::archive_saved_files()
 {
-    // The command expects a relative path that needs no quotes.
+    // archive_command expects a relative path that needs no quotes, so use a symbolic link.
     const auto link = context_.server.directory() / fmt::format("{}.wal", temporary_prefix);
     const auto files = saved_wal_in(unarchived_);
     if (!files.empty()) replace_link(link, unarchived_);

@@ -43,7 +43,7 @@ command pg_basebackup(const action_context& context)
                          "--waldir", staging_in(server.directory() / "pg_wal"), "--checkpoint=fast",
                          "--progress", "--no-password", "--no-manifest", "-d"},
                         context.standby.conninfo);
-    cmd.environment.try_emplace("PGPASSWORD");  // as in replication_error()
+    cmd.environment.try_emplace("PGPASSWORD");  // do not inherit PGPASSWORD
     for (const auto& [oid, location] : tablespace_locations(context)) {
         cmd.words.push_back(fmt::format("--tablespace-mapping={}={}",
                                         escape_mapping(context.primary.tablespaces.at(oid)),

@@ -43,7 +43,7 @@ pid_t fork_into(pid_t group)
 {
     const pid_t pid = ::fork();
     if (pid < 0) throw failure{fmt::format("could not fork: {}", std::strerror(errno))};
-    // Both processes do this, because either may run first.
+    // Both parent and child set the process group, because either may run first.
     if (::setpgid(pid, group) != 0 && pid == 0) ::_exit(127);
     return pid;
 }

@@ -45,11 +45,11 @@ public:
 
 private:
     command command_;
-    runtime::descriptor lifeline_;
+    runtime::descriptor lifeline_;  // a pipe to the supervisor, closed when this process dies
     runtime::descriptor input_;
     runtime::descriptor output_;
     runtime::descriptor errors_;
-    pid_t supervisor_ = -1;
+    pid_t supervisor_ = -1;  // kills the program's process group when that pipe closes
     pid_t program_ = -1;
     command_result result_;
 };

@@ -22,7 +22,7 @@ constexpr const char* cluster_paths =
     R"(|pg_stat(_tmp)?(/.*\.(stat|tmp))?|pg_dynshmem(/mmap\.\d+)?)"
     R"(|PG_VERSION|postmaster\.pid|standby\.signal)"
     R"(|backup_manifest|(backup_label|tablespace_map)(\.old)?)"
-    // The keys of this extension must match the data files.
+    // The encryption keys of the extension pg_tde must match the data files.
     R"(|pg_tde)";
 
 }  // namespace
@@ -47,7 +47,8 @@ bool is_common_wal(std::string_view name, const timeline_history& common,
     if (!segment || segment->start >= own->end) return false;
     if (name.ends_with(".backup")) return true;
     if (name.ends_with(".partial")) return own->id != common.back().id;
-    // The common part of the segment with the fork is also in the next timeline's first segment.
+    // Exclude the segment in which the timeline ends: its common part is also in the next
+    // timeline's first segment.
     return own->end - segment->start >= segment_bytes;
 }
 

@@ -69,7 +69,9 @@ void configure_standby(const action_context& context)
 {
     replace_file(context.server.directory() / "standby.signal", {});
     auto lines = context.standby.changes(context.server.settings());
-    // The other actions copy the first segment of the new timeline, which recovery prefers.
+    // Keep recovery from restoring the old timeline's diverged WAL from the archive. A rewind or
+    // base backup needs no such guard: it copies the new timeline's first segment, which recovery
+    // prefers.
     const auto& local = context.local;
     if (context.chosen.what == action::follow && local.has_archive) {
         const auto size = local.control.segment_bytes;
@@ -119,7 +121,7 @@ directory_change::directory_change(const action_context& context)
 void directory_change::set_condition(data_condition next)
 {
     if (condition() == data_condition::intact && next != data_condition::intact) {
-        // pg_rewind overwrites files in place.
+        // Make real copies, not hard links, because pg_rewind overwrites files in place.
         for (const auto& each : unknown_files(context_))
             duplicate(directory_ / each, saved() / "unknown" / each, hard_links::never);
     }

@@ -20,15 +20,17 @@ public:
 
     fs::path saved() const { return journal_.saved; }
     data_condition condition() const { return journal_.condition; }
-    /// Records the condition in the journal. Saves the unknown files before the data ceases to be
-    /// intact.
+    /// Records the state of the data in the journal. Before the data is first modified, saves the
+    /// files that are not PostgreSQL's (unknown_files()).
     void set_condition(data_condition next);
     /// Saves the control file, and the WAL from `from` on.
     void save_wal(std::uint64_t from) const;
-    /// Saves those of own_files() that were created or replaced since the change began.
+    /// Saves the configuration, log and other non-data files that were created or replaced since
+    /// the change began.
     void save_new_files() const;
     void remove_own_files() const;
-    /// Puts the server's own files back, makes it a standby, and allows it to start.
+    /// Restores the server's configuration and other non-data files, makes it a standby, and allows
+    /// it to start.
     void finish() { release(false); }
     /// Like finish(), for intact data that was not repaired. If the server may have diverged, it is
     /// kept from connecting to the primary (see seal_standby()).
@@ -42,7 +44,8 @@ private:
     journal journal_;
 };
 
-/// Keeps a standby from connecting to any server, until configure_standby().
+/// Disables ("seals") primary_conninfo, so that the standby connects to no server until
+/// configure_standby() rewrites the setting.
 void seal_standby(const local_server& server);
 
 /// Writes standby.signal and the replication settings.

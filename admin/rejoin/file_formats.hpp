@@ -60,10 +60,10 @@ enum class data_condition : std::uint8_t {
 /// to start, and that is the only file that pg_rewind neither overwrites nor removes.
 struct journal {
     data_condition condition = data_condition::intact;
-    int major = 0;
-    std::string saved{};   ///< The directory with the saved files.
-    std::string source{};  ///< See primary_facts::identity.
-    std::string boot_id{};
+    int major = 0;          ///< PostgreSQL's major version, which PG_VERSION contained.
+    std::string saved{};    ///< The directory with the saved files.
+    std::string source{};   ///< The primary's timeline and its starting LSN when the run began.
+    std::string boot_id{};  ///< The kernel's boot ID, to detect a reboot.
     friend bool operator==(const journal&, const journal&) = default;
 };
 

@@ -8,13 +8,14 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-/// On a standby, the slots of a former primary would retain WAL forever. pg_rewind drops them, too.
+/// Drops the replication slots of a former primary, as pg_rewind does. On a standby, they would
+/// retain WAL forever.
 void drop_local_slots(const action_context& context)
 {
     const auto slots = context.server.directory() / "pg_replslot";
     for (const auto& each : entries_of(slots)) {
         if (each.extension() == ".tmp") continue;
-        // PostgreSQL removes such a directory when it starts.
+        // At startup, PostgreSQL removes slot directories whose names end in .tmp.
         const auto dropped = each.string() + ".tmp";
         fs::remove_all(dropped);
         fs::rename(each, dropped);

@@ -39,7 +39,8 @@ paths storage_directories(const action_context& context)
     return found;
 }
 
-/// `alias` is the path by which PostgreSQL knows `parent`.
+/// Adds the entries of `parent` that are not part of the database cluster. `alias` is the path,
+/// possibly a symbolic link, through which PostgreSQL accesses `parent`.
 void add_own_files(const action_context& context, const fs::path& parent, const fs::path& alias,
                    paths& found)
 {
@@ -72,7 +73,8 @@ void add_unknown_files(const action_context& context, const paths& storage, cons
     }
 }
 
-/// A directory that can't be removed would stop the change halfway.
+/// Throws `failure` if a directory at or below `path` cannot be removed, which would stop the
+/// rejoin halfway.
 void require_removable(const fs::path& path)
 {
     struct stat own{};

@@ -11,7 +11,8 @@ namespace pgtorii::admin::rejoin {
 /// original links are recorded in `saved`.
 void isolate_links(const action_context& context, const fs::path& saved);
 
-/// Undoes isolate_links(), even if either function was interrupted.
+/// Moves the cluster's files back to each location, and restores the symbolic links recorded in
+/// `saved`. Works even if isolate_links() or an earlier call was interrupted.
 void restore_links(const action_context& context, const fs::path& saved);
 
 }  // namespace pgtorii::admin::rejoin

@@ -96,7 +96,7 @@ fs::path find_data_directory(const options& opts)
     throw failure{fmt::format("\"{}\" is not a data directory", opts.directory.c_str())};
 }
 
-/// After a restart of the host, the IDs in postmaster.pid may belong to anything.
+/// The IDs in postmaster.pid are verified, because they may have been reused after a reboot.
 bool has_processes(const fs::path& directory)
 {
     std::istringstream file{read_bytes(directory / "postmaster.pid")};

@@ -40,9 +40,10 @@ public:
     /// Returns an empty value if settings() has none.
     std::string setting(const std::string& name) const;
     bool is_standby() const { return fs::exists(directory_ / "standby.signal"); }
+    /// Returns the journal of an interrupted run, or nullopt.
     std::optional<journal> unfinished() const;
 
-    /// `root` is the data directory, or the directory of the saved files.
+    /// Reads pg_control. `root` is the data directory, or the directory of the saved files.
     control_data read_control(const fs::path& root) const;
     /// Throws `failure` if any process of the server exists.
     void require_stopped() const;

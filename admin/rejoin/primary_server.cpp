@@ -232,7 +232,7 @@ void primary_server::ensure_slot(const std::string& name)
     query("SELECT pg_drop_replication_slot(slot_name) " + slot_row(name));
     const auto quoted = quote_literal(name);
     if (wal_holder_) {
-        // A new slot would not retain the WAL before the latest checkpoint.
+        // Copy the temporary slot. A new one would not retain the WAL before the latest checkpoint.
         const auto copy = fmt::format("SELECT pg_copy_physical_replication_slot('{}', {}, false)",
                                       temporary_slot_, quoted);
         if (child_process{psql({copy})}.finish().succeeded) return;

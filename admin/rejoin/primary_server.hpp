@@ -26,11 +26,12 @@ public:
     /// `bytes`.
     bool wal_differs(const std::string& name, std::uint64_t offset, std::string_view bytes) const;
     bool has_slot(const std::string& name) const;
-    /// Whether the slot is logical, or active for a client that is not named `own_name`.
+    /// Whether the replication slot is logical, or active for a client that is not named
+    /// `own_name`.
     bool is_slot_in_use(const std::string& name, const std::string& own_name) const;
-    /// Whether the slot exists, or max_replication_slots allows another one.
+    /// Whether the replication slot exists, or max_replication_slots allows another one.
     bool can_create_slot(const std::string& slot) const;
-    /// Returns nullopt if a standby with this primary_conninfo is admitted.
+    /// Tests a replication connection with this primary_conninfo. Returns the error, or nullopt.
     std::optional<std::string> replication_error(ha::conninfo_options standby) const;
     /// Returns the error for a socket or other file at which pg_rewind would stop halfway; empty if
     /// there is none.
@@ -42,7 +43,7 @@ public:
     /// Keeps checkpoints from removing WAL while this object lives, if a replication slot is free.
     void hold_wal();
     void checkpoint() const;
-    /// Creates the slot unless it exists. An invalidated one is replaced.
+    /// Creates the replication slot unless it exists. An invalidated one is replaced.
     void ensure_slot(const std::string& name);
 
 private:
@@ -52,7 +53,7 @@ private:
 
     std::string psql_;
     ha::conninfo_options conninfo_;
-    std::unique_ptr<child_process> wal_holder_;
+    std::unique_ptr<child_process> wal_holder_;  // the psql that owns the temporary slot
     std::string temporary_slot_;
 };
 

@@ -20,7 +20,7 @@ namespace {
 
 constexpr std::chrono::seconds pcp_timeout{3};
 
-/// Returns the rows of the answer.
+/// Sends a PCP request to one pgtorii, and returns the rows of the response.
 std::vector<pcp_client::row_reader>
 send_request(pcp_client::request wanted, const init::address& proxy, const std::string& user)
 {

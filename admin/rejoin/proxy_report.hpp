@@ -21,8 +21,8 @@ struct proxy_report {
     const backend* primary() const;
     /// Returns the only backend with this port and an address of this host, or null.
     const backend* local_backend(const std::string& port) const;
-    /// Registers the standby's new slot with pgtorii, which drops it once it is obsolete. Returns
-    /// false on failure.
+    /// Registers the standby's new replication slot with pgtorii, which drops it once it is
+    /// obsolete. Returns false on failure.
     bool register_slot(const backend& standby) const;
 };
 

@@ -24,15 +24,15 @@ struct options {
     ha::conninfo_options source;  ///< --conninfo, which has no host, port or password.
     std::string replication_user;
     std::string application_name;
-    std::string slot;
-    std::chrono::seconds wait{10};
+    std::string slot;               ///< --slot, the name of a replication slot.
+    std::chrono::seconds wait{10};  ///< --timeout
     permissions allowed;
     bool is_dry_run = false;
     bool waits_until_replaced = false;
     bool wants_help = false;
 };
 
-/// Throws std::runtime_error.
+/// Parses the command line. Throws std::runtime_error.
 options parse_options(std::span<const std::string> arguments);
 
 }  // namespace pgtorii::admin::rejoin

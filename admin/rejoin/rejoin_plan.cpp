@@ -46,8 +46,9 @@ plan plan_rewind(const local_facts& local, const primary_facts& primary, timelin
             "change unix_socket_directories."};
 }
 
-/// A second pg_rewind copies the same blocks again, provided that it reads the same WAL. It takes
-/// all other blocks as they are, so those that the first one wrote must be complete and valid.
+/// Plans how to continue an interrupted run. pg_rewind can be repeated only if it reads the same
+/// WAL, and so copies the same blocks again. It trusts all other blocks, so those that the first
+/// run wrote must be complete and valid.
 plan plan_resumption(const local_facts& local, const primary_facts& primary,
                      std::optional<timeline> fork)
 {

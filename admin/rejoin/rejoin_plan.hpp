@@ -15,13 +15,14 @@ namespace pgtorii::admin::rejoin {
 struct primary_facts {
     std::uint64_t system_identifier = 0;
     timeline_history history{};
-    std::uint64_t position = 0;
+    std::uint64_t position = 0;  ///< The WAL flush LSN.
     wal_segments segments{};
     bool writes_full_pages = true;
     bool has_checkpoint = true;  ///< The latest checkpoint is on the current timeline.
     std::map<std::string, std::string> tablespaces{};  ///< Absolute locations, by OID.
     std::string version_directory{};  ///< The subdirectory in each tablespace: "PG_15_202209061".
-    std::map<std::string, std::uint64_t> limits{};  ///< See standby_limits.
+    /// The primary's max_connections and the other settings that a standby must at least match.
+    std::map<std::string, std::uint64_t> limits{};
     std::string read_error{};  ///< Set if a file that pg_rewind would copy is unreadable.
 
     /// Returns the current timeline and its starting LSN, which change with each promotion.
@@ -44,17 +45,18 @@ struct local_facts {
     bool is_standby = false;     ///< standby.signal exists.
     bool has_archive = false;    ///< restore_command is set.
     upstream sender = upstream::none;
-    bool has_wal_past_fork = false;    ///< WAL exists, or may exist, after the point of divergence.
-    bool differs_before_fork = false;  ///< A sample of the WAL contradicts the histories.
-    bool has_own_wal = true;           ///< pg_wal reaches control_data::position.
-    std::optional<journal> unfinished{};
+    bool has_wal_past_fork = false;  ///< WAL exists, or may exist, after the point of divergence.
+    /// A WAL page differs from the primary's, although the timeline histories agree there.
+    bool differs_before_fork = false;
+    bool has_own_wal = true;              ///< pg_wal has all WAL that the data files depend on.
+    std::optional<journal> unfinished{};  ///< The journal of an interrupted run.
     std::string boot_id{};
     bool rewind_has_failed = false;  ///< pg_rewind has failed in this run.
 };
 
 struct permissions {
     bool allows_base_backup = false;
-    bool discards_newer = false;
+    bool discards_newer = false;  ///< --discard-newer: proceed even if the local data may be newer.
 };
 
 enum class action : std::uint8_t {

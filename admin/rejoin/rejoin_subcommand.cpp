@@ -172,7 +172,8 @@ private:
         }
     }
 
-    /// Returns false if the directory has changed, and needs another decision.
+    /// Chooses an action and performs it. Returns false if the data directory has changed, and
+    /// another action must be chosen.
     bool attempt(const local_server& server)
     {
         auto found = find_primary(server);
@@ -225,7 +226,8 @@ private:
         const bool creates_slot = !standby.slot.empty() && !source.has_slot(standby.slot);
         if (!perform(context)) return false;
         if (opts_.is_dry_run) return true;
-        // An existing slot may be pgtorii's copy, which retains only a limited amount of WAL.
+        // An existing replication slot may be a copy made by pgtorii, which retains only a limited
+        // amount of WAL until it is registered.
         const bool registers_slot = creates_slot || (!standby.slot.empty() && opts_.slot.empty());
         const bool is_recorded = registers_slot && own && report.register_slot(*own);
         if (creates_slot && !is_recorded)

@@ -46,7 +46,7 @@ std::optional<std::string> find_successor(const options& opts, const fs::path& d
     const auto* const own = report.local_backend(*port);
     if (!primary || !own || own == primary || report.is_changing || report.is_paused)
         return std::nullopt;
-    // A pgtorii that was cut off can name a former primary, so the timelines decide.
+    // A pgtorii in a network partition can name a former primary, so compare the timelines too.
     const auto bin =
         !opts.bin_directory.empty()
             ? opts.bin_directory

@@ -57,7 +57,8 @@ private:
     void recover_from_crash()
     {
         context_.terminal << "Running crash recovery.\n" << std::flush;
-        // The server runs in a directory of links, so that the real one is never startable.
+        // Recovery runs in a directory of symbolic links, so that the real data directory keeps the
+        // PG_VERSION that prevents a start.
         const auto links = change_.saved() / "recovery";
         fs::create_directory(links, directory_);
         for (const auto& each : entries_of(directory_)) {
@@ -121,7 +122,7 @@ private:
                                    context_.source.conninfo());
         if (server_.setting("fsync") == "off") cmd.words.emplace_back("--no-sync");
         if (context_.local.has_archive) {
-            // Before PostgreSQL 15, pg_rewind looks for the setting only here.
+            // Before PostgreSQL 15, pg_rewind reads restore_command only from the data directory.
             replace_file(
                 directory_ / "postgresql.conf",
                 with_settings({}, {{"restore_command", ha::without_archive_guard(
@@ -134,7 +135,8 @@ private:
         return result;
     }
 
-    /// Older releases of pg_rewind remove common WAL that the primary no longer has.
+    /// Restores common WAL that the primary no longer has, which older releases of pg_rewind
+    /// remove.
     void complete_wal()
     {
         const wal_directory saved{change_.saved(), context_.local.control};

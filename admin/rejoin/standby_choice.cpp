@@ -28,8 +28,9 @@ ha::conninfo_options with_environment(ha::conninfo_options login)
     return login;
 }
 
-/// Whether the slot is that of one of this server's standbys, which has yet to be repointed.
-/// If pgtorii has copied such a slot to the primary, it has also created `substitute` there.
+/// Whether the replication slot belongs to one of this server's standbys that does not follow the
+/// new primary yet. If pgtorii has copied such a slot to the primary, it has also created the slot
+/// `substitute` there.
 bool is_slot_awaited(const local_server& server, const primary_server& source,
                      const std::string& slot, const std::string& substitute)
 {
@@ -82,7 +83,7 @@ void standby_choice::complete(std::ostream& terminal)
     }
 }
 
-/// Whether another client of the primary has the slot.
+/// Whether another client of the primary uses the chosen replication slot.
 bool standby_choice::is_slot_taken() const
 {
     if (settings_.slot.empty()) return false;

@@ -33,7 +33,7 @@ struct backend {
 
 struct standby_settings {
     ha::conninfo_options conninfo;
-    std::string slot;
+    std::string slot;  ///< primary_slot_name
 
     /// Returns the lines for postgresql.auto.conf, given the server's `current` settings.
     std::map<std::string, std::string> changes(const ha::conninfo_options& current) const;
@@ -58,16 +58,17 @@ std::vector<ha::conninfo_options> logins_to_try(const ha::conninfo_options& curr
                                                 const ha::conninfo_options& wanted,
                                                 const std::vector<standby_settings>& others);
 
-/// Whether a former primary has no `slot` although others use one, or has that of a standby.
-/// `others` begins with the primary.
+/// Whether a former primary needs a new replication slot: it has no `slot` although other servers
+/// use one, or its `slot` belongs to a standby. `others` begins with the primary.
 bool needs_default_slot(const std::string& slot, const std::vector<standby_settings>& others);
 
 /// Throws `failure` if the server's recovery would stop because of the primary's `limits`.
 void check_standby_limits(const ha::conninfo_options& current,
                           const std::map<std::string, std::uint64_t>& limits);
 
-/// The value of ha::seal_option that format_sealed() writes.
+/// Marks a primary_conninfo as disabled ("sealed") by `pgtorii rejoin` rather than by a failover.
 inline constexpr std::string_view own_seal = "rejoin";
+/// Formats a primary_conninfo with an invalid option, which keeps the standby from connecting.
 std::string format_sealed(const ha::conninfo_options& conninfo);
 /// Parses a primary_conninfo, ignoring the option that disables it (ha::seal_option). Returns
 /// nullopt if it is malformed.

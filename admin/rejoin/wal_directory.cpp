@@ -118,7 +118,8 @@ void wal_directory::truncate(timeline fork) const
 {
     const auto offset = fork.end % control_.segment_bytes;
     const wal_segment last{fork.id, fork.end - offset};
-    // The newest files go first, so that the next run finds what an interrupted one has left.
+    // Remove the newest files first, so that the next run still finds the diverged WAL if this one
+    // is interrupted.
     auto files = entries_of(path_);
     std::ranges::reverse(files);
     for (const auto& each : files) {

@@ -39,9 +39,10 @@ public:
     /// Returns the history files. Unless `from` is no_end, it adds the segments with the WAL from
     /// there on, and all files that are ready for archiving.
     std::set<std::string> files_from(std::uint64_t from) const;
-    /// Copies the result of files_from() to `root`/pg_wal.
+    /// Copies the history files and the WAL from the LSN `from` on (see files_from()) to
+    /// `root`/pg_wal.
     void save(std::uint64_t from, const fs::path& root) const;
-    /// Removes the WAL after `fork`, so that recovery can't replay it.
+    /// Removes the WAL after the point of divergence, so that recovery can't replay it.
     void truncate(timeline fork) const;
 
 private:

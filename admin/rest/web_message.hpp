@@ -36,7 +36,7 @@ struct web_response {
     unsigned status = 200;
     std::string body;
     std::string_view type = "application/json";
-    std::vector<std::pair<std::string_view, std::string>> fields{};
+    std::vector<std::pair<std::string_view, std::string>> fields{};  ///< Additional headers.
 };
 
 /// Returns a response with the body {"error": message, "detail": detail}.

@@ -21,7 +21,7 @@ load_sample take_load_sample(const core::cluster_operations& cluster)
     const auto counters = cluster.counters();
     const auto& view = *cluster.view();
     const auto evidence = cluster.details().seen;
-    // If the primary or the standby does not respond, the view has only an outdated lag.
+    // If the primary or the standby does not respond, the last measured lag is outdated.
     const auto answers = [&evidence](int id) {
         return evidence.find(id) && evidence.find(id)->answers;
     };

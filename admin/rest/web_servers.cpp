@@ -63,7 +63,8 @@ std::string_view down_reason_of(const ha::node_view& node, const ha::server_evid
     return word_of(is_outdated ? unreachable : why);
 }
 
-/// SHOW POOL_NODES, like Pgpool-II, calls every server but the primary a standby.
+/// Returns "unknown" for a server that is down and was not a standby. SHOW POOL_NODES, like
+/// Pgpool-II, calls every server except the primary a standby.
 std::string_view known_role_of(const ha::node_view& node, const admin_source& source)
 {
     const auto role = role_of(node, source);

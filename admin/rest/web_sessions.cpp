@@ -24,6 +24,7 @@ struct pool_sum {
     std::map<int, std::pair<std::size_t, std::size_t>> links;  // by node: in use, and idle
 };
 
+// Returns the name of the resource that a session waits for, or null.
 json::value json_of_wait(core::session_wait wait)
 {
     switch (wait) {

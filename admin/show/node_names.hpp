@@ -6,8 +6,8 @@
 
 namespace pgtorii::admin {
 
-/// Returns the first of backend_application_name, host and "host:port" that no other node has as
-/// any of these, or else the node's id.
+/// Returns a unique name for a node: its backend_application_name, else its host, else "host:port",
+/// else its ID. A name is skipped if it also matches another node.
 std::string node_name_of(const ha::cluster_view& view, int node);
 
 }  // namespace pgtorii::admin

@@ -56,7 +56,8 @@ constexpr std::string_view access_parameters[] = {
     "server_password_user_list",
 };
 
-/// The loss of one of these would go unnoticed until a server fails or lags.
+/// If a truncated file lost one of these parameters, that would go unnoticed until a server fails
+/// or lags.
 constexpr std::string_view safety_parameters[] = {
     "sr_check_user",
     "health_check_user",
@@ -201,7 +202,8 @@ struct reload_checker {
 void check_reload(config_file& fresh, const config_file& applied, const settings& running)
 {
     const reload_checker checker{fresh, applied, running};
-    // A line with an error would be reported again, as a parameter that is not set.
+    // Skip the other checks after an error: they would report the invalid line again, as a
+    // parameter that is not set.
     const bool is_readable = !fresh.loaded.has_errors();
     checker.check_names();
     if (!is_readable) return;

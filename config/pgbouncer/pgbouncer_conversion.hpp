@@ -31,7 +31,8 @@ public:
     /// copied.
     void put(std::string_view setting, const std::string& parameter);
     void put(std::string_view setting, const std::string& parameter, const std::string& value);
-    /// Sets `parameter` for any line. A value that cannot be imported causes a warning.
+    /// Sets `parameter` for a line in any section of pgbouncer.ini. A value that cannot be imported
+    /// causes a warning.
     void put(const ini_entry& from, const std::string& parameter, const std::string& value);
     /// Sets a parameter that corresponds to no line of pgbouncer.ini.
     void add(const std::string& parameter, const std::string& value, std::string comment);
@@ -66,9 +67,10 @@ struct user_lookup {
 };
 
 user_lookup lookup_of(const pgbouncer_conversion& conversion, const pgbouncer_database& database);
-/// Returns the lookup of the first database that has one. pgtorii uses it for all databases.
+/// Returns the auth_query settings of the first database that has an auth_user. pgtorii uses them
+/// for all databases.
 user_lookup first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster);
-/// Whether the users of first_lookup() may connect to this database.
+/// Whether the users that the imported auth_query finds may connect to this database.
 bool uses_first_lookup(const pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                        const pgbouncer_database& database);
 

@@ -27,6 +27,7 @@ struct pgbouncer_database {
     std::vector<server_address> servers;
 
     const std::string& name() const { return entry->name; }
+    /// Whether this is the entry "*", which applies to all names without an entry of their own.
     bool is_fallback() const { return entry->name == "*"; }
     /// Returns the value of an option, or an empty string.
     std::string_view option(std::string_view name) const;

@@ -150,12 +150,13 @@ public:
 private:
     /// The databases in which a method must be restricted to the users in auth_file.
     struct user_limit {
-        bool is_default = false;
+        bool is_default = false;  // The restriction applies by default.
         /// The databases to which `is_default` does not apply.
         std::vector<std::string> exceptions;
     };
 
-    /// `named` lists the databases of the record.
+    /// Returns the databases in which `method` must be restricted. `named` lists the databases of
+    /// the record.
     user_limit limit_of(std::string_view method, const std::vector<std::string>& named) const
     {
         const auto is_limited = [&](const pgbouncer_database* each) {

@@ -29,7 +29,8 @@ public:
         const bool has_fallback = fallback != served.end();
         if (served.empty() && !cluster_.databases.empty())
             conversion_.fail(*cluster_.databases.front()->entry, "no database accepts clients");
-        // The fallback never applies to a name with its own entry, even if that is not imported.
+        // The fallback entry "*" never applies to a name with its own entry, even if that entry is
+        // not imported.
         std::vector<std::string> names;
         for (const auto* const each : has_fallback ? refused : served)
             names.push_back(checked(*each, each->name()));
