@@ -21,7 +21,8 @@ namespace {
 /// No valid command is longer.
 constexpr std::size_t command_bytes_max = 4096;
 
-/// Runs a command on the control thread, and appends its result to the worker's reply buffer.
+/// Runs a command on the control thread, and appends its result to the messages being built for the
+/// client.
 task<> answer_console(client& client, std::string text)
 {
     client.wants_cancel = false;

@@ -136,7 +136,7 @@ task<bool> serve_request(session_state& session, unit request)
             result.take(request_outcome::answered_locally);
     }
 
-    // Send and relay. `result.watch` counts the route, and measures the time on the server.
+    // Send and relay. The stopwatch counts the route, and measures the time on the server.
     bool bypasses_primary =
         result.was_in_transaction || has_unmovable_state(session.lease, session.pinning);
     if (result.is_pending()) {
@@ -153,7 +153,7 @@ task<bool> serve_request(session_state& session, unit request)
             else if (state.is_running())
                 take_relay_events(session, state, co_await client.wait());
         }
-        // settle_request() is the variant of close_request() that can wait for a server.
+        // Use a coroutine only if ending the request must wait for a server.
         if (must_settle(work, state))
             result.take(co_await settle_request(session, state));
         else
@@ -258,7 +258,8 @@ bool try_release(session_state& session)
     return true;
 }
 
-/// The client has no complete request. Returns as begin_work() does.
+/// Does the work that is due while the client has no complete request. Returns a task to await, or
+/// an empty one if the session must wait for events or is over.
 task<bool> go_idle(session_state& session, bool& is_over)
 {
     auto& client = session.client;
@@ -310,7 +311,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
         review_listener_pin(session);
         if (!client.is_over() && is_state_check_due(session)) return check_state(session);
     }
-    // The result of the state check was prefetched with the effect check.
+    // The result of the state check was prefetched with the check for catalog changes.
     if (session.effects.may_have_unknown_state() && !session.work->own.prefetched.empty() &&
         !client.is_over() && !session.effects.ddl_series.is_under_way() &&
         is_state_check_due(session)) [[unlikely]]

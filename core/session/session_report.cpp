@@ -82,7 +82,7 @@ void report_pool_use(report_parts session, session_facts& facts)
     if (client.is_served && session.transaction().status() != 'I' &&
         session.work().transaction_began != clock::time_point{})
         facts.transaction_time = now - session.work().transaction_began;
-    // A transaction keeps its slot when its server is lost.
+    // A transaction keeps its pool slot when its server is lost.
     if (facts.has_pool_slot && session.lease().links.empty())
         facts.hold_time = std::max(facts.transaction_time, facts.state_time);
     const bool has_left_statement =

@@ -5,7 +5,7 @@
 
 namespace pgtorii::core {
 
-/// The transient values of session_facts::bound_by. Any other value names session state.
+/// The transient reasons that keep a session on a server. Any other reason names session state.
 inline constexpr std::string_view bound_by_transaction = "a transaction";
 inline constexpr std::string_view bound_by_statement = "a statement";
 

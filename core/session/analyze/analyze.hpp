@@ -31,7 +31,7 @@ analyzed_request analyze_request(analysis_parts session, const unit& request);
 /// `way` of unit_at_work. Returns its text, or nullopt unless it is a Query or a single statement.
 std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& request);
 
-/// Returns the facts of a text, and makes them those of the current request.
+/// Parses SQL, or finds its cached analysis, and stores the result in the current request.
 const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
                                         std::string_view sql);
 /// Records the prepared statements that a Query inside an extended request names, for replay.

@@ -24,7 +24,7 @@ prepared_ptr statement_named(const session_record& record, const unit_at_work& w
 /// Returns the facts of the statement that an EXECUTE or DEALLOCATE names, or null.
 routing::query_facts_ptr prepared_facts(const session_record& record,
                                         const routing::query_facts& facts);
-/// Returns true if the item runs or prepares SQL that names prepared statements.
+/// Returns true if the message runs or prepares SQL that names prepared statements.
 bool names_statements(const request_message& item);
 using part_visitor = std::function<void(const routing::statement_facts&)>;
 /// Calls `visit` with a statement and with the prepared statements that it names. Skips unknown

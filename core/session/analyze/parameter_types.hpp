@@ -8,15 +8,17 @@
 
 namespace pgtorii::core {
 
-// Learns the inferred_types of statements from the Describe that follows their Parse.
+// Learns the parameter types that the server infers for statements, from the Describe that follows
+// their Parse.
 
-/// Returns true if the item is a Parse that needs an internal Describe after it. `following` is the
-/// client's input after the item, as far as it has arrived.
+/// Returns true if the message is a Parse that needs an internal Describe after it. `following` is
+/// the client's input after the message, as far as it has arrived.
 bool needs_internal_describe(const request_message& item, std::span<const std::byte> following);
-/// Sends that Describe, as part of the client's request.
+/// Sends an internal Describe for the statement's parameter types, as part of the client's request.
 void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
                             const prepared_ptr& statement);
-/// Passes a Bind to inferred_types::on_bind(). The statement may be null.
+/// Records whether a Bind sends binary values for parameters whose types the server has inferred.
+/// The statement may be null.
 void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names& names,
                        std::span<const std::byte> body);
 /// Records the body of a ParameterDescription.

@@ -34,11 +34,12 @@ void note_bound_settings(pin_parts session, server_link& link, const prepared_st
 /// Records what a query does to the session's temporary tables. Call it after note_verdict().
 void note_temporary_ddl(session_record& record, const routing::query_facts& text);
 /// Handles the end of a transaction on `link`, which has reported `status`. Returns true if the
-/// client's ReadyForQuery must wait for check_catalog().
+/// client's ReadyForQuery must wait until the server has been asked for catalog changes.
 bool review_transaction_effects(pin_parts session, server_link& link, char status);
 /// Records that the DDL of the transaction has been rolled back.
 void withdraw_ddl(pin_parts session);
-/// Undoes note_verdict() for the only statement of a transaction, which has not begun to run.
+/// Takes back the pin and the catalog changes that were assumed for a transaction's only statement,
+/// because the server has rejected it before running it.
 void withdraw_verdict(pin_parts session, server_link& link);
 /// Reports the DDL of a transaction to the catalog cache, before the client gets ReadyForQuery.
 void publish_ddl(pin_parts session, bool has_ended, char status);

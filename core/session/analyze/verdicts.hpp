@@ -22,13 +22,15 @@ inline bool has_unknown_primary_state(const lease& lease, const pending_effects&
 /// they are unknown. The pointer is valid until the next call to the catalog.
 const routing::catalog_facts* facts_of(analysis_parts session,
                                        const routing::query_facts_ptr& text);
-/// Works like facts_of(), but returns null if the session's own changes may have outdated them.
+/// Returns the catalog facts of a text, or null if they are unknown or the session's own changes
+/// may have outdated them.
 const routing::catalog_facts* applicable_facts_of(analysis_parts session,
                                                   const routing::query_facts_ptr& text);
-/// Works like facts_of(), and requests unknown facts for the next statement.
+/// Returns the catalog facts of a text. If they are unknown, starts a lookup for later statements
+/// and returns null.
 const routing::catalog_facts* find_or_request_facts(analysis_parts session,
                                                     const routing::query_facts_ptr& text);
-/// See catalog_service::is_confirmed().
+/// Returns true if the cached catalog facts have been verified recently enough to be used.
 bool is_catalog_confirmed(analysis_parts session);
 /// Requests a catalog check. Returns true if event_catalog will follow.
 bool request_catalog_check(analysis_parts session);

@@ -24,8 +24,7 @@ request_outcome check_pinned_node(client& client, const lease& lease, const pinn
 /// Returns a connection that needs no wait, as for almost every request, or null.
 server_link* check_out_at_once(connection_parts session, const unit& request,
                                const unit_route& route);
-/// Works like check_out_at_once() after a wait for a pool slot, which usually comes with a ready
-/// connection.
+/// Returns the ready connection that usually comes with an awaited pool slot, or null.
 server_link* check_out_after_queue(connection_parts session, const unit& request,
                                    const unit_route& route);
 /// Waits for a pool slot and a server, and replays the session's state. May change `route`.

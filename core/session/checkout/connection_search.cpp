@@ -35,8 +35,8 @@ task<bool> wait_for_server(route_parts session, clock::time_point until, bool is
     co_return co_await session.lease().wait_for_primary(until, std::move(or_else));
 }
 
-/// Works like lease::obtain(). If a new connection to the primary would not have the session's
-/// default settings, waits briefly for an existing one.
+/// Gets an idle or new connection to `node`. If a new connection to the primary would not have the
+/// session's default settings, waits briefly for an existing one.
 task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_unused,
                           bool ignores_custom_settings)
 {
@@ -63,7 +63,7 @@ struct link_search {
     clock::time_point until;
     bool is_read;  ///< Any standby may be tried.
     bool must_be_unused = false;
-    bool is_only_begun = false;  ///< is_only_begun() was true when the connection was lost.
+    bool is_only_begun = false;  ///< The lost server had not received BEGIN.
     protocol::pg_error last_error{.sqlstate = "57P03", .message = "no primary server is available"};
 };
 
@@ -168,7 +168,7 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     if (!lease.has_slot_for(route.node) &&
         !has_taken_slot(client, co_await take_slot(session, route)))
         co_return nullptr;
-    // The connection that came with the slot is usually ready.
+    // The connection that came with the pool slot is usually ready.
     const bool has_node = route.node >= 0 && !client.is_over();
     if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
     expect_computed_names(session);

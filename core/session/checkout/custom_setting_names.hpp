@@ -40,7 +40,7 @@ runtime::task<custom_settings::known_ptr> query_custom_settings(query_parts sess
 /// `names`.
 bool may_hide_names(const custom_settings::known& names, const server_link& link);
 /// Queries which custom settings a computed set_config() has defined: it may have failed, or not
-/// run at all. Requires that no transaction is open. Always returns true, for begin_work().
+/// run at all. Requires that no transaction is open. Always returns true: the session continues.
 runtime::task<bool> confirm_names(check_parts session);
 /// Finds the custom settings that user code may have defined on a server, unseen in the client's
 /// SQL.

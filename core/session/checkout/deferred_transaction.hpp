@@ -1,6 +1,6 @@
 #pragma once
 
-// Starts a deferred transaction on the primary: see local/deferred_begin.hpp.
+// Starts on the primary a deferred transaction, whose BEGIN pgtorii has answered itself.
 
 #include "core/links/server_link.hpp"
 #include "core/runtime/loop/task.hpp"
@@ -12,7 +12,7 @@ namespace pgtorii::core {
 bool is_only_begun(const session_record& record, const transaction& transaction,
                    const lease& lease);
 
-/// Returns true if begin_during_read() has sent the BEGIN of a deferred transaction.
+/// Returns true if the BEGIN of a deferred transaction has already been sent to the primary.
 bool has_begin(const server_link& primary);
 
 /// Returns true once the transaction is too old to stay deferred; until then, keeps a timer armed.
@@ -23,7 +23,7 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
 /// idle_session_timeout does not apply. The transaction's settings follow after the request.
 void begin_during_read(connection_parts session);
 
-/// Sends the BEGIN of an expired deferral. Always returns true, for begin_work().
+/// Sends the BEGIN of an expired deferral. Always returns true: the session continues.
 runtime::task<bool> begin_between_requests(connection_parts session);
 
 }  // namespace pgtorii::core

@@ -11,8 +11,8 @@ namespace pgtorii::core {
 /// Returns true if the request may go there, and false if it has been answered.
 runtime::task<bool> replace_lost_transaction(connection_parts session, unit& request);
 
-/// Moves a displaced transaction before a request is routed. For a ROLLBACK, gives it up instead.
-/// Returns false if the request has been answered.
+/// Moves a read-only transaction that has lost its server to the primary, before a request is
+/// routed. For a ROLLBACK, gives it up instead. Returns false if the request has been answered.
 runtime::task<bool> move_before_request(connection_parts session, unit& request);
 
 }  // namespace pgtorii::core

@@ -108,7 +108,7 @@ task<> review_balanced_node(connection_parts session)
     const auto epoch = cluster.balance_epoch();
     const int from = lease.balanced_node;
     const int assigned = assigned_node(client);
-    // The router replaces an unfit node by itself.
+    // The router replaces a node that cannot serve reads by itself.
     if (assigned == from || !can_serve_reads(cluster, lease, from) ||
         !has_fixed_node(*client.settings) || !client.rules()->is_balancing() || lease.is_exclusive)
         co_return review.settle(epoch);

@@ -13,7 +13,8 @@ bool is_exchangeable(inspect_parts session, const server_link& link);
 /// so that it need not wait for this client. The connection to a primary that shuts down is kept,
 /// because no other server can replace it.
 bool must_leave(inspect_parts session, const server_link& link);
-/// Returns true if must_leave() is true of any of the session's connections.
+/// Returns true if the session should close a connection to a server that is shutting down or being
+/// detached.
 bool has_link_to_leave(inspect_parts session);
 /// Releases the connections of an idle session to other sessions.
 void release_links(connection_parts session);

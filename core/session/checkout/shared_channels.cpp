@@ -97,8 +97,9 @@ task<std::vector<std::string>> read_shareable_channels(query_parts session,
     co_return channels;
 }
 
-/// Runs `sql` and sends a marker in one transaction. Returns false unless the marker has come back
-/// on `link`; otherwise it also waits for the marker on the listening connection.
+/// Runs `sql` and sends a marker, a NOTIFY that fixes the point of the handover, in one
+/// transaction. Returns false unless the marker has come back on `link`; otherwise it also waits
+/// for the marker on the listening connection.
 task<bool> send_marker(query_parts session, listener_state& listener, server_link& link,
                        std::string sql)
 {

@@ -15,7 +15,8 @@ runtime::task<bool> share_channels(check_parts session, server_link& link);
 
 /// Returns true unless the current request is known to have nothing to do with notifications.
 bool may_use_channels(analysis_parts session);
-/// Returns true if reclaim_channels() must precede the current request on this node.
+/// Returns true if the LISTEN channels must move back to the session's own connection before the
+/// current request runs on this node.
 inline bool must_reclaim_channels(analysis_parts session, int node)
 {
     const auto* const listener = session.lease().listener();

@@ -6,9 +6,10 @@
 
 namespace pgtorii::core {
 
-/// Returns true if the request only signals other sessions, and has got a slot without waiting.
+/// Returns true if the request only signals other sessions, and has got a pool slot without
+/// waiting.
 bool take_slot_for_signal(connection_parts session, const unit& request);
-/// Closes the connection of an extra slot after that request.
+/// Closes the connection of an extra pool slot after that request.
 void release_signal_slot(connection_parts session);
 
 }  // namespace pgtorii::core

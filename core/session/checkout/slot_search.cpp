@@ -41,7 +41,7 @@ std::vector<int> overflow_nodes(route_parts session, const unit_route& route)
     return nodes;
 }
 
-/// Returns true if node_connection_limit_list is why the standby has no slot. That limit sends
+/// Returns true if node_connection_limit_list is why the standby has no pool slot. That limit sends
 /// reads elsewhere instead of making them wait.
 bool is_at_node_limit(const client& client, int node)
 {
@@ -51,8 +51,8 @@ bool is_at_node_limit(const client& client, int node)
                reached_slot_limit::kind::node;
 }
 
-/// Takes an unused slot of the route's standby, or else of another. Otherwise returns false, and
-/// leaves the route at the standby to wait for.
+/// Takes an unused pool slot of the route's standby, or else of another. Otherwise returns false,
+/// and leaves the route at the standby to wait for.
 task<bool> take_unused_slot(route_parts session, unit_route& route, std::vector<int> nodes)
 {
     auto& client = session.client();
@@ -82,7 +82,7 @@ task<lease::slot_outcome> take_slot_for_standby(route_parts session, unit_route&
     using enum lease::slot_outcome;
     auto& lease = session.lease();
     auto& client = session.client();
-    // In session pooling the primary's slot admits the session, which then never queues again.
+    // In session pooling the primary's pool slot admits the session, which then never queues again.
     if (!lease.shares_links()) {
         if (const auto outcome = co_await lease.take_primary_slot(true); outcome != taken)
             co_return outcome;
@@ -129,7 +129,7 @@ void avoid_congested_standby(route_parts session, unit_route& route)
 
 task<lease::slot_outcome> take_slot(route_parts session, unit_route& route)
 {
-    // Writes that wait for a primary may hold all of its slots.
+    // Writes that wait for a primary may hold all of its pool slots.
     if (route.node < 0 && is_read_for_any_standby(route.choice.reason))
         (void)reroute_to_standby(session, route);
     if (session.lease().budget_of(route.node) == primary_budget)

@@ -3,17 +3,17 @@
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/stage_parts.hpp"
 
-// Gets the slot for a request, on another server if a standby has none.
+// Gets the pool slot for a request, on another server if a standby has none.
 //
-// A session with a standby's slot may wait for the primary's. A session with any slot waits for a
-// standby's only briefly, and then reads elsewhere. So no two sessions wait for each other.
+// A session with a standby's pool slot may wait for the primary's. A session with any slot waits
+// for a standby's only briefly, and then reads elsewhere. So no two sessions wait for each other.
 
 namespace pgtorii::core {
 
-/// May send the first read of a transaction block elsewhere. Such a transaction holds a slot of the
-/// primary, so those on one slow standby would soon leave none for writes.
+/// May send the first read of a transaction block elsewhere. Such a transaction holds a pool slot
+/// of the primary, so those on one slow standby would soon leave none for writes.
 void avoid_congested_standby(route_parts session, unit_route& route);
-/// Waits until lease::has_slot_for() is true of the route's node. May change `route`.
+/// Waits until the session has a pool slot for the route's node. May change `route`.
 runtime::task<lease::slot_outcome> take_slot(route_parts session, unit_route& route);
 
 }  // namespace pgtorii::core

@@ -51,7 +51,8 @@ constexpr std::array<state_probe, 4> state_probes{{
      " is_holdable))"},
 }};
 
-/// This is the expensive part, at about 1 ms; see listed_settings.
+/// Lists the settings that the session has changed. This takes about 1 ms, which listed_settings
+/// avoids where it can.
 constexpr std::string_view changed_settings =
     "SELECT pg_catalog.string_agg(name OPERATOR(pg_catalog.||) '='"
     " OPERATOR(pg_catalog.||) setting, E'\\x02' ORDER BY name)"
@@ -404,7 +405,7 @@ task<> check_session_state(check_parts session)
     if (auto* const primary = lease.main_link();
         primary && checks_all && !session.effects().search_path_may_differ() &&
         has_lasting_tables(session.pinning(), session.effects())) {
-        // The effect check has found the tables.
+        // The check for catalog changes has just found the temporary tables.
         if (!session.work().own.prefetched.empty()) co_return;
         if (!co_await run_state_query(session, *primary,
                                       state_query(pinning::temporary_tables, {})) ||

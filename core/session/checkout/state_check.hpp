@@ -15,10 +15,11 @@ namespace pgtorii::core {
 
 /// Returns true if a state check should run now that the client pauses.
 bool is_state_check_due(inspect_parts session);
-/// Returns true for a moment after a request of a ddl_series, which keeps its connections and so
-/// needs one state check for many statements. Arms a timer.
+/// Returns true for a moment after each request of a restore or migration, which keeps its
+/// connections and so needs one state check for many statements. Arms a timer.
 bool expects_more_ddl(client& client, unit_at_work& work);
-/// Queries that answer a session state check ahead of time, in the round trip of the effect check.
+/// Queries that answer a session state check ahead of time, in the round trip of the check for
+/// catalog changes.
 struct state_prefetch {
     std::vector<std::string> queries{};
     std::string full_query{};  ///< The query that `queries` replace.

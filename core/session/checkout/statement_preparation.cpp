@@ -48,8 +48,8 @@ const prepared_statement* find_changed_result_type(const unit_at_work& work,
     return nullptr;
 }
 
-/// Works like find_changed_result_type(), but also finds a described statement that `link` lacks,
-/// because preparing it again may change its result type.
+/// Returns a statement whose result type must be verified on `link`, or null. That includes a
+/// described statement that `link` lacks, because preparing it again may change its result type.
 const prepared_statement* find_unverified_result_type(session_record& record,
                                                       const unit_at_work& work, server_link& link,
                                                       const statement_id_list& renewed = {})

@@ -32,7 +32,8 @@ task<> pause_resolving(client& client)
     while (!stops_resolving(client) && !pause.has_passed()) client.note(co_await client.wait());
 }
 
-/// Works like run_internal(), but also stops at the time limit and at a cancel request.
+/// Runs an internal query. Returns false if it fails, and also at the time limit and at a cancel
+/// request.
 task<bool> ask_primary(query_parts session, server_link& link, std::string sql)
 {
     session.work().own = {};
@@ -65,8 +66,8 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
     const auto report = xid_report::read(work.own.value);
     const auto found =
         judge_commit(work.commit.mark(), work.commit.effects(), before, *current_run, report);
-    // If the primary changes again, compare the next one with this run, which has the marked
-    // transaction.
+    // If the primary changes again, compare the next one with this primary, which has the
+    // transaction in question.
     before = *current_run;
     if (found.outcome != commit_outcome::committed) co_return found;
 

@@ -23,8 +23,8 @@ inline bool ends_transaction(const routing::statement_facts& facts)
 runtime::task<bool> is_gone(client& client, lease& lease, int node);
 /// Returns the error for lost session state, which the client would otherwise not notice.
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
-/// Records that the transaction was lost with its server. For `unreported`, see
-/// transaction::lose().
+/// Records that the transaction was lost with its server. `unreported` is that node, if the client
+/// has not yet received an error.
 void lose_transaction(loss_parts session, std::optional<int> unreported = {});
 /// Closes the lost connection of a transaction whose client waits for no answer. The transaction
 /// moves or fails with the next request.
@@ -36,7 +36,8 @@ runtime::task<bool> ensure_transaction_failed(loss_parts session);
 runtime::task<> fail_own_transaction(loss_parts session);
 /// Returns the current statement if it is alone in its text and only ends a transaction, or null.
 const routing::statement_facts* plain_end(const unit_at_work& work);
-/// Works like plain_end(), for either protocol.
+/// Returns the request's only statement, in either protocol, if it ends a transaction without AND
+/// CHAIN. Otherwise returns null.
 const routing::statement_facts* sole_end(const unit_at_work& work);
 /// Reports the loss of the request's connection to the client. Returns false if the session is
 /// over.

@@ -44,7 +44,8 @@ task<bool> run_checks(loss_parts session, server_link& link,
     }
 }
 
-/// Runs the effect check. The session state check that would follow shares its round trip.
+/// Asks the server whether the catalog or name resolution has changed. The session state check that
+/// would follow shares its round trip.
 task<std::optional<routing::effect_check>> check_effects(loss_parts session, server_link& link)
 {
     auto& own = session.work().own;

@@ -17,7 +17,8 @@ constexpr std::chrono::seconds barrier_limit{1};
 /// Without any sign of a cancel request, the standbys may just be slow.
 constexpr std::chrono::seconds slow_barrier_limit{10};
 
-/// A transaction waits for standbys only if it has written WAL.
+/// A transaction whose confirmation by the standbys also confirms all earlier commits. It must
+/// write WAL, or it would not wait for them.
 constexpr std::string_view barrier_sql =
     "SET LOCAL client_min_messages = warning; "
     "SELECT pg_catalog.set_config('synchronous_commit', 'on', true) WHERE "

@@ -17,9 +17,9 @@ inline bool must_settle(const unit_at_work& work, const relay_state& relayed)
            work.now.awaits_abort() || work.now.awaits_signals() ||
            work.now.commit_wait.is_holding();
 }
-/// Ends a relayed request for which must_settle() is true.
+/// Ends a relayed request whose last reply must wait for a server.
 runtime::task<request_outcome> settle_request(session_state& session, relay_state relayed);
-/// Ends any other relayed request. `link` may be null, see relay_state.
+/// Ends any other relayed request. `link` is null if the request failed while changing servers.
 request_outcome close_request(session_state& session, server_link* link);
 
 /// Every request ends here, once. Counts it if it was answered, and logs it. Returns false if the

@@ -274,7 +274,7 @@ bool build_cached_reply(local_parts session, const cacheable_read& read,
     if (read.needs_types && !cached.description.starts_with('t')) return false;
     auto& home = session.home();
     add_answer(home, session.record(), session.work(), read, cached);
-    // Before the client can query the statistics.
+    // Count the hit before the client can query the statistics.
     session.cluster().cache->count_hit(home.loop.index());
     record_without_server(session.client(), session.record(), session.work(), read.sql,
                           execution_kind::cache, rows_in(cached.rows));

@@ -19,14 +19,15 @@ struct cacheable_read {
     bool wants_description = true;
     bool describes_statement = false;  ///< The description includes the parameter types.
     bool is_parsed_now = true;         ///< The request has the text, and not only a Bind.
-    bool needs_types = false;          ///< needs_internal_describe() is true for the Parse.
+    bool needs_types = false;          ///< The parameter types must be learned, too.
     bool has_named_portal = false;
 };
 
 /// Returns nullopt unless the current request is a single SELECT that fetches all its rows.
 std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
                                                 const unit& request);
-/// Returns `none` if key_of() covers all session state that the result depends on, else the reason.
+/// Returns `none` if the cache key covers all session state that the result depends on, else the
+/// reason.
 routing::cache_refusal check_session_cacheable(local_parts session, const cacheable_read& read);
 /// Returns the cache key of a read. It ends with pool::cache_version. The view is valid until the
 /// next call on this worker.
@@ -38,8 +39,8 @@ void add_parameter_types(const unit_at_work& work, cached_result& result);
 /// Builds the reply that a server would send. Returns false if a wanted description is not cached.
 bool build_cached_reply(local_parts session, const cacheable_read& read,
                         const cached_result& cached);
-/// Sends that reply, and removes the answered messages from the client's input. The Sync of a
-/// request that has begun on a server stays there.
+/// Sends the reply built from the cache, and removes the answered messages from the client's input.
+/// The Sync of a request that has begun on a server stays there.
 void send_cached_reply(local_parts session, const unit& request, const cacheable_read& read);
 
 }  // namespace pgtorii::core

@@ -49,7 +49,7 @@ std::uint64_t last_write_of(const std::vector<table_dependency>& seen)
     return last;
 }
 
-/// Returns the newest ticket whose writes the result of the current read will reflect.
+/// Returns the newest causal ticket such that the current read will see all earlier commits.
 std::uint64_t ticket_of_result(local_parts session, int node)
 {
     const auto& cluster = session.cluster();
@@ -88,7 +88,8 @@ void note_definitions(local_parts session)
         if (cluster.has_replayed(node, ticket)) {
             replayed = ticket;
         } else if (may_wait_for(session.client(), node)) {
-            // A recording without a key only asks for wait_for_replay().
+            // A recording without a cache key stores nothing; it only makes the request wait for
+            // the standby.
             session.caching().recorded = std::make_unique<recording>("", node, cached_result{}, 0);
             session.caching().recorded->awaited_ticket = ticket;
         }

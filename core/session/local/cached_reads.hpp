@@ -16,7 +16,7 @@ bool answer_from_cache(local_parts session, const unit& request, const unit_rout
 /// With causal_reads = cluster, waits up to causal_reads_timeout for a sample of the primary's
 /// snapshot. Without one, a cacheable read bypasses the cache.
 runtime::task<> wait_for_snapshot(local_parts session, const unit& request);
-/// Returns true if the answer can be recorded only after wait_for_replay().
+/// Returns true if the answer can be recorded only after the standby has caught up.
 bool awaits_replay(const cache_state& caching);
 /// Waits up to causal_reads_timeout until the standby is known to have the last writes to the
 /// tables of the read. Otherwise the answer is not recorded.
@@ -30,7 +30,8 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
 
 // The memcached path shares these steps.
 
-/// Begins the cache's work on a request or segment. Returns the result of cacheable_read_of().
+/// Begins the cache's work on a request or segment. Returns nullopt unless it is a single SELECT
+/// that fetches all its rows.
 std::optional<cacheable_read> begin_lookup(local_parts session, const unit& request);
 /// `catalog` is not null if the read is cacheable.
 struct cacheability {

@@ -12,8 +12,8 @@ namespace pgtorii::core {
 /// Answers the leading messages of `request` that belong to commands, at most up to one Execute. No
 /// server may owe the client a reply. Returns false if the client has received an error or is gone.
 runtime::task<bool> answer_command_messages(local_parts session, const unit& request);
-/// Works like answer_command_messages() at the start of a request, and also answers its Sync if
-/// that comes next. Returns `pending` if the request continues; its rest is then served like a new
+/// Answers the messages of pgtorii commands at the start of a request, and also its Sync if that
+/// comes next. Returns `pending` if the request continues; its rest is then served like a new
 /// request.
 runtime::task<request_outcome> answer_leading_command(connection_parts session,
                                                       const unit& request);

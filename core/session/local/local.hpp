@@ -13,7 +13,8 @@ runtime::task<request_outcome> answer_command(connection_parts session, const un
 /// Answers from memcached. On a miss, announces the request's possible writes there.
 runtime::task<request_outcome> answer_with_memcached(local_parts session, const unit& request,
                                                      const unit_route& route);
-/// Works like wait_for_replay(), and refuses a request that was canceled meanwhile.
+/// Waits for the standby to catch up, so that its result can be cached. Refuses a request that was
+/// canceled meanwhile.
 runtime::task<request_outcome> wait_to_record(local_parts session, const unit& request);
 /// Tries the query cache for the second segment of a request whose first segment only described a
 /// statement on `link`. Returns true if all messages before the Sync have been answered.

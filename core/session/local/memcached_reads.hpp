@@ -5,7 +5,8 @@
 
 namespace pgtorii::core {
 
-/// Works like answer_from_cache() for results that are stored in memcached.
+/// Answers the current request from memcached. Returns false on a miss, and then starts to record
+/// the result if it is cacheable.
 runtime::task<bool> answer_from_memcached(local_parts session, const unit& request,
                                           const unit_route& route);
 

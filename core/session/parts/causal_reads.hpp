@@ -52,8 +52,8 @@ public:
         covered_bytes_ -=
             is_cluster_wide() ? std::min(current_bytes, covered_bytes_) : covered_bytes_;
     }
-    /// Returns a sample of the primary that began after the request had arrived. Its `snapshot` is
-    /// zero if there is none.
+    /// Returns a reading of the primary's snapshot that began after the request had arrived. Its
+    /// `snapshot` is zero if there is none.
     ha::causal_board::primary_sample sample() const;
 
 private:

@@ -83,6 +83,7 @@ public:
     bool is_served = false;       ///< True from login to the end; notices may be sent.
 
     // Identity.
+    /// True from the registration of the client's cancel key until the client is disconnected.
     bool has_key = false;
     client_slot slot = client_slot::none;
     bool is_logged_in = false;
@@ -101,7 +102,7 @@ public:
     settings_ptr settings;
     std::unique_ptr<own_settings> changed;  ///< Null until the client uses PGPOOL SET.
     pool_stats* figures = nullptr;          ///< Null before the login.
-    std::uint64_t query_owner = 0;          ///< See query_table::owner_of().
+    std::uint64_t query_owner = 0;          ///< Identifies user and database in statistics.
     clock::time_point state_since = began;  ///< When the activity or the current request began.
 
     /// Return the user and database on the servers. During authentication the user is the client's.
@@ -112,7 +113,7 @@ public:
         std::string user;
         std::string database;
         std::string application;
-        std::shared_ptr<core::pool> own_pool{};  ///< See client_login::watch_own_role().
+        std::shared_ptr<core::pool> own_pool{};  ///< The login role's pool, for role checks.
     };
     std::unique_ptr<const login_names> login;  ///< Null if the servers get the same names.
     std::string_view login_user() const { return login ? login->user : user(); }
@@ -139,7 +140,7 @@ public:
     /// Makes the client a member of a pool.
     void join(std::shared_ptr<core::pool> new_pool, std::string_view startup_application_name);
     const rules_ptr& rules() const;
-    /// Takes the worker's settings, and applies the client's own changes.
+    /// Adopts the current configuration, with the client's PGPOOL SET changes on top.
     void take_settings();
     /// Returns true if the client asks for the admin console, a database that no server has.
     bool wants_console() const
@@ -166,11 +167,13 @@ public:
     /// Returns true if the running scoped_timeout, or the idle limit, has expired.
     bool is_timed_out() const { return timeout_.has_passed(); }
     bool has_timeout() const { return timeout_.is_armed(); }
+    /// Returns true if the client has disconnected, or the session is being terminated.
     bool is_over() const { return is_gone || is_ending; }
+    /// Returns the input that has been received and not yet processed.
     std::span<const std::byte> unread() const { return input.bytes(); }
     /// Reads up to `wanted` bytes in total, or a full buffer. Returns false if the client is gone.
     bool read(std::size_t wanted);
-    /// Works like read(), but also returns false if no new bytes have arrived.
+    /// Reads up to `wanted` bytes in total. Returns false if no new bytes have arrived.
     bool read_more(std::size_t wanted);
     /// Sends pending output. Returns false if the client is gone.
     bool flush()
@@ -181,9 +184,10 @@ public:
     /// Keeps all that is sent in `output` until the next flush(), to save system calls.
     void gather_output() { is_gathering_ = true; }
     void send(std::span<const std::byte> bytes);
-    /// Sends and clears the worker's reply buffer.
+    /// Sends the messages that were built in the worker's scratch buffer, `home.replies`, and
+    /// clears it.
     void send_replies();
-    /// Adds an ErrorResponse to the reply buffer.
+    /// Builds an ErrorResponse, which the next send_replies() sends.
     void add_error(const protocol::pg_error& error);
     void send_error(const protocol::pg_error& error);
     /// Returns the SQLSTATE of the last error sent in this request, or an empty view.
@@ -274,7 +278,7 @@ private:
     cluster_context* cluster_ = nullptr;           // null before the startup message
     std::unique_ptr<application_names> names_;     // null if both equal the pool's application_name
     std::unique_ptr<std::string> held_notices_;    // null if no notice is waiting
-    mutable database_catalog* catalog_ = nullptr;  // see catalog()
+    mutable database_catalog* catalog_ = nullptr;  // null until first used
     runtime::deadline timeout_;
 };
 

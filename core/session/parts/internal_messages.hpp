@@ -8,9 +8,9 @@
 
 namespace pgtorii::core {
 
-// Sends pgtorii's own messages to servers. They are built in the worker's reply buffer, which is
-// empty before and after. The connection's ledger (its queue of expected replies) marks them as
-// internal, so that their replies are not forwarded.
+// Sends pgtorii's own messages to servers. They are built in the worker's scratch buffer,
+// `home.replies`, which is empty before and after. The connection's ledger (its queue of expected
+// replies) marks them as internal, so that their replies are not forwarded.
 
 /// Tags internal messages whose replies need no special handling.
 inline constexpr std::uint32_t internal_tag = 0xffff'ffff;
@@ -18,27 +18,29 @@ inline constexpr std::uint32_t internal_tag = 0xffff'ffff;
 inline constexpr std::uint32_t replay_tag = 0xffff'fffe;
 /// Marks a deferred BEGIN. If that fails, the connection counts as lost.
 inline constexpr std::uint32_t begin_tag = 0xffff'fffd;
-/// Tags the query that marks a transaction for resolve_commits. The client receives its errors.
+/// Tags the transaction ID query that resolve_commits sends before a commit. The client receives
+/// its errors.
 inline constexpr std::uint32_t mark_tag = 0xffff'fffc;
 /// Tags the extended-protocol messages into which a client's Query was converted.
 inline constexpr std::uint32_t converted_tag = 0xffff'fffb;
-/// Tags an effect check that precedes a client's request. Its result is only a baseline.
+/// Tags the query that reads the counters of catalog writes before a client's request, for
+/// comparison with their values after it.
 inline constexpr std::uint32_t baseline_tag = 0xffff'fffa;
 
-/// Sends and clears the reply buffer.
+/// Sends the messages built in `home.replies` to the server, and clears that buffer.
 void send_buffered(session_home& home, server_link& link);
 /// Sends a Query. That drops the unnamed statement on the server, but not in the session.
 void send_internal_query(session_home& home, server_link& link, std::string_view sql);
 /// Ends internal messages on an idle connection.
 void send_internal_sync(session_home& home, server_link& link);
-/// Adds an internal statement to the reply buffer, as part of an extended request.
+/// Builds the messages that run an internal statement in `home.replies`, as part of an extended
+/// request.
 void append_internal_statement(session_home& home, server_link& link, std::string_view sql,
                                std::uint32_t tag);
-/// Works like append_internal_statement(), but keeps the statement prepared as a catalog query
-/// under `name`.
+/// Builds the messages that run an internal catalog query, which stays prepared under `name`.
 void append_prepared_query(session_home& home, server_link& link, const std::string& name,
                            std::string_view sql, std::uint32_t tag);
-/// Works like append_internal_statement(), but only parses the statement.
+/// Builds the messages that parse an internal statement without running it.
 void append_internal_parse(session_home& home, server_link& link, std::string_view sql);
 /// Opens the unnamed portal and runs it to its end, as part of an extended request. `arguments` are
 /// the parameters and formats of a Bind.

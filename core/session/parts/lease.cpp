@@ -34,7 +34,7 @@ lease::~lease()
 
 void lease::drop(server_link& link)
 {
-    // Keep the slot, so that the session need not queue again to replace the connection.
+    // Keep the pool slot, so that the session need not queue again to replace the connection.
     if (link.slot && unused_slot_ < 0 && shares_links()) {
         link.slot = {};
         note_slot(link.node());

@@ -43,12 +43,13 @@ public:
           transaction_(current)
     {
     }
-    /// Releases all slots and connections, even if the session was aborted.
+    /// Releases all pool slots and connections, even if the session was aborted.
     ~lease();
     lease(const lease&) = delete;
     lease& operator=(const lease&) = delete;
 
-    /// Selects the cluster of the client. Must be called before a slot or a connection is taken.
+    /// Selects the cluster of the client. Must be called before a pool slot or a connection is
+    /// taken.
     void select_cluster(cluster_context& selected)
     {
         client_.select_cluster(selected);
@@ -61,21 +62,21 @@ public:
     {
         return has_primary_slot_ || unused_slot_ >= 0 || (!links.empty() && !has_extra_slot_);
     }
-    /// Returns the slot budget that a connection to `node` counts against. Node -1 means the next
-    /// primary.
+    /// Returns the ID of the pool slot budget (the primary's or a standby's) that a connection to
+    /// `node` counts against. Node -1 means the next primary.
     int budget_of(int node) const
     {
         return node == cluster_->view->primary || node == main_node() ? primary_budget : node;
     }
-    /// Returns true if the session needs no further slot to use `node`. An open transaction takes
-    /// no slot for the primary, because the slot could come with a different connection.
+    /// Returns true if the session needs no further pool slot to use `node`. An open transaction
+    /// takes no slot for the primary, because the slot could come with a different connection.
     bool has_slot_for(int node) const
     {
         if (has_extra_slot_ || link_to(node)) return true;
         if (budget_of(node) != primary_budget) return unused_slot_ == node;
         return has_primary_slot_ || transaction_.status() != 'I';
     }
-    /// Returns true if clients wait for a slot that the session holds. Takes no lock.
+    /// Returns true if clients wait for a pool slot that the session holds. Takes no lock.
     bool has_waiting_clients() const
     {
         return (has_primary_slot_ && is_slot_contended()) ||
@@ -86,28 +87,28 @@ public:
     /// `missed`: canceled, timed out, or the session is over. `refused`: the queue is full.
     /// `withdrawn`, only for a standby: it is down, or the primary has changed.
     enum class slot_outcome : std::uint8_t { taken, missed, refused, withdrawn };
-    /// Waits for a slot in the budget `server`, in order of arrival.
+    /// Waits for a pool slot in the budget `server`, in order of arrival.
     runtime::task<slot_outcome> wait_for_slot(int server, bool may_notify,
                                               bool is_unauthenticated = false);
     runtime::task<slot_outcome> take_primary_slot(bool may_notify, bool is_unauthenticated = false)
     {
         return wait_for_slot(primary_budget, may_notify, is_unauthenticated);
     }
-    /// Takes a standby's slot if one is free, is idle on any worker, or is released within
+    /// Takes a standby's pool slot if one is free, is idle on any worker, or is released within
     /// `max_wait`.
     runtime::task<bool> try_standby_slot(int node, clock::duration max_wait);
-    /// Takes the primary's slot if that needs no wait.
+    /// Takes the primary's pool slot if that needs no wait.
     bool try_primary_slot() { return take_slot_now(primary_budget); }
-    /// Takes an extra slot for a login or a signal, which needs a connection only briefly. An
+    /// Takes an extra pool slot for a login or a signal, which needs a connection only briefly. An
     /// administrator can then log in to inspect the sessions that hold all slots.
     void take_extra_slot();
     bool has_extra_slot() const { return has_extra_slot_; }
-    /// Takes a connection and its slot that a session of this worker and pool has released. The
-    /// session must have no slot in the budget `server`.
+    /// Takes a connection and its pool slot that a session of this worker and pool has released.
+    /// The session must have no slot in the budget `server`.
     bool take_idle(int server);
-    /// Releases all slots that no connection owns.
+    /// Releases all pool slots that no connection owns.
     void release_slots();
-    /// Releases the slots that the session does not need.
+    /// Releases the pool slots that the session does not need.
     void return_unused_slots();
     /// Records that a server has authenticated the client.
     void note_authenticated();
@@ -126,6 +127,7 @@ public:
     int balanced_node = -1;  ///< The session's load balance node, or -1.
     node_review balance_review;
 
+    /// Returns true if the session returns its connections to the pool between transactions.
     bool shares_links() const
     {
         return client_.mode != config::pool_mode::session && !is_exclusive;
@@ -147,9 +149,9 @@ public:
     void drop(server_link& link);
     /// Closes the remaining connections and cancel requests.
     void close();
-    /// Works like link_pool::make(), but waits while the node's limit is filled by connections that
-    /// have no slot in its budget, as after a failover. Returns null if the wait fails, or at once
-    /// if the session has a fallback.
+    /// Creates a server connection that is not yet open. Waits while the node's limit is filled by
+    /// connections that have no pool slot in its budget, as after a failover. Returns null if the
+    /// wait fails, or at once if the session has a fallback.
     runtime::task<std::unique_ptr<server_link>> make_link(int node);
     /// Gets an idle or new connection to a node that the session has none to.
     /// `ignores_custom_settings` means that the current request cannot reveal which custom settings
@@ -165,6 +167,7 @@ public:
     runtime::task<opening> open(server_link& link, const challenge_relay& relay);
     /// Sends a cancel request for the statement that runs on `link`.
     void cancel(server_link& link);
+    /// Sends a cancel request even if no reply is outstanding.
     void cancel_now(server_link& link);
     /// Drops the cancel requests that have completed.
     void forget_cancels();
@@ -218,9 +221,10 @@ public:
         return transaction_.status() != 'I' ||
                (node >= 0 && !avoids(node) && !rejects_connections(node));
     }
-    /// Waits for a primary that the session does not avoid, or for `or_else`. An avoided primary is
-    /// tried again after a second, since one refused connection proves little. Returns false if
-    /// there is none by `until`, or by outage_wait_end() unless `until` is the maximum.
+    /// Waits for a primary that the session does not avoid, or until `or_else` returns true. An
+    /// avoided primary is tried again after a second, since one refused connection proves little.
+    /// Returns false if there is none by `until`, or by outage_wait_end() unless `until` is the
+    /// maximum.
     runtime::task<bool> wait_for_primary(clock::time_point until,
                                          std::function<bool()> or_else = {});
     /// Returns the time from which waiting for a primary is pointless.
@@ -244,8 +248,9 @@ public:
     bool reserves_for_currval() const { return reservation_.is_active(); }
     void note_sequence_advanced();
     void note_sequence_read() { reservation_.note_call(); }
-    /// Returns true if clients wait, and the session's slot of the primary might serve one.
+    /// Returns true if clients wait, and the session's pool slot of the primary might serve one.
     bool is_slot_contended() const { return link_pool::has_waiters(*client_.pool); }
+    /// Returns true if the session's currval() values are on a connection that it has released.
     bool has_released_sequences() const { return has_released_sequences_; }
     void note_late_currval();
     /// Counts a function call that needs DISCARD SEQUENCES. Returns true if there have been many.
@@ -318,6 +323,7 @@ private:
     bool prefers_last_links_ = false;
     bool has_primary_slot_ = false;
     std::int16_t unused_slot_ = -1;  // a standby with a slot but no connection, or -1
+    /// The primary's pool slot was granted before a server had authenticated the client.
     bool has_unauthenticated_slot_ = false;
     bool has_extra_slot_ = false;          // for a login or a signal
     bool has_released_sequences_ = false;  // sequence values are on a released connection

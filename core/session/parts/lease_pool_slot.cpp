@@ -58,8 +58,8 @@ server_link& lease::add_link(std::unique_ptr<server_link> link)
     return *links.emplace_back(std::move(link));
 }
 
-/// Takes a connection and its slot that another session of this worker and pool has released. Its
-/// socket is still registered with the event loop.
+/// Takes a connection and its pool slot that another session of this worker and pool has released.
+/// Its socket is still registered with the event loop.
 void lease::take_over(std::unique_ptr<server_link> link)
 {
     if (link->slot.account->server() == primary_budget) {
@@ -104,7 +104,7 @@ bool lease::take_slot_now(int server)
     if (shares_links() && client_.is_logged_in && take_idle(server)) return true;
     const auto slot = slot_in(server);
     if (slot.account->is_contended()) return false;
-    // Free a slot by releasing this worker's idle connections, whichever pool they belong to.
+    // Free a pool slot by releasing this worker's idle connections, whichever pool they belong to.
     for (const budget_limit* exhausted = nullptr; !cluster_->links.take_slot(slot, &exhausted);) {
         if (!cluster_->idle.release_oldest(exhausted)) return false;
     }
@@ -168,7 +168,7 @@ void lease::release_connections()
     const auto reserved_for = reservation_owner();
     const int primary = cluster_->view->primary;
     // The primary's connection is released last, so that the next transaction finds the standby's
-    // slot free.
+    // pool slot free.
     std::unique_ptr<server_link> main;
     for (auto& link : links) {
         if (link->slot && link->node() != primary)

@@ -78,7 +78,8 @@ void lease::send_wait_notice()
          .hint = std::string{words.hint}});
 }
 
-/// Returns false if the slot was granted or refused at once. Either way leave_queue() must follow.
+/// Returns false if the pool slot was granted or refused at once. Either way leave_queue() must
+/// follow.
 bool lease::join_queue(int server, bool is_unauthenticated, bool is_brief)
 {
     waiting_ = std::make_unique<waiting_session>();
@@ -98,8 +99,8 @@ bool lease::join_queue(int server, bool is_unauthenticated, bool is_brief)
     return cluster_->links.take_slot_or_queue(*waiting_) == pool_budget::outcome::queued;
 }
 
-/// A slot that has been granted meanwhile is kept for the next statement, or until the session goes
-/// idle.
+/// A pool slot that has been granted meanwhile is kept for the next statement, or until the session
+/// goes idle.
 lease::slot_outcome lease::leave_queue()
 {
     const auto request = std::move(waiting_);
@@ -161,7 +162,8 @@ task<lease::slot_outcome> lease::wait_for_slot(int server, bool may_notify, bool
     waits_for_view = false;
     count_wait();
     const auto outcome = leave_queue();
-    // If the client has just disconnected, the session ends and passes the slot to the next waiter.
+    // If the client has just disconnected, the session ends and passes the pool slot to the next
+    // waiter.
     if (client_.is_over()) co_return slot_outcome::missed;
     if (is_decided) co_return outcome;
     co_return is_withdrawn() ? slot_outcome::withdrawn : slot_outcome::missed;

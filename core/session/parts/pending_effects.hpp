@@ -47,7 +47,7 @@ public:
     bool note_temporary_object() { return !std::exchange(may_have_temporary_, true); }
 
     // These functions resolve the uncertainty.
-    /// Records that no connection has residue::unknown_state, so the recorded settings are
+    /// Records that no connection has unrecorded session state, so the recorded settings are
     /// complete.
     void confirm_state() { may_have_unknown_state_ = search_path_may_differ_ = false; }
     /// A server has reported search_path and the role. Returns true if they were uncertain.
@@ -56,14 +56,17 @@ public:
     void confirm_temporary(bool exist) { may_have_temporary_ = exist; }
     void note_discard_all() { search_path_may_differ_ = may_have_temporary_ = false; }
     void end_transaction() { commit_may_run_code_ = false; }
-    /// Called when the session releases its connections. The flag then moves to the connections.
+    /// Returns true, once, if other sessions must not reuse the cached plans of the connections
+    /// that are being released.
     bool take_private_plans() { return std::exchange(has_private_plans_, false); }
 
-    /// Returns false if no connection of the session has residue::unknown_state.
+    /// Returns true if user code may have left unrecorded state on one of the session's
+    /// connections.
     bool may_have_unknown_state() const { return may_have_unknown_state_; }
     /// Returns true if search_path or the role may differ from the record of settings.
     bool search_path_may_differ() const { return search_path_may_differ_; }
-    /// Returns false if no connection has server_link::unconfirmed_names.
+    /// Returns true if a server must still be asked which custom settings or roles the session has
+    /// set.
     bool has_unconfirmed_names() const { return has_unconfirmed_names_; }
     /// Returns true if deferred triggers or cursors WITH HOLD may run unknown code.
     bool commit_may_run_code() const { return commit_may_run_code_; }
@@ -74,7 +77,8 @@ public:
     {
         return catalog.has_unknown_change() || search_path_may_differ_;
     }
-    /// Returns true if the end of the transaction must call review_transaction_effects().
+    /// Returns true if the end of the transaction must check for catalog changes or unknown session
+    /// state.
     bool need_review() const
     {
         return catalog.needs_review() || search_path_may_differ_ || commit_may_run_code_;

@@ -36,8 +36,8 @@ constexpr std::string_view name_of(request_outcome outcome)
     return {};
 }
 
-/// Holds what finish_request() counts and logs. The facts of the text are in unit_at_work::facts,
-/// and the SQLSTATE is client::last_sqlstate().
+/// Holds the outcome of a request, for the statistics and the log. The analysis of its SQL is in
+/// unit_at_work::facts, and the SQLSTATE is client::last_sqlstate().
 struct request_result {
     request_outcome outcome = request_outcome::pending;
     unit_route route;

@@ -28,7 +28,7 @@ public:
         if (is_active() && age_ <= short_span) last_call_age_ = std::max(last_call_age_, age_);
     }
     /// Called when a transaction ends during the reservation. `is_contended` means that other
-    /// clients wait for the slot.
+    /// clients wait for the pool slot.
     void note_release(bool is_contended)
     {
         // The best moment to give up the connection is after the last currval() call that the
@@ -51,8 +51,10 @@ private:
 
     std::uint8_t remaining_ = 0;
     std::uint8_t age_ = 0;  // in transactions since the sequence was advanced
+    /// The highest age_, up to short_span, at which the session has called currval().
     std::uint8_t last_call_age_ = 0;
     std::uint8_t passes_ = 0;
+    /// The current transaction has called currval() or lastval().
     bool has_called_ = false;
 };
 

@@ -17,7 +17,7 @@ struct session_record {
     /// Custom settings that the client has defined on any server.
     core::custom_names custom_names;
     prepared_statements prepared;
-    temporary_tables temporary;  ///< See pending_effects::may_have_temporary().
+    temporary_tables temporary;  ///< Only their names; they cannot be replayed.
     routing::session_tracker tracker;
     /// Holds the last unnamed statement, and the rules by which it was parsed.
     struct unnamed_statement {

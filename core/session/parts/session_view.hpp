@@ -9,8 +9,8 @@
 
 namespace pgtorii::core {
 
-/// The entry of replies/: reads from a server connection, and applies each reply to the session.
-/// As a part of a view it permits that, without access to the parts that a reply changes.
+/// Reads from a server connection, and applies each reply to the session. A session_view that lists
+/// this class may read replies, without direct access to the session state that they change.
 class reply_reader {
 public:
     explicit reply_reader(session_state& session) : session_(&session) {}

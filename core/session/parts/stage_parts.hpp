@@ -7,56 +7,57 @@
 
 namespace pgtorii::core {
 
-/// Describes a session for SHOW and REST.
+/// For describing a session for SHOW and REST.
 using report_parts = session_view<const client, const session_record, const transaction,
                                   const lease, const pinning, const idle_time, const unit_at_work>;
-/// Tests whether a connection or the cache suits the session. Changes nothing.
+/// For testing whether a connection or the cache suits the session. Changes nothing.
 using inspect_parts =
     session_view<const client, const session_record, const transaction, const lease, const pinning,
                  const client_stream, const pending_effects, const unit_at_work>;
-/// Finds requests in the client's input, or drops them.
+/// For finding requests in the client's input, or dropping them.
 using read_parts =
     session_view<client, const transaction, const lease, client_stream, unit_at_work>;
-/// Waits for the client, and measures its idle time.
+/// For waiting for the client, and measuring its idle time.
 using idle_parts =
     session_view<client, const transaction, lease, idle_time, client_stream, unit_at_work>;
-/// Resolves prepared statement names, and looks up catalog facts.
+/// For resolving prepared statement names, and looking up catalog facts.
 using analysis_parts = session_view<const client, session_record, const transaction, const lease,
                                     const pending_effects, unit_at_work>;
-/// Records what a statement may leave on a server, and pins the session for it.
+/// For recording what a statement may leave on a server, and pinning the session for it.
 using pin_parts = session_view<const client, session_record, const transaction, lease, pinning,
                                pending_effects, unit_at_work>;
-/// Chooses a node.
+/// For choosing the node of a request.
 using route_parts = session_view<client, session_record, const transaction, lease, causal_reads,
                                  const pending_effects, unit_at_work>;
-/// Invalidates cached results.
+/// For invalidating cached results.
 using cache_parts = session_view<client, session_record, const transaction, const lease,
                                  pending_effects, cache_state, unit_at_work>;
-/// Runs an internal query and waits for its result.
+/// For running an internal query and waiting for its result.
 using query_parts = session_view<client, const lease, unit_at_work, reply_reader>;
-/// Replays the session's state on a server connection.
+/// For replaying the session's state on a server connection.
 using replay_parts = session_view<client, session_record, transaction, const lease, const pinning,
                                   const pending_effects, unit_at_work, reply_reader>;
-/// Asks servers what state the session has left there.
+/// For asking servers what state the session has left there.
 using check_parts = session_view<client, session_record, transaction, lease, pinning,
                                  pending_effects, unit_at_work, reply_reader>;
-/// Ends a request that is not served.
+/// For ending a request that is not served.
 using refusal_parts = session_view<client, session_record, const transaction, lease, client_stream,
                                    pending_effects, cache_state, unit_at_work>;
-/// Aborts a transaction, or handles the loss of its server.
+/// For aborting a transaction, or handling the loss of its server.
 using loss_parts = session_view<client, session_record, transaction, lease, pinning,
                                 pending_effects, cache_state, unit_at_work, reply_reader>;
-/// Sends the client's messages, and records what they may do.
+/// For sending the client's messages, and recording what they may do.
 using send_parts = session_view<client, session_record, transaction, lease, pinning, client_stream,
                                 pending_effects, cache_state, unit_at_work>;
-/// Applies what a server has done to the session.
+/// For applying a server's replies to the session.
 using reply_parts = session_view<client, session_record, transaction, lease, pinning, causal_reads,
                                  const client_stream, pending_effects, cache_state, unit_at_work>;
-/// Answers without a server.
+/// For answering a request without a server.
 using local_parts =
     session_view<client, session_record, transaction, lease, const pinning, causal_reads,
                  client_stream, pending_effects, cache_state, unit_at_work>;
-/// Gets, changes, loses or releases server connections, which uses most of the jobs above.
+/// For getting, changing, losing or releasing server connections, which uses most of the jobs
+/// above.
 using connection_parts =
     session_view<client, session_record, transaction, lease, pinning, causal_reads, client_stream,
                  pending_effects, cache_state, unit_at_work, reply_reader>;

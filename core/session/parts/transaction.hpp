@@ -70,6 +70,7 @@ public:
         return is_open ? placement::on_primary : placement_;
     }
     bool is_deferred() const { return placement_ == placement::deferred; }
+    /// Returns true if the transaction has lost its server, but can continue on another.
     bool is_displaced() const { return placement_ == placement::displaced; }
     bool is_lost() const { return placement_ == placement::lost; }
 
@@ -78,6 +79,7 @@ public:
     /// Records that the deferred BEGIN is sent to the primary, or that the transaction ends without
     /// it.
     void end_deferral() { apply(placement_event::end_deferral); }
+    /// Begins to move a transaction without writes to the next primary.
     void begin_move()
     {
         apply(placement_event::begin_move);
@@ -222,6 +224,7 @@ private:
     bool has_read_elsewhere_ = false;
     bool has_snapshot_ = false;
     bool is_in_request_ = false;
+    /// Rises with each transaction block that did not need the primary, and falls with the others.
     std::uint8_t standby_score_ : 6 = 0;
     std::uint8_t ended_count_ : 2 = 0;
     int node_ = -1;

@@ -16,7 +16,8 @@ unit read_request(read_parts session);
 /// client if necessary. After an error, drops everything up to the Sync.
 unit next_segment(read_parts session, server_link& link);
 
-/// See note_idle().
+/// Handles completed cancel requests, an expired currval() reservation, eviction and changed idle
+/// limits.
 void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::uint32_t events);
 
 /// Handles the events of a wait. Any input restarts the idle time: a long message may be slow.

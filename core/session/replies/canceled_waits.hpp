@@ -6,7 +6,7 @@
 #include <span>
 
 // Holds back the success of a commit whose wait for synchronous standbys may have been canceled.
-// finish/commit_barrier.hpp decides what becomes of it.
+// finish/commit_barrier.hpp then sends either that success or an error.
 
 namespace pgtorii::core {
 
@@ -16,11 +16,13 @@ void cancel_statement(pin_parts session, server_link& link);
 /// Records that a cancel request may hit the commit of the current request.
 void note_cancel_sent(pin_parts session, const server_link& link);
 
-/// Called before replies are read while replication is synchronous.
+/// Records that a synchronous commit has been slow, so that its wait for standbys may have been
+/// canceled unnoticed. Call it before reading replies.
 void note_slow_commit(pin_parts session, const server_link& link);
 
-/// Passes a reply for the client to commit_wait. `message` may be only its beginning. Returns true
-/// if `earlier`, the unsent replies before this one, has been forwarded.
+/// Decides whether a reply must be held back until the standbys confirm the commit. `message` may
+/// be only its beginning. Returns true if `earlier`, the unsent replies before this one, has been
+/// forwarded.
 bool inspect_commit_reply(reply_parts session, std::span<const std::byte> earlier,
                           std::span<const std::byte> message, const protocol::step& reply);
 

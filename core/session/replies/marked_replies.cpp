@@ -18,8 +18,8 @@ void send_results(client& client, cache_state& caching, unit_at_work& work)
     work.held_results.clear();
 }
 
-/// Completes the mark query when its row arrives, or at any error, after which the server may skip
-/// it.
+/// Completes the transaction ID query when its row arrives, or at any error, after which the server
+/// may skip it.
 void note_mark(unit_at_work& work, server_link& link, char type, std::span<const std::byte> body,
                const protocol::step& reply)
 {

@@ -4,9 +4,10 @@
 
 #include <span>
 
-// Handles the replies to a request that carries a mark of resolve_commits. The server sends its
-// results before it commits. They are held here, as they would be in the server's output buffer,
-// so that the client does not take them for an acknowledgment.
+// Handles the replies to a request that carries a mark: the transaction ID query that
+// resolve_commits adds. The server sends its results before it commits. They are held here, as they
+// would be in the server's output buffer, so that the client does not take them for an
+// acknowledgment.
 namespace pgtorii::core {
 
 /// Holds or forwards a reply that has been applied to the session. `message` is only the beginning

@@ -6,7 +6,8 @@
 // resolve_commits.
 namespace pgtorii::core {
 
-/// Returns true if query_primary_run() is due before the next transaction on this connection.
+/// Returns true if the primary's current run must be queried before the next transaction on this
+/// connection.
 inline bool lacks_primary_run(const client& client, const lease& lease, const server_link& link)
 {
     return client.settings->resolve_commits && !link.run && link.status == 'I' &&
@@ -14,11 +15,12 @@ inline bool lacks_primary_run(const client& client, const lease& lease, const se
            client.home.loop.now() >= link.next_run_query_at;
 }
 
-/// Takes the result of primary_run::sql(), the last internal query. Returns nullopt if that failed.
+/// Parses the primary's run from the result of the last internal query. Returns nullopt if that
+/// failed.
 std::optional<primary_run> read_primary_run(query_parts session, const server_link& link);
 
-/// Sets server_link::run, or logs why commits cannot be resolved. Returns false if the connection
-/// is lost.
+/// Queries the primary's run and stores it in `link`, or logs why commits cannot be resolved.
+/// Returns false if the connection is lost.
 runtime::task<bool> query_primary_run(query_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -34,7 +34,7 @@ constexpr std::size_t inspected_bytes_max = 32 * 1024;
 /// of them.
 constexpr std::size_t held_row_bytes_max = 2048;
 
-/// The ledger needs this much of an ErrorResponse.
+/// reply_ledger needs this much of an ErrorResponse to read its severity.
 constexpr std::size_t error_bytes_min = 69;
 
 /// Returns true for replies that reveal a statement's outcome, after which it cannot be retried

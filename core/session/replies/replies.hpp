@@ -34,9 +34,10 @@ bool pump_link(query_parts session, server_link& link, Feed feed)
         }
     }
 }
-/// Works like pump_link(), but sends no further messages of the client.
+/// Forwards the available replies, but no further messages of the client. Returns false if the
+/// connection is lost.
 bool pump_replies(query_parts session, server_link& link);
-/// Works like pump_replies() for replies to internal queries.
+/// Processes the available replies to internal queries. Returns false if the connection is lost.
 bool pump_internal(query_parts session, server_link& link);
 
 /// Handles whole messages as if `link` had sent them. Returns false if they are not the expected
@@ -48,7 +49,7 @@ bool apply_replies(reply_parts session, server_link& link, std::span<const std::
 void apply_kept_replies(reply_parts session, server_link& link);
 
 /// Applies a transaction control statement as if `primary` had completed it and reported `status`.
-/// The session's pending effects must need no review.
+/// Requires that pending_effects::need_review() is false, because no server can be queried.
 void complete_without_server(reply_parts session, server_link& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status);

@@ -92,8 +92,8 @@ void note_names_before_failure(reply_parts session, const protocol::step& reply,
                                           session.client().identity());
 }
 
-/// Handles a mark query that has failed because its privilege was revoked or its prepared statement
-/// was dropped.
+/// Handles a transaction ID query of resolve_commits that has failed because its privilege was
+/// revoked or its prepared statement was dropped.
 void report_refused_mark(client& client, unit_at_work& work, server_link& link,
                          const protocol::error_fields& fields)
 {

@@ -35,7 +35,7 @@ void note_setting(reply_parts session, routing::setting_change change, std::stri
 {
     using routing::setting_change;
     if (change == setting_change::set && is_identity_setting(name))
-        session.effects().note_unconfirmed_names();  // for bind_roles()
+        session.effects().note_unconfirmed_names();  // to look up the role's OID later
     auto& work = session.work();
     auto& progress = work.now;
     progress.settings_changed = true;
@@ -138,7 +138,7 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
             session.effects().note_discard_all();
         }
     }
-    // No effect check would report that the block has changed a role.
+    // The DO block may have changed a role, and no catalog check will follow to detect that.
     if (tag == "DO" && !session.client().catalog().is_relied_on())
         session.effects().catalog.add_ddl(routing::ddl_scope::cluster, 0);
     const bool may_define_settings = facts.change != routing::setting_change::none ||
@@ -146,7 +146,7 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
                                      facts.kind == statement_kind::execute;
     if (may_define_settings) {
         for_each_part(record, work, facts, [&](const auto& each) {
-            if (each.told_settings.empty())  // else see confirm_names()
+            if (each.told_settings.empty())  // otherwise the server is asked later
                 record.custom_names.add(each, session.client().identity());
         });
     }

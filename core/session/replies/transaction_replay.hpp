@@ -6,7 +6,8 @@
 
 namespace pgtorii::core {
 
-/// A switchover waits for a deferred transaction, but none may begin on a former primary.
+/// Returns true if a deferred BEGIN may be sent on `link`. A switchover waits for such a
+/// transaction, but none may begin on a former primary.
 bool may_begin_on(const cluster_context& cluster, const server_link& link);
 
 /// Begins the session's transaction on `link` unless it is open there, and replays the
@@ -14,8 +15,9 @@ bool may_begin_on(const cluster_context& cluster, const server_link& link);
 /// that.
 runtime::task<bool> replay_transaction(replay_parts session, server_link& link);
 
-/// Replays a displaced transaction on the primary. Returns false if that fails, if the transaction
-/// is not READ COMMITTED, or if it may have written unnoticed because of DDL.
+/// Replays on the primary a read-only transaction that has lost its server. Returns false if that
+/// fails, if the transaction is not READ COMMITTED, or if it may have written unnoticed because of
+/// DDL.
 runtime::task<bool> resume_displaced(replay_parts session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -61,8 +61,8 @@ public:
     /// progress.
     step next(std::span<const std::byte> buffered, const config::settings& limits,
               bool is_in_request);
-    /// Works like next() for extended-protocol messages. The type `none` means that more input is
-    /// needed.
+    /// Returns the buffered extended-protocol messages up to a Sync or a Flush. The type `none`
+    /// means that more input is needed.
     unit next_extended(std::span<const std::byte> buffered, const config::settings& limits,
                        bool is_in_request);
     /// Returns how many bytes to read in total after next_extended() has returned `none`.
@@ -112,9 +112,11 @@ public:
 private:
     // 32 bits suffice, because no message is longer than 1 GB.
     std::uint32_t scanned_ = 0;  // bytes already scanned of an unfinished extended request
+    /// Bytes yet to be discarded, and bytes of a long message yet to be forwarded.
     std::uint32_t dropping_ = 0;
     std::uint32_t streaming_ = 0;
     bool drops_until_sync_ = false;
+    /// The client has stopped sending in the middle of a request.
     bool is_pausing_ = false;
 };
 

@@ -8,8 +8,8 @@
 namespace pgtorii::core {
 
 /// Stores a value for each message that a server has yet to answer, under the message's tag in the
-/// connection's ledger. Replies arrive in order, so even an endless request needs memory only for
-/// its unanswered messages.
+/// connection's queue of expected replies. Replies arrive in order, so even an endless request
+/// needs memory only for its unanswered messages.
 template <class Note>
 class pending_messages {
 public:
@@ -71,8 +71,8 @@ public:
     }
 
 private:
-    /// Tags wrap around after this value. It is far above a ledger's capacity, and below the tags
-    /// of internal messages.
+    /// Tags wrap around after this value. It is far above the number of unanswered messages, and
+    /// below the tags of internal messages.
     static constexpr std::uint32_t tag_max = 0x7fff'ffff;
     static constexpr std::size_t move_count_min = 1024;
 

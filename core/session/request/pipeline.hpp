@@ -16,7 +16,7 @@ namespace pgtorii::core {
 /// What a pipelined request does to data and to its transaction.
 enum class request_effect : std::uint8_t {
     read,
-    unproven_read,  ///< It counts as a read, but must not run twice.
+    unproven_read,  ///< Not proven read-only, so it must not run twice.
     write,
     begin,
     commit,
@@ -41,7 +41,7 @@ struct queued_request {
     }
 };
 
-/// Returns true if the request with these items drops or replaces the unnamed statement.
+/// Returns true if the request with these messages drops or replaces the unnamed statement.
 inline bool replaces_unnamed(const std::vector<request_message>& items)
 {
     return items.empty() || items.front().type == 'P';
@@ -49,8 +49,9 @@ inline bool replaces_unnamed(const std::vector<request_message>& items)
 
 /// The requests that have been sent on one server connection after the current request. No I/O.
 ///
-/// The rest of the session, including the connection's ledger, learns of a queued request only when
-/// it becomes the current one. Nothing else may be sent on the connection while any is queued.
+/// The rest of the session, including the connection's queue of expected replies, learns of a
+/// queued request only when it becomes the current one. Nothing else may be sent on the connection
+/// while any is queued.
 class pipeline {
 public:
     static constexpr std::size_t request_count_max = 1024;
@@ -59,7 +60,8 @@ public:
     /// After this time the pipeline drains, so that the session does its work between requests.
     static constexpr std::chrono::milliseconds duration_max{100};
 
-    /// `main` is the node of the session's writes. `is_in_block` applies before the first request.
+    /// `main` is the node of the session's writes. `is_in_block` means that a transaction block is
+    /// open before the first request.
     pipeline(int node, int main, bool is_in_block, clock::time_point now)
         : node_(node),
           main_(main),
@@ -106,7 +108,8 @@ public:
     // Answering.
     /// Makes the oldest queued request the current one. The result is valid until the next call.
     queued_request& advance();
-    /// Returns the verdict with which the current request was sent, or null for the first request.
+    /// Returns the current request's possible effects as analyzed when it was sent, or null for the
+    /// first request.
     const routing::verdict* current_verdict() const
     {
         return current_ ? &current_->verdict : nullptr;

@@ -14,7 +14,8 @@ constexpr std::string_view terminate_denied = "permission denied to terminate pr
 constexpr std::string_view ambiguous_id = "process ID is ambiguous";
 constexpr std::string_view own_backend_pid = "pg_catalog.pg_backend_pid()";
 
-/// Returns an expression that is true or fails. No search_path or encoding changes its meaning.
+/// Returns an SQL expression that is true if the caller may signal `target`, and otherwise raises
+/// an error. No search_path or encoding changes its meaning.
 std::string signal_permission(const session_process& target, bool terminates, std::uint32_t named,
                               int node)
 {

@@ -18,7 +18,7 @@
 
 namespace pgtorii::core {
 
-/// A session as its worker has described it.
+/// The role and the server processes of a session that another session names by ID.
 struct session_process {
     session_key key;
     std::uint32_t id = 0;                       ///< The session ID.
@@ -43,6 +43,7 @@ struct process_arguments {
     std::optional<std::uint32_t> value_of(const routing::integer_operand& operand) const;
 };
 
+/// A cancellation or termination of another session, pending its privilege check.
 struct planned_signal {
     session_process target;
     bool terminates = false;

@@ -25,6 +25,7 @@ struct process_id_state {
     };
     struct sent_signal {
         planned_signal signal;
+        /// Answered when the target's worker has delivered the signal.
         inquiry_ptr receipt;
     };
 

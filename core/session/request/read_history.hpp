@@ -30,7 +30,8 @@ public:
     /// Records a completed SET or set_config().
     void note_setting(std::string_view name);
 
-    /// Called before a request is served. `loss_count` comes from the cluster view.
+    /// Called before a request is served. `loss_count` is the cluster view's count of failovers
+    /// that may have lost commits.
     void before_read(std::uint64_t loss_count)
     {
         if (!has_results_) loss_count_ = loss_count;

@@ -37,20 +37,21 @@ struct request_message {
     /// Fields that few messages need.
     struct rare_fields {
         std::string unknown_name;  ///< The name in a Bind or Describe of an unknown statement.
-        prepared_ptr bound;        ///< For a Bind: see bind_settings().
+        prepared_ptr bound;        ///< For a Bind: a copy specialized for its parameters.
         prepared_ptr conflict;     ///< For a Parse: the existing statement with the same name.
         /// The prepared statements that the SQL text refers to at this point of the request. For
         /// the Bind of a query on pg_prepared_statements, all statements of the session in order of
         /// creation.
         std::vector<prepared_ptr> named;
-        std::shared_ptr<const std::string> cached_arguments;  ///< See portal.
+        /// The Bind parameters of a portal that the query cache has answered, and no server has.
+        std::shared_ptr<const std::string> cached_arguments;
     };
     const rare_fields& extra() const
     {
         static const rare_fields nothing;
         return extra_ ? *extra_ : nothing;
     }
-    /// Returns the statement as this item runs it.
+    /// Returns the statement as this message runs it.
     const prepared_ptr& bound_statement() const
     {
         return extra_ && extra_->bound ? extra_->bound : statement;
@@ -83,22 +84,23 @@ constexpr bool depends_on_session_state(char type)
 /// The routing state of the current request or segment.
 struct routing_state {
     routing::reason reason = routing::reason::read_balanced;
-    /// The catalog revision when the request or segment began; see database_catalog.
+    /// The revision of the catalog cache when the request or segment began.
     std::uint64_t catalog_revision = 0;
-    /// The causal ticket that a standby must have replayed for all reads of the segment.
+    /// The segment's reads need a standby that has replayed all commits before this causal ticket
+    /// (a numbered moment).
     std::uint64_t needed_ticket = 0;
     int reader_node = -1;              ///< The node that a load-balanced read would go to.
     bool has_end = true;               ///< The routed messages include the end of the request.
     bool has_chosen_node = false;      ///< A load balance node has been chosen for this request.
     bool has_waited = false;           ///< Routing has waited already, and must now decide.
-    bool may_wait_for_replay = false;  ///< Applies if `reason` is not_replayed.
+    bool may_wait_for_replay = false;  ///< The read may wait for a lagging standby.
     /// An extended request that may run more than one statement.
     bool is_pipeline = false;
     bool has_checked_state = false;      ///< A session state check has run for this request.
     bool has_checked_memcached = false;  ///< memcached was checked for DDL by other instances.
     bool carries_begin = false;        ///< A deferred BEGIN may go to the primary with the request.
-    bool is_single_statement = false;  ///< The items are those of single_statement.hpp.
-    bool is_command = false;           ///< The segment is for local/extended_commands.hpp.
+    bool is_single_statement = false;  ///< [Parse] Bind [Describe] Execute Sync.
+    bool is_command = false;           ///< pgtorii answers this segment itself.
     /// The last statement found to be a plain read, which needs no bookkeeping in the session.
     /// Reset after a wait. The pointer is only compared, never dereferenced.
     const routing::query_facts* plain_read = nullptr;

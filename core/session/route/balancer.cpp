@@ -259,7 +259,8 @@ bool choose_reader(route_parts session)
 bool waits_for_replay(route_parts session)
 {
     if (session.causal().is_cluster_wide()) return waits_for_sample(session);
-    // The ticket may be a next_ticket() from before a reload.
+    // A ticket taken before a reload turned off causal_reads = cluster may not have been issued
+    // yet.
     session.cluster().causal.issue(session.work().way.needed_ticket);
     const auto& settings = *session.client().settings;
     const auto& cluster = session.cluster();

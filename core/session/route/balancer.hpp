@@ -19,7 +19,7 @@ inline bool has_fixed_node(const config::settings& settings)
 std::uint64_t balance_key(const client& client);
 /// Returns the node that the weights and redirect lists give to a session.
 int assigned_node(const client& client, const routing::node_set& excluded = {});
-/// Returns true if review_balanced_node() must run before this request.
+/// Returns true if the session's load balance node must be reconsidered before this request.
 inline bool must_review_node(route_parts session)
 {
     if (!session.lease().balance_review.is_due(session.cluster().balance_epoch(),
@@ -35,7 +35,8 @@ bool choose_reader(route_parts session);
 /// Returns true if a read for which no standby is current waits instead of going to the primary.
 /// Requests the sample of WAL positions that the read needs.
 bool waits_for_replay(route_parts session);
-/// Returns true if the routed read may run on this standby when its own standby has no free slot.
+/// Returns true if the routed read may run on this standby when its own standby has no free pool
+/// slot.
 bool may_overflow_to(route_parts session, int node);
 /// Returns the least busy node for its weight that may serve the read, if `standby` is running half
 /// as many requests as a pool has slots. Otherwise returns `standby`.

@@ -36,7 +36,7 @@ inline unit_route route_request(route_parts session, unit& request,
     return route_extended(session, request);
 }
 
-/// Runs both stages, for a segment or for a request that has waited.
+/// Analyzes and routes a segment, or a request that has waited.
 inline unit_route analyze_and_route(route_parts session, unit& request)
 {
     return route_request(session, request, analyze_request(session, request));

@@ -26,7 +26,7 @@ void add_transaction_traits(analysis_parts session, std::string_view sql, bool i
     const auto& settings = *session.client().settings;
     auto& tracker = session.record().tracker;
     // A setting that did not count as a write starts to count if a reload has disabled both
-    // parameters.
+    // causal_reads and load_balance_after_set_config.
     if (tracker.has_chosen_tenant() && !traits.transaction_written &&
         settings.causal_reads == config::causality::off && !settings.load_balance_after_set_config)
         traits.transaction_written = traits.transaction_has_only_set = true;

@@ -6,7 +6,8 @@
 
 namespace pgtorii::core {
 
-/// Completes the traits of a statement in a transaction block.
+/// Adds the routing inputs that apply only in a transaction block: earlier settings, and literals
+/// such as 'now'.
 void add_transaction_traits(analysis_parts session, std::string_view sql, bool is_extended,
                             routing::session_traits& traits);
 

@@ -436,7 +436,7 @@ void expect_item(send_parts session, server_link& link, const request_message& i
     auto& lease = session.lease();
     using protocol::expected_kind;
     std::uint32_t tag = 0;
-    const bool is_journaled = item.names_portal && !item.is_broken;  // see apply_item()
+    const bool is_journaled = item.names_portal && !item.is_broken;  // can be undone on error
     // A Parse takes a snapshot, too.
     if (is_on_standby && item.statement && item.statement->facts &&
         takes_snapshot(item.statement->facts->first())) {

@@ -12,9 +12,9 @@ namespace pgtorii::core {
 /// Passes the statements that are about to run to the commit tracker.
 void track_statements(send_parts session, const routing::query_facts& text);
 
-/// Sends a mark if one must precede this extended message. In that case it first sends `before`,
-/// the preceding unsent messages, and returns true. The caller must uncork and flush the
-/// connection.
+/// Sends the transaction ID query if it must precede this extended message. In that case it first
+/// sends `before`, the preceding unsent messages, and returns true. The caller must uncork and
+/// flush the connection.
 bool mark_before_item(send_parts session, server_link& link, const request_message& item,
                       std::span<const std::byte> before);
 

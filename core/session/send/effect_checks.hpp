@@ -7,9 +7,9 @@
 
 namespace pgtorii::core {
 
-// Sends the queries that surround a transaction with unknown effects. They use the extended
-// protocol, because a Query would end the client's unnamed statement, which may be too long to be
-// prepared again.
+// Sends effect checks: queries around a transaction with unknown effects, which show whether it has
+// changed the catalog or name resolution. They use the extended protocol, because a Query would end
+// the client's unnamed statement, which may be too long to be prepared again.
 
 struct check_options {
     bool limits_lock_waits = true;  ///< Needs the right to call set_config().

@@ -5,7 +5,7 @@
 
 namespace pgtorii::core {
 
-/// Makes the oldest queued request the current one, and records it as send_request() would.
+/// Makes the oldest queued request the current one, and records its effects and expected replies.
 const queued_request& resume_queued(send_parts session, server_link& link);
 
 /// Records the possible writes of all queued requests, whose replies will not be read.

@@ -11,7 +11,7 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns false if no session of this instance has the key.
+/// Returns false if no session of this instance has the cancel key.
 runtime::task<bool> cancel_here(client& client, const protocol::startup_result& request)
 {
     auto& services = client.home.services;
@@ -28,7 +28,8 @@ runtime::task<bool> cancel_here(client& client, const protocol::startup_result& 
     co_return true;
 }
 
-/// Continues if the client has gone, because some drivers do not wait for the close.
+/// Forwards the cancel request to the other pgtorii instances. Continues if the client has gone,
+/// because some drivers do not wait for the close.
 runtime::task<cancel_outcome> cancel_elsewhere(client& client,
                                                const protocol::startup_result& request)
 {

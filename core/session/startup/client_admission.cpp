@@ -68,8 +68,8 @@ int client_login::choose_login_standby(bool accepts_any) const
     return found;
 }
 
-/// Returns the node to log in to, or -1 if there is none yet. For `needs_primary`, see
-/// open_with_slot().
+/// Returns the node to log in to, or -1 if there is none yet. With `needs_primary`, waits for the
+/// primary before it accepts a standby.
 task<int> client_login::find_login_node(bool needs_primary, clock::time_point give_up)
 {
     const int primary = client_.cluster().view->primary;
@@ -248,14 +248,16 @@ task<> client_login::wait_while_paused()
 
 /// Connects to the primary with the session's startup message and its pool's credential. Right
 /// after pgtorii has started, waits for the primary to be found. Uses a standby while the primary
-/// rejects connections. For `relays`, see link_login.
+/// rejects connections. `relays` permits passing the server's authentication requests on to the
+/// client.
 task<opening> client_login::open_login_link(bool relays)
 {
     auto outcome = co_await open_unless_cached(login_need::own_connection, relays, {});
     co_return std::move(*outcome);
 }
 
-/// Like open_login_link(), but returns nullopt if the answer is cached when a pool slot is free.
+/// Takes a pool slot and logs in to a server. Returns nullopt if another login has cached the
+/// needed information meanwhile.
 task<std::optional<opening>> client_login::open_unless_cached(login_need question, bool relays,
                                                               clock::duration waited)
 {
@@ -266,8 +268,8 @@ task<std::optional<opening>> client_login::open_unless_cached(login_need questio
         !(is_unauthenticated ? pool.has_free_turn(*client_.pool) : lease_.try_primary_slot()))
         lease_.take_extra_slot();
     if (lease_.has_extra_slot()) {
-        // The extra slot is never held while waiting for a client. A login that must be relayed
-        // queues for a normal slot.
+        // The extra pool slot is never held while waiting for a client. A login that must be
+        // relayed queues for a normal slot.
         auto outcome = co_await open_with_slot(false, waited);
         const bool waits = (relays && outcome.what == opening::outcome::challenged) ||
                            outcome.what == opening::outcome::no_room;

@@ -19,7 +19,7 @@ runtime::task<> client_login::join_current_pool()
     const auto since = std::max<clock::time_point>(now - client_.settings->catalog_check_interval,
                                                    cluster.links.defaults_doubted_at());
     const auto until = now + std::max(client_.settings->catalog_wait_timeout, milliseconds{2000});
-    // The check may be that of a login on another worker.
+    // Poll, because a login on another worker may be running the check of the defaults.
     for (milliseconds pause{1};; pause = std::min(2 * pause, milliseconds{32})) {
         if (auto current = cluster.links.current_of(client_.pool); current != client_.pool)
             client_.join(std::move(current), std::string{client_.startup_application_name()});

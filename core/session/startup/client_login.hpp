@@ -89,6 +89,7 @@ private:
     void release_waiters();
 
     runtime::task<> wait_while_paused();
+    /// `relays` permits passing the server's authentication requests on to the client.
     runtime::task<opening> open_login_link(bool relays);
     runtime::task<std::optional<opening>> open_unless_cached(login_need question, bool relays,
                                                              clock::duration waited);

@@ -68,7 +68,8 @@ void client_login::share_failure(login_need question, const opening& outcome)
     release_waiters();
 }
 
-/// Must precede every wait for the client, or one client could hold up its pool.
+/// Lets the logins that are queued after this one proceed. Must precede every wait for the client,
+/// or one client could hold up its pool.
 void client_login::release_waiters()
 {
     if (queued_) queued_->finish();

@@ -40,7 +40,9 @@ struct cluster_services {
     ha::causal_board& causal;
     /// Recent writes, for disable_load_balance_on_write = dml_adaptive_global.
     routing::written_table_clock& tables;
+    /// The sessions that SHOW POOL_PINS lists.
     pin_board& pins;
+    /// Numbers the restarts and changes of the primary, for resolve_commits.
     primary_runs& runs;
     user_directory& users;
     /// The SCRAM iteration count of the first verifier that auth_query returned, or zero. Mock
@@ -58,7 +60,7 @@ struct cluster_services {
     std::function<void()> recall_idle;
     /// Closes the idle connections to a database, for a statement that needs exclusive access.
     std::function<void(const std::string& database)> leave_database;
-    /// See role_monitor::watch().
+    /// Registers a pool for the periodic check that its role may still log in.
     std::function<void(const std::shared_ptr<pool>&, const role_login&, std::uint32_t oid)>
         watch_role = [](const auto&...) {};
     /// The listening connections. If null, LISTEN pins its session.
@@ -111,11 +113,13 @@ public:
     /// Sends event_causal to the session once, when a standby advances or the view changes. The
     /// session must test its condition again before it waits.
     void add_causal_waiter(std::uint64_t session);
+    /// Wakes the sessions that wait for a standby, after new WAL positions have been read.
     void on_causal_sample();
     void end_sessions_of(const pool_set& pools, clock::time_point begun_before);
     void end_sessions_of(std::string_view database);
     void signal_session(std::uint32_t pid, session_signal signal);
-    /// See hosted_session::evict_if_idle.
+    /// Ends the idle sessions that delay a switchover or detach of `node` beyond
+    /// client_idle_limit_in_recovery.
     void evict_idle_sessions(int node, node_wait awaited);
 
 private:

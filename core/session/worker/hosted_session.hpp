@@ -65,7 +65,8 @@ public:
     /// Wakes the session with session_event bits.
     virtual void wake(std::uint32_t event) = 0;
     virtual void on_view_changed() = 0;
-    /// Ends the session if it holds up this wait, and is past client_idle_limit_in_recovery.
+    /// Ends the session if it delays a switchover or detach of `node`, and has been idle for
+    /// client_idle_limit_in_recovery.
     virtual void evict_if_idle(int node, node_wait awaited) = 0;
     /// Does nothing unless this is the session whose client was given `pid`.
     virtual void signal(std::uint32_t pid, session_signal signal) = 0;
@@ -82,7 +83,7 @@ public:
     /// Returns true if the session began before `then`, and has logged in to one of these pools.
     virtual bool is_admitted_to(const std::set<std::shared_ptr<pool>>& pools,
                                 clock::time_point then) const = 0;
-    /// Ends a session that has not logged in, because another client needs its slot.
+    /// Ends a session that has not logged in, because another client needs its client slot.
     virtual void make_room(bool sends_error) = 0;
 };
 
