@@ -42,7 +42,7 @@ public:
     void add(const sample& newest, std::span<const std::uint64_t> in_use);
     void clear() { samples_.clear(); }
 
-    /// Return zero if there is no sample.
+    /// These return zero if there is no sample.
     std::uint64_t newest_ticket() const { return samples_.empty() ? 0 : samples_.back().ticket; }
     std::uint32_t timeline() const
     {

@@ -17,8 +17,10 @@ struct login_target {
     int port = 0;
     runtime::tls_context_ptr tls;
     std::chrono::milliseconds connect_timeout{};
-    std::string ssl_name{};  ///< See node_config.
-    std::string preamble{};  ///< See connect().
+    /// The name that the server's certificate must have, if that is not `host`.
+    std::string ssl_name{};
+    /// Bytes to send before anything else, such as a PROXY protocol header.
+    std::string preamble{};
 
     const std::string& certificate_name() const { return ssl_name.empty() ? host : ssl_name; }
 };
@@ -27,8 +29,8 @@ struct login_target {
 /// here, so that server_password_command applies. The error is that of the connection; a failure of
 /// the command counts as a rejected login, which `exchange` reports.
 ///
-/// Waits for passwords until `deadline`. Each attempt gets the whole time again, because the delay
-/// is not the server's fault.
+/// Waits for passwords until `deadline`. Each login attempt gets the full timeout again, because
+/// that wait is not the server's fault.
 runtime::awaitable<error_code> connect_and_log_in(runtime::control_connection& connection,
                                                   server_talk& exchange, const login_target& target,
                                                   clock::time_point deadline);

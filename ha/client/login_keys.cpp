@@ -17,7 +17,7 @@ struct derived {
     protocol::scram_client_keys keys;
 };
 
-/// Each server may have a salt of its own for each of the few users of checks.
+/// The size of the cache. Checks use few users, but each may have another salt on every server.
 constexpr std::size_t derived_count_max = 64;
 
 std::mutex mutex;          // protects the cache below

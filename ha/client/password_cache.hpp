@@ -13,6 +13,7 @@
 
 namespace pgtorii::ha {
 
+/// The user and the server to which a password applies.
 struct password_key {
     std::string user;
     std::string host;
@@ -32,6 +33,7 @@ struct password_request {
     std::function<void(password_answer)> deliver;
 };
 
+/// A password that cannot be fetched or is rejected, for the list of problems.
 struct password_fault {
     password_key key;
     std::string failure;  ///< Empty: the command works, but the server rejects its password.
@@ -49,11 +51,12 @@ class password_cache {
 public:
     static constexpr std::chrono::seconds retry_window{5};
     static constexpr std::size_t entry_count_max = 4096;
+    /// The limit on concurrent runs of the command.
     static constexpr std::size_t run_count_max = 16;
 
     /// Returns the password for a login's first attempt, or null.
     password_ptr first(const password_key& key, clock::time_point now);
-    /// A later advance() answers the request, by its deadline.
+    /// Queues a login's request for a password. advance() answers it by its deadline.
     void request(const password_key& key, password_request pending, clock::time_point now);
     void on_accepted(const password_key& key, const password_ptr& password);
     void on_run_end(const password_key& key, password_output output, clock::time_point now);
@@ -61,11 +64,13 @@ public:
     void on_reload(const std::function<bool(const std::string& user)>& is_kept);
 
     struct actions {
-        std::vector<password_key> runs;  ///< Each must be followed by on_run_end().
+        /// The passwords for which to run the command. Each result must go to on_run_end().
+        std::vector<password_key> runs;
+        /// Callbacks that pass the answers to the waiting logins.
         std::vector<std::function<void()>> deliveries;
     };
     actions advance(clock::time_point now);
-    /// When advance() is due. Every other call may bring this forward.
+    /// Returns when advance() must run next. Any other call may make that time earlier.
     clock::time_point due_at() const { return due_at_; }
 
     std::vector<password_fault> faults(clock::time_point now) const;
@@ -79,8 +84,10 @@ private:
         bool has_late_rejection = false;  // in the last round of retries, or after it
     };
     struct entry {
+        /// The last password that the command printed.
         password_ptr latest;
-        password_ptr accepted;  // null once the server has rejected it
+        /// The last password that the server accepted; null once the server has rejected it.
+        password_ptr accepted;
         bool is_latest_rejected = false;
         clock::time_point refresh_at{};
         clock::time_point expires_at{};
@@ -94,6 +101,7 @@ private:
         std::optional<retry_period> retry;
         std::list<password_request> waiting;
 
+        /// Returns the password to try now; null if there is none, or it has expired.
         password_ptr best(clock::time_point now) const;
         clock::time_point next_run_at(clock::time_point now) const;
         clock::time_point forget_at() const;

@@ -31,6 +31,7 @@ public:
     void reconfigure(const config::settings& settings);
     /// Kills the running commands. `home` must run out of work before the source is destroyed.
     void stop();
+    /// Returns true if the command supplies this user's password.
     bool covers(std::string_view user) const;
     std::vector<password_fault> faults() const;
 
@@ -70,6 +71,7 @@ private:
     password_key key_;
     clock::time_point deadline_;
     password_ptr current_;
+    /// The number of login attempts so far.
     int count_ = 1;
 };
 

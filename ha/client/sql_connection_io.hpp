@@ -54,7 +54,7 @@ public:
     const std::vector<std::string>& row() const { return query_.row(); }
     /// Returns the error of the last query, or an empty string.
     const std::string& cause() const { return cause_; }
-    /// The connection has failed: every further query fails in the same way.
+    /// Returns true if the connection has failed. Every further query then fails in the same way.
     bool is_broken() const { return failure_.failed(); }
     /// Gives an idle connection a new time limit.
     void renew(std::chrono::milliseconds limit) { connection_->set_deadline(clock::now() + limit); }

@@ -67,11 +67,13 @@ struct agreed_state {
     static constexpr std::size_t server_count_max = server_set{}.size();
     static constexpr std::size_t step_count_max = 32;
     static constexpr std::size_t text_bytes_max = 200;         ///< The limit for each string.
-    static constexpr std::size_t total_bytes_max = 48 * 1024;  ///< The limit for text_of().
+    static constexpr std::size_t total_bytes_max = 48 * 1024;  ///< The limit when serialized.
 
     state_id id;
-    std::uint64_t cluster = 0;  ///< fingerprint_of() the nodes that founded the cluster.
-    basic_record memory;        ///< Epoch, primary and candidate, as stored without a watchdog.
+    /// The cluster ID: a hash of the watchdog nodes that were configured at the first election.
+    std::uint64_t cluster = 0;
+    /// The epoch, the primary and the candidate, which every version of pgtorii can read.
+    basic_record memory;
     std::uint64_t system_identifier = 0;
     std::uint32_t timeline = 0;
     std::uint64_t switch_lsn = 0;  ///< Where the primary's timeline began.

@@ -33,6 +33,7 @@ struct consensus_event {
         proposal_ended,     ///< A proposal of this node has ended; `text` is its error, if any.
     };
     kind what;
+    /// The ID of the watchdog node that the event is about.
     int member = -1;
     std::string text{};
     std::uint64_t number = 0;  ///< The number of the proposal, in events about proposals.
@@ -46,12 +47,14 @@ struct peer_status {
     int priority = 1;
     bool is_witness = false;
     file_condition memory = file_condition::intact;  ///< The condition of its state file.
+    /// Whether the peer is configured with the same watchdog nodes as this one.
     bool has_same_list = true;
     bool has_left = false;           ///< It has announced its shutdown.
     clock::time_point drained_at{};  ///< When it last announced that it has no clients left.
     std::vector<server_report> reports{};
     clock::time_point reported_at{};  ///< The reports were sent no earlier than this.
-    /// Nullopt until the node has sent one; a node of the first release never does.
+    /// Whether the peer can vote and lead. Nullopt until it has sent a status message, which the
+    /// first release never does.
     std::optional<member_message::status> status{};
     clock::time_point status_at{};  ///< When `status` arrived.
 
@@ -169,6 +172,7 @@ public:
     const agreed_state& agreed() const { return agreed_; }
     /// Returns this node's newest state, which a majority may not have stored yet.
     const agreed_state& newest() const { return persistent_.state; }
+    /// Returns the term, the vote and the other data that belong in the state file.
     const persistent_state& memory() const { return persistent_; }
     /// Returns why this node cannot vote, or an empty string if it can.
     std::string no_vote_reason(clock::time_point now) const;
@@ -181,7 +185,7 @@ public:
     bool is_alive(const peer_status& peer, clock::time_point now) const;
     /// Returns true if the peer is gone, or has no clients left in a cluster-wide shutdown.
     bool is_drained(const peer_status& peer, clock::time_point now) const;
-    /// These return the arguments of the last on_reports().
+    /// These return this node's latest health check results, and when they were set.
     const std::vector<server_report>& reports() const { return reports_; }
     clock::time_point reported_at() const { return reported_at_; }
     int self() const { return config_.self; }
@@ -199,13 +203,15 @@ private:
         bool is_founder = false;      // its term was still 0 in that answer
         bool has_granted = false;     // it has voted for this node in this round
         bool is_lost = false;         // it timed out as the leader, and has sent nothing since
-        clock::time_point
-            acknowledged_at{};  // send time of the last heartbeat it acknowledged as a voter
+        /// The send time of the last heartbeat that the peer acknowledged as a voter.
+        clock::time_point acknowledged_at{};
         clock::time_point replied_at{};  // send time of the last heartbeat it answered at all
+        /// The newest state that the peer has stored.
         state_id on_disk{};
-        state_id confirmed{};                // like on_disk, but reported as a voter
-        clock::time_point grant_asked_at{};  // on the peer's clock
-        clock::time_point grant_sent_at{};   // send time of the last heartbeat with a grant
+        state_id confirmed{};  // like on_disk, but reported as a voter
+        /// When the peer last requested a write grant, on the peer's clock.
+        clock::time_point grant_asked_at{};
+        clock::time_point grant_sent_at{};  // send time of the last heartbeat with a grant
         clock::time_point grant_until = clock::time_point::min();
     };
     /// A pending proposal of this node.
@@ -236,6 +242,7 @@ private:
     };
     using election_request = member_message::election_request;
 
+    /// Each event handler calls begin() first, to advance the time, and finish() last.
     void begin(clock::time_point now);
     void finish();
     peer* find(int id);
@@ -258,6 +265,7 @@ private:
     std::string missing_knowledge() const;
     void discard_state();
     bool may_vote(std::uint64_t released_term = 0) const;
+    /// Returns true if the sender has another cluster ID.
     bool is_foreign(const member_message& message) const;
 
     // Elections: consensus_election.cpp.
@@ -287,11 +295,13 @@ private:
     void check_leadership();
     void answer_heartbeat();
     void take_grant(const member_message::heartbeat& beat);
+    /// Returns true if nodes need the leader's permission to write to the primary.
     bool uses_grants() const { return config_.members.size() > 2 && !config_.allows_half_votes; }
     bool gives_grants() const;
     clock::time_point answered_by_majority() const;
     void extend_lease();
     void agree_if_written();
+    /// Makes the newest state the agreed one, and reports that to the driver.
     void agree();
 
     // Handing over: consensus_handover.cpp.
@@ -344,16 +354,20 @@ private:
     role role_ = role::follower;
     int leader_ = -1;
     clock::time_point leader_contact_at_{};  // when the last heartbeat arrived
-    clock::time_point promised_until_{};     // no vote before that ...
-    std::uint64_t promised_term_ = 0;        // ... unless the leader of this term has released it
+    /// This node has promised the leader not to vote before this time.
+    clock::time_point promised_until_{};
+    /// The term of that leader, which can release the promise early.
+    std::uint64_t promised_term_ = 0;
     clock::time_point votes_from_{};
     clock::time_point election_at_{};
     bool was_first_choice_ = false;
     clock::time_point round_started_at_{};  // start of the current round of pre-votes or votes
     clock::time_point next_query_at_{};
     clock::time_point queries_since_{};  // answers to earlier state queries are ignored
+    /// The term whose leader has given up its lease for this node's election, or 0.
     std::uint64_t released_term_ = 0;
     int pending_vote_for_ = -1;  // the candidate that gets our vote once it is on disk
+    /// The timestamp of that candidate's request, which the vote echoes.
     clock::time_point vote_asked_at_{};
     std::string ineligible_reason_;
     availability availability_ = availability::serving;
@@ -369,20 +383,25 @@ private:
     clock::time_point confirmed_at_{};
     clock::time_point lease_until_ = clock::time_point::min();
     std::optional<handover_progress> handover_;
-    member_set inherited_holders_;         // these nodes may have a grant of the predecessor ...
-    clock::time_point inherited_until_{};  // ... until then
+    /// The nodes that may still have a write grant of the previous leader.
+    member_set inherited_holders_;
+    /// When those grants expire.
+    clock::time_point inherited_until_{};
     std::optional<member_message::status> sent_status_;  // nullopt if it must be sent again
     std::optional<clock::time_point> vip_failed_at_;  // the last failure, unless a success followed
-    std::optional<clock::time_point> vip_failing_since_;  // as the leader of this term
+    /// Since when this leader has been unable to set the virtual IP.
+    std::optional<clock::time_point> vip_failing_since_;
 
     clock::time_point leader_sent_at_{};  // send time of the last heartbeat, on the leader's clock
     clock::time_point grant_until_ = clock::time_point::min();
+    /// The failover epoch whose primary this node may write to until grant_until_.
     std::uint64_t grant_epoch_ = 0;
     std::vector<server_report> reports_;
     server_set unreachable_servers_{};
     bool has_left_ = false;  // shutdown was announced; any further message would revoke that
     clock::time_point reported_at_{};
 
+    /// The number of this node's last proposal.
     std::uint64_t last_request_ = 0;
     std::vector<request> requests_;
     std::vector<received_proposal> received_proposals_;

@@ -53,7 +53,7 @@ struct consensus_rules {
     bool writes_before_vote = true;   ///< A vote is on disk before it is sent.
     bool waits_after_start = true;    ///< No vote while a promise from before a restart may hold.
     bool leases_from_sending = true;  ///< A lease starts when a heartbeat is sent, not answered.
-    bool uses_pre_vote = true;        ///< Pre-vote.
+    bool uses_pre_vote = true;        ///< A node raises its term only after a pre-vote.
     bool renews_state_first = true;   ///< A leader writes the newest state again in its term.
     bool grants_inside_lease = true;  ///< A write grant expires before the leader's lease.
     bool inherits_grants = true;      ///< A successor counts the grants of its predecessor.

@@ -6,7 +6,8 @@
 
 namespace pgtorii::ha {
 
-/// Returns true if a promise to a leader forbids this node to vote. A leader is bound to itself.
+/// Returns true if a promise to a leader forbids this node to vote. A leader never votes for
+/// another node.
 bool consensus::is_promised(std::uint64_t released_term) const
 {
     if (role_ == role::leader) return true;

@@ -174,7 +174,8 @@ void consensus::on(const member_message& message, const member_message::heartbea
     }
     // The peer has no grant, and ignores one that arrives late in an older heartbeat.
     if (!body.has_grant && body.sent_at >= peer.grant_sent_at) peer.grant_until = never;
-    // The latest answer counts, not the latest time: the peer's clock restarts with its host.
+    // Use the time in the newest answer even if it is lower, because the peer's clock restarts with
+    // its host.
     if (body.sent_at == peer.replied_at) peer.grant_asked_at = body.grant_asked_at;
     if (body.sent_at >= peer.info.reported_at) {
         peer.info.reports = body.reports;

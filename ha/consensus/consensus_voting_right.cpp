@@ -71,8 +71,8 @@ std::string consensus::missing_knowledge() const
         }
         return "it is waiting for the state of these watchdog nodes:" + missing;
     }
-    // Every majority includes at least one of any `all - all / 2` nodes, so these have each
-    // decision.
+    // Every majority includes at least one of any `all - all / 2` nodes, so that many intact state
+    // files contain every decision.
     const auto intact_count =
         count([](const peer& each) { return each.info.memory == file_condition::intact; });
     if (persistent_.memory == file_condition::lost && !is_alone() && intact_count < all - all / 2)

@@ -99,7 +99,9 @@ struct election_request {
     friend bool operator==(const election_request&, const election_request&) = default;
 };
 
+/// The response to an election_request.
 struct answer {
+    /// The kind of request that this answers.
     election_request::kind to = election_request::kind::state_query;
     clock::time_point asked_at{};
     bool is_granted = false;
@@ -116,8 +118,8 @@ struct heartbeat {
     clock::time_point grant_asked_at{};
     std::uint64_t grant_epoch = 0;
     bool is_closed = false;  ///< Forbids writes, and revokes any earlier grant.
-    server_set
-        unreachable_servers{};  ///< Most nodes cannot reach these servers, so no node uses them.
+    /// Most nodes cannot reach these servers, so no node uses them.
+    server_set unreachable_servers{};
     std::optional<agreed_state> state{};  ///< Set if the receiver has not stored it yet.
     friend bool operator==(const heartbeat&, const heartbeat&) = default;
 };
@@ -184,7 +186,8 @@ struct status {
     friend bool operator==(const status&, const status&) = default;
 };
 
-/// As `handover`, but the grants stay valid, and the receiver must count them as its own.
+/// The leader steps down in favor of the receiver. Unlike with `handover`, its write grants stay
+/// valid, and the receiver inherits them.
 struct succession {
     member_set holders{};            ///< The nodes that may still have a grant.
     clock::duration grant_length{};  ///< Until the last grant expires, on the sender's clock.
@@ -227,14 +230,15 @@ struct member_message {
     friend bool operator==(const member_message&, const member_message&) = default;
 };
 
-/// Nodes of the first release can't read such a message: see reads_extensions().
+/// Returns true for the message types that nodes of the first release cannot read.
 inline bool is_extension(const member_message& message)
 {
     return std::holds_alternative<member_message::status>(message.content) ||
            std::holds_alternative<member_message::succession>(message.content);
 }
 
-/// Returns the message for a node that can't read status::state: see reads_availability().
+/// Converts a message for an older node that cannot read status::state. A sender that is not
+/// serving then appears ineligible as leader.
 member_message without_availability(member_message message);
 
 /// The reason why a message could not be decoded, for the log.

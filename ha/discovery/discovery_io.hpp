@@ -25,13 +25,14 @@ public:
 
     void start();
     runtime::awaitable<void> stop();
-    /// Reconfigures the monitor, too. The caller has drained the nodes of displaced_by().
+    /// Applies reloaded settings here and in the monitor. The caller has drained the nodes that
+    /// displaced_by() returns.
     void reconfigure(monitor::settings_ptr settings);
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
     /// Receives each member list that the Patroni client has fetched.
     void on_members(const patroni_answer& answer);
 
-    /// See reconciler.
+    /// Returns the discovered nodes that a reload with these settings would remove.
     std::vector<int> displaced_by(const config::settings& next) const
     {
         return reconciler_.displaced_by(next);

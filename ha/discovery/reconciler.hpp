@@ -40,6 +40,7 @@ public:
 private:
     struct entry {
         discovered_node node;
+        /// The number of consecutive server lists that have lacked the node.
         int miss_count = 0;
         clock::time_point missed_at{};
         clock::time_point drain_end{};

@@ -10,6 +10,7 @@ class admin_requests : machine_part {
 public:
     struct pending_request {
         admin_request request;
+        /// When the request was first processed.
         std::optional<clock::time_point> since{};
     };
     using memory = std::vector<pending_request>;

@@ -17,8 +17,8 @@
 namespace pgtorii::ha {
 namespace {
 
-// These three timeouts run from the start of restart_command.
-// The time for the old primary to stop accepting connections.
+// The time for the old primary to stop accepting connections. Like the next two timeouts, it runs
+// from the start of restart_command.
 constexpr std::chrono::seconds shutdown_begin_timeout{10};
 /// The time for the old primary to run again. Clients wait 30 s by default.
 constexpr std::chrono::seconds restart_timeout{20};

@@ -27,8 +27,8 @@ server_list servers_where(const cluster_evidence& observed, Predicate is_wanted)
     return found;
 }
 
-/// With failover_command there is no default limit, as in Pgpool-II. That excludes nodes that are
-/// down, which Pgpool-II never chooses.
+/// Returns how many bytes of WAL a candidate may lack. With failover_command there is no default
+/// limit, as in Pgpool-II, except for nodes that are down, which Pgpool-II never chooses.
 std::uint64_t lag_limit(const failover_config& config, node_state state)
 {
     if (config.lag_max >= 0) return static_cast<std::uint64_t>(config.lag_max);
@@ -36,7 +36,8 @@ std::uint64_t lag_limit(const failover_config& config, node_state state)
     return is_free ? std::numeric_limits<std::uint64_t>::max() : default_lag_max;
 }
 
-/// PostgreSQL pauses replay at the WAL record that announces higher settings of the primary.
+/// Returns true if replay is paused because a setting such as max_connections is lower than on the
+/// primary. PostgreSQL shuts down if such a standby is promoted.
 bool would_shut_down(const server_evidence& standby, const server_evidence& primary)
 {
     const auto& facts = standby.facts;

@@ -11,7 +11,7 @@
 namespace pgtorii::ha {
 
 struct candidate {
-    int node = -1;         ///< -1: none is safe.
+    int node = -1;         ///< The new primary; -1 if no server is safe to use.
     std::string reason{};  ///< Why no server is safe, or a warning about the chosen one.
     int next_best = -1;    ///< If none is safe, the server to suggest to the administrator.
 };
@@ -20,10 +20,11 @@ struct candidate {
 struct wal_loss {
     std::uint64_t bytes = 0;
     commit_proof proof{};
-    bool is_known = true;  ///< The positions can be compared.
+    /// False if the successor's LSN is unknown, so that `bytes` means nothing.
+    bool is_known = true;
 };
 
-/// `successor` is a standby, or has been promoted already.
+/// Estimates the data loss if `successor`, a standby or a promoted one, becomes the primary.
 wal_loss loss_with(const cluster_record& record, const cluster_evidence& observed,
                    const server_evidence& successor);
 
@@ -33,6 +34,7 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& observe
 candidate choose_candidate(const cluster_record& record, const cluster_evidence& observed,
                            const failover_config& config, bool needs_replay);
 
+/// Two standbys, of which one is to stream missing WAL from the other before its promotion.
 struct wal_transfer {
     int from = -1;
     int to = -1;  ///< -1: no transfer is needed, or none would help.

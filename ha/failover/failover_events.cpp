@@ -66,7 +66,8 @@ void machine_part::block(failover_record& event, std::string message, std::strin
     add_log(message_level::warning, std::move(message), std::move(detail), std::move(hint));
 }
 
-/// An alert is an open event outside of a plan.
+/// Returns the alert of this kind, and creates it if needed. An alert is an event for a lasting
+/// problem outside a failover or switchover.
 failover_record& machine_part::open_alert(const std::string& kind, std::string cause)
 {
     const auto open = std::ranges::find_if(record_.events, [&](const failover_record& each) {

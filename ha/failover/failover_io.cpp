@@ -314,7 +314,8 @@ awaitable<order_result> failover::result_of(failover_order order)
             const auto id = static_cast<std::size_t>(node);
             return id < nodes.size() ? nodes[id] : node_config{};
         };
-        // The session that has fenced a server overrides pgtorii.fenced.
+        // `unfence` needs a new connection: the session that fenced the server has its own value of
+        // pgtorii.fenced, which hides the configured one.
         const order_target target{home_,
                                   tls_,
                                   config_of(order.node),

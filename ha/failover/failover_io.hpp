@@ -39,7 +39,8 @@ public:
         std::function<runtime::awaitable<void>()> synchronize;
     };
 
-    /// `members` is null without a watchdog. `discards_status`: the option -D.
+    /// `members` is null without a watchdog. `discards_status` is the option -D, which discards the
+    /// stored node statuses.
     failover(runtime::executor home, const config::settings& settings, monitor& servers,
              failover_board& board, sessions clients, watchdog* members, bool discards_status);
 
@@ -49,9 +50,10 @@ public:
     /// Sets the TLS contexts. Call it before start() and after a reload.
     void use_tls(const runtime::tls_contexts& tls);
     void reconfigure(const config::settings& settings) { patroni_.configure(settings); }
+    /// Sets the callback that receives each list of Patroni's members.
     void share_members(patroni::listener with) { patroni_.share_members(std::move(with)); }
 
-    /// A failover or switchover is making progress, or about to begin.
+    /// Returns true if a failover or switchover is making progress, or about to begin.
     bool is_in_progress() const { return has_input_ || is_storing_ || machine_.is_in_progress(); }
     /// Whether stop() would interrupt a failover, a switchover or a script.
     bool has_unfinished_work() const
@@ -72,7 +74,8 @@ public:
     /// Waits until the command has taken effect, or returns its error. In a watchdog cluster, only
     /// the leader accepts commands.
     runtime::awaitable<outcome> request(admin_request admin_command);
-    /// See failover_machine::preview(). Works on any watchdog node.
+    /// Predicts the outcome of promoting `node`, or the best standby if that is -1. Works on any
+    /// watchdog node.
     switchover_preview preview(int node);
 
     /// Receives a new state that the watchdog nodes have agreed on.
@@ -102,6 +105,7 @@ private:
     runtime::awaitable<void> carry_out(failover_order order, std::uint64_t machine);
     runtime::awaitable<order_result> result_of(failover_order order);
     runtime::awaitable<order_result> run_exclusively(failover_order order);
+    /// Schedules a step of the machine after a probe, a result, a request or a new agreed state.
     void on_input();
 
     runtime::executor home_;
@@ -118,20 +122,26 @@ private:
 
     role role_ = role::deciding;
     std::uint64_t term_ = 0;  // the term in which this node leads, or 0
+    /// An agreed state from the leader that has not been applied yet.
     std::optional<agreed_state> incoming_;
     bool is_agreed_current_ = false;  // the present leader has written the agreed record
     std::pair<std::uint64_t, std::uint64_t> version_;  // term and serial of the last stored record
     failover_machine machine_;
     std::uint64_t machine_number_ = 0;  // results for an earlier machine are ignored
+    /// A local event, shown while the primary is down and the watchdog has no leader.
     std::optional<failover_record> no_quorum_;
 
+    /// An event has arrived since the last step of the machine.
     bool has_input_ = false;
+    /// The record is being written to disk or replicated.
     bool is_storing_ = false;
     bool is_script_running_ = false;  // an exclusive script is running
     std::size_t script_count_ = 0;    // scripts that are running or about to run
     runtime::timer wake_;
+    /// Scripts that wait to be run one after the other.
     std::deque<failover_order> queue_;
     runtime::timer queue_wake_;
+    /// An administrator's command that waits for its outcome.
     struct waiter {
         runtime::timer wake;
         std::optional<outcome> answer{};

@@ -33,11 +33,12 @@ public:
     void on_request(const admin_request& request) { requests_.push_back({.request = request}); }
     void on_result(std::uint64_t order, order_result result);
 
-    /// To be called after each probe, result and request, and at decision::wake_at.
+    /// Makes the decisions that are due. Call it after each probe, result and request, and at
+    /// decision::wake_at.
     decision step(cluster_evidence observed, const cluster_config& config, moment when);
 
     const cluster_record& record() const { return shared_.record; }
-    /// Whether a plan is under way and not blocked.
+    /// Whether a failover or switchover is under way and not blocked.
     bool is_in_progress() const { return is_plan_running(record()); }
     /// Predicts the outcome of promoting `node`, or the best standby if that is -1. Omits the
     /// checks that need further queries.
@@ -51,6 +52,7 @@ private:
     void run_parts(const machine_part& step, bool compares_histories);
 
     machine_part::shared_state shared_;
+    /// No step has run yet.
     bool is_new_ = true;
     primary_tracking::memory tracking_;
     node_states::memory nodes_;

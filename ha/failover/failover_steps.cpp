@@ -62,7 +62,8 @@ bool failover_steps::close()
         await({.what = order_kind::close});
         return false;
     }
-    // A detached primary without a successor keeps its direct clients.
+    // A detached primary is made read-only only if it has a successor. Otherwise clients that
+    // connect to it directly can keep writing.
     const bool is_replaced =
         state_.named ? state_.named->request.node != record_.primary
                      : may_replace_primary() &&

@@ -58,7 +58,8 @@ bool machine_part::is_running(failover_order::kind what) const
                                [what](const auto& each) { return each.second.order.what == what; });
 }
 
-/// Returns the id of the order; 0 if there is nothing to run.
+/// Orders the script of a configuration parameter. Returns the order's ID, or 0 if there is nothing
+/// to run.
 std::uint64_t machine_part::run_command(std::string parameter, const std::string& command, int node,
                                         int successor, int old_main, bool is_queued)
 {
@@ -135,7 +136,8 @@ bool machine_part::has_passed(clock::time_point limit)
     return false;
 }
 
-/// Pgpool-II's main node: the lowest id that serves, or is `including`.
+/// Returns Pgpool-II's main node: the lowest node ID in service. The node `including` counts as in
+/// service.
 int machine_part::main_node(int including) const
 {
     const auto& plan = record_.plan;

@@ -27,6 +27,7 @@ struct decision {
     clock::time_point wake_at = clock::time_point::max();
 };
 
+/// An action on a server that the driver is executing, with its result once it has ended.
 struct running_order {
     failover_order order;
     std::string parameter{};  ///< For a script, the name of its configuration parameter.
@@ -40,7 +41,9 @@ class machine_part {
 public:
     struct shared_state {
         cluster_record record;
+        /// When the machine was created. Earlier probes are ignored.
         clock::time_point since;
+        /// This watchdog node has no leader, so it tracks the servers but changes none.
         bool is_observer = false;
         std::map<std::uint64_t, running_order> running{};
         std::uint64_t order_count = 0;
@@ -69,6 +72,7 @@ protected:
 
     // Orders
     std::uint64_t issue(failover_order order);
+    /// Whether the script of `parameter`, or else an SQL action, is running for the node.
     bool is_busy(int node, std::string_view parameter = {}) const;
     bool is_running(failover_order::kind what) const;
     std::uint64_t run_command(std::string parameter, const std::string& command, int node,
@@ -76,16 +80,19 @@ protected:
     void end_event_with(std::uint64_t order, std::uint64_t event);
 
     // Probes and timers
+    /// Whether the server was probed at `since` or later. If not, this requests a probe.
     bool is_fresh(const server_evidence& server, clock::time_point since);
     bool are_all_fresh(clock::time_point since);
     cluster_evidence evidence_since(clock::time_point since) const;
     void poll(const server_evidence& server, clock::time_point since);
+    /// Whether that time has passed. If not, this schedules a step for it.
     bool has_passed(clock::time_point limit);
 
     // failover_events.cpp
     failover_record& add_event(std::string kind, int node, std::string cause);
     void add_detection(failover_record& event) const;
     failover_record* find_event(std::uint64_t number);
+    /// Marks the event as blocked, and logs why.
     void block(failover_record& event, std::string message, std::string detail, std::string hint);
     failover_record& open_alert(const std::string& kind, std::string cause);
     void raise_alert(const std::string& kind, std::string message, std::string detail,

@@ -201,7 +201,8 @@ void node_states::track_return(const server_evidence& server)
         poll(server, changed_at(id));
         if (server.facts.is_receiving && !is_current) poll(*primary(), changed_at(id));
     }
-    // A rejected WAL receiver exists for a moment, so it must be seen twice. Log shipping has none.
+    // A WAL receiver runs briefly even if the primary rejects it, so two probes must find the same
+    // one. A standby that uses log shipping has no receiver.
     const bool gets_wal =
         server.facts.is_receiving
             ? server.progress.is_steady

@@ -29,6 +29,7 @@ private:
     void track_writable(const server_evidence& server);
     void track_return(const server_evidence& server);
     bool may_fail_back(int node, bool streams);
+    /// Takes a node out of service; "degeneration" is Pgpool-II's term.
     void degenerate(int node, node_state next, std::string kind, std::string cause);
 
     memory& state_;

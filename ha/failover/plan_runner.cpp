@@ -180,7 +180,7 @@ bool plan_runner::await_command(std::string parameter, const std::string& comman
     return order == 0;
 }
 
-/// A plan from an older file has no event yet.
+/// Returns the plan's entry in the event history. A plan from an older state file gets a new one.
 failover_record& plan_runner::plan_event()
 {
     if (auto* const found = find_event(record_.plan.event)) return *found;
@@ -198,7 +198,9 @@ clock::time_point plan_runner::lost_at() const
     return failing == clock::time_point{} ? begun : std::min(begun, failing);
 }
 
-/// In the other conditions, an administrator or a manager may be in the middle of a switchover.
+/// Returns true if an automatic failover is allowed. A primary that is only in recovery or fenced
+/// is not replaced, because an administrator or a cluster manager may be in the middle of a
+/// switchover.
 bool plan_runner::may_replace_primary() const
 {
     if (!rules().promotes() || record_.is_paused || !record_.has_history || !primary() ||

@@ -6,19 +6,22 @@
 
 namespace pgtorii::ha {
 
-/// Whether a plan is under way and not blocked.
+/// Whether a failover or switchover is under way and not blocked.
 bool is_plan_running(const cluster_record& record);
 
-/// Begins and ends cluster_record::plan, and runs its steps. The steps are in the derived classes
-/// of plan_steps.hpp; each returns true if the plan has moved on.
+/// Begins and ends a failover or switchover (the *plan*), and runs its steps. The steps are in the
+/// derived classes of plan_steps.hpp; each returns true if the plan has moved on.
 class plan_runner : protected machine_part {
 public:
+    /// The progress of sealing a standby, which stops it from receiving WAL.
     enum class seal_state : std::uint8_t { ordered, sealed, has_no_sender };
     struct step_progress {
         clock::time_point begun{};
+        /// The IDs of the orders that this step waits for.
         std::vector<std::uint64_t> awaited{};
         std::optional<order_result> result{};  ///< The combined result; any failure prevails.
         clock::time_point ended{};             ///< When the last awaited order ended.
+        /// The LSN that the candidate must reach in this step.
         std::uint64_t target_lsn = 0;
         int attempt_count = 0;
         std::optional<clock::time_point> demoted_at{};  ///< The old primary was seen as a standby.
@@ -39,10 +42,13 @@ public:
     };
     struct candidate_memory {
         clock::time_point retry_at{};  ///< When its promotion may be retried.
-        /// The change_plan::event in which it was found to have all synchronous commits.
+        /// The event number of the failover in which the candidate was found to have all
+        /// synchronous commits.
         std::uint64_t safe_in_plan = 0;
-        std::string unproven{};  ///< commit_proof::gap() at that time.
-        /// change_plan::end_lsn of its canceled switchover, while the old primary cannot commit.
+        /// Why that finding was not a complete proof; empty if it was.
+        std::string unproven{};
+        /// The end of the old primary's last commit in a canceled switchover to this candidate. It
+        /// is reset when that primary can commit again.
         std::uint64_t last_commit_lsn = 0;
     };
     /// The progress of fence_command, which an administrator can waive.
@@ -53,9 +59,11 @@ public:
         std::optional<named_candidate> named{};
         std::vector<std::pair<std::uint64_t, outcome>> answers{};
         std::map<int, candidate_memory> candidates{};
-        std::string demotion_conninfo{};  ///< Not in the record, because it may contain a password.
+        /// The primary_conninfo for the old primary. It is not stored, as it may have a password.
+        std::string demotion_conninfo{};
         fence_state fencing = fence_state::due;  ///< Reset for each plan.
-        std::uint64_t sealing_plan = 0;   ///< change_plan::event, once a standby has its seal.
+        /// The event number of the last failover that has sealed a standby.
+        std::uint64_t sealing_plan = 0;
         std::string promotion_failure{};  ///< The last promotion error in this plan.
     };
 
@@ -77,12 +85,14 @@ public:
     void resume();
     /// Returns true if the current step was waiting for the order.
     bool on_result(const running_order& ended);
+    /// Adopts the primary that Patroni has chosen.
     void follow_manager();
     void update();
     bool cancel_plan(const std::string& why);
 
     // promotion_request.cpp
     outcome refuses_promotion(const server_evidence& server) const;
+    /// Begins or redirects a plan, to promote the node that an administrator has named.
     void name_candidate(const admin_request& request);
     void send_answers();
 
@@ -102,6 +112,7 @@ protected:
     void await(failover_order order);
     bool await_command(std::string parameter, const std::string& command);
     bool take_candidate(const server_evidence& next);
+    /// Ends the plan with a server that is already writable as the new primary.
     bool adopt(const server_evidence& server);
     bool finish(const server_evidence& server);
     bool end_if_primary_is_back();

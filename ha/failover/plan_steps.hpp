@@ -10,7 +10,9 @@ public:
     using plan_runner::plan_runner;
 
     bool begin_if_lost();
+    /// Stops all writes to the old primary.
     bool close();
+    /// Chooses the server that replaces the old primary.
     bool choose();
 
 private:
@@ -34,10 +36,14 @@ public:
     using plan_runner::plan_runner;
 
     bool check();
+    /// Waits for the open transactions on the old primary to end.
     bool leave();
+    /// Asks Patroni to perform the switchover.
     bool delegate();
     bool catch_up();
+    /// Waits until the other standbys are repointed to the candidate.
     bool gather();
+    /// Restarts the old primary as a standby.
     bool restart();
     std::string objection_to_switchover() const;
 

@@ -75,7 +75,8 @@ bool primary_tracking::accepts_restore() const
 void primary_tracking::forget_other_cluster(const std::function<void()>& end_plan)
 {
     if (!record_.has_history || is_observer_ || (primary() && !observed_.is_complete)) return;
-    // Another cluster may have reused the addresses. Only Patroni knows: see follow_manager().
+    // Another cluster may have reused the addresses. So a discovered primary is replaced only when
+    // Patroni reports another leader.
     if (primary() && primary()->config.is_discovered) return;
     int count = 0;
     int foreign_count = 0;
@@ -173,7 +174,8 @@ void primary_tracking::infer_down_primary()
     assumed.facts = {};
     assumed.facts.system_identifier = newest->facts.system_identifier;
     assumed.facts.timeline = newest->facts.timeline;
-    // The primary's setting is unknown. If all standbys respond, assuming the worst costs nothing.
+    // The primary's synchronous_standby_names is unknown. If all standbys respond, assuming the
+    // worst costs nothing.
     assumed.facts.synchronous_names = down_count == 1 ? "*" : newest->facts.synchronous_names;
     start_history(assumed);
 }
@@ -286,7 +288,7 @@ void primary_tracking::track_primary()
         return;  // finish() takes its new timeline
     const auto& server = *primary();
     if (server.facts.lsn != 0 && server.facts.start_time != record_.start_time)
-        return;  // see check_restart()
+        return;  // it has restarted, and has not been checked for lost WAL yet
     if (server.facts.timeline > record_.timeline) take_new_timeline(server);
     record_.address = address_of(server.id());
     record_.failover_slot_count = server.facts.failover_slot_count;

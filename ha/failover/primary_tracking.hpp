@@ -9,14 +9,18 @@ namespace pgtorii::ha {
 /// Finds the first primary, and keeps the primary's timeline and LSNs in the record up to date.
 class primary_tracking : machine_part {
 public:
-    /// cluster_record::lsn, synchronous_set::confirmed_lsn and cluster_record::replicated_lsn
+    /// The LSNs that the primary has written, that enough synchronous standbys have replayed, and
+    /// that any standby has replayed.
     struct wal_positions {
         std::uint64_t written;
         std::uint64_t confirmed;
         std::uint64_t replicated;
     };
     struct memory {
-        bool allows_new_cluster = false;  ///< The option -D.
+        /// With the option -D, servers with another system identifier may replace the recorded
+        /// ones.
+        bool allows_new_cluster = false;
+        /// The latest LSNs, until they are copied to the record.
         std::optional<wal_positions> unstored{};
         clock::time_point position_stored_at{};
     };
@@ -24,6 +28,7 @@ public:
     primary_tracking(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
 
     void check_restart();
+    /// Returns true if the primary is kept although it has lost WAL.
     bool accepts_restore() const;
     void forget_other_cluster(const std::function<void()>& end_plan);
     void find_first_primary();

@@ -56,7 +56,7 @@ bool promotion_steps::fence()
     return await_command("fence_command", rules().fence_command);
 }
 
-/// Whether synchronous_upkeep has yet to configure the candidate.
+/// Whether synchronous_standby_names has yet to be set on the candidate.
 bool promotion_steps::is_unprepared() const
 {
     return rules().owns_standby_names() && !record_.plan.is_prepared;

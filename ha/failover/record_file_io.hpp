@@ -24,7 +24,7 @@ public:
     /// Writes with fsync and rename. A full or hanging disk must not stop a failover: after a
     /// failure, or two seconds, it logs a warning and returns.
     runtime::awaitable<void> store(const cluster_record& record);
-    /// The last store() has failed, and should be repeated.
+    /// Returns true if the last write has failed, so that the file is out of date.
     bool is_stale() const { return is_stale_; }
 
 private:

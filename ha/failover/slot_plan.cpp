@@ -8,11 +8,11 @@
 namespace pgtorii::ha {
 namespace {
 
-/// The default of max_wal_size.
+/// A copy of a replication slot may retain at least this much WAL, the default of max_wal_size.
 constexpr std::uint64_t copy_allowance_bytes_min = std::uint64_t{1} << 30;
 /// The part of max_replication_slots that is left free for pg_basebackup and the like.
 constexpr int spare_slot_count = 2;
-/// The rest of the record is for slots that are in use.
+/// Limits the copies, so that the record has room for the replication slots that standbys use.
 constexpr std::size_t copy_count_max = cluster_record::slot_count_max * 3 / 4;
 
 bool is_being_moved(const cluster_record& record, int node)
@@ -39,7 +39,8 @@ std::string standby_slot_name(const cluster_record& record, const cluster_eviden
     return is_own && physical_slot(primary, setting) ? setting : std::string{};
 }
 
-/// The primary's primary_slot_name may be a copy of a standby's.
+/// Returns the replication slot that the primary would use as a standby. Its primary_slot_name may
+/// have been copied from another server, and so be taken.
 std::string future_slot_name(const cluster_record& record, const slot_survey& primary)
 {
     const auto& own = record.node(record.primary);
@@ -56,7 +57,7 @@ std::string future_slot_name(const cluster_record& record, const slot_survey& pr
     return {};
 }
 
-/// Plans the changes on one server.
+/// Plans the changes to the replication slots of one server.
 struct slot_planner {
     using enum slot_change::kind;
 

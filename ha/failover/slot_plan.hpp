@@ -15,7 +15,8 @@
 /// record, a copy is a created_slot without a standby, so that it is dropped unless is_kept_copy().
 namespace pgtorii::ha {
 
-/// Indexed by node ID. It has only servers that answered as the primary or as a standby.
+/// The replication slots of each server, by node ID. It has only servers that answered as the
+/// primary or as a standby.
 using slot_surveys = std::map<int, slot_survey>;
 
 /// Whether pgtorii, and not a script or another manager, is responsible for the slots.
@@ -29,14 +30,15 @@ int slot_owner(const cluster_record& record, const std::string& name);
 void learn_slot_names(cluster_record& record, const cluster_evidence& observed,
                       const slot_surveys& surveys);
 
-/// Whether plan_slots() is responsible for this recorded slot.
+/// Whether this replication slot is a copy that is still needed, and so is advanced, not dropped.
 bool is_kept_copy(const cluster_record& record, const cluster_evidence& observed,
                   const failover_config& rules, const created_slot& slot);
 
-/// Enters a slot in the record, or updates its entry.
+/// Enters a replication slot in the record, or updates its entry.
 void record_slot(cluster_record& record, created_slot slot);
 
-/// Returns the changes for a surveyed node, and enters its copies in the record.
+/// Returns the changes to the replication slots of a surveyed node, and enters its copies in the
+/// record.
 std::vector<slot_change> plan_slots(cluster_record& record, const cluster_evidence& observed,
                                     const failover_config& rules, const slot_surveys& surveys,
                                     int node);

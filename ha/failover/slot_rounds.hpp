@@ -21,9 +21,11 @@ public:
         std::uint64_t epoch = 0;    ///< As of the last round.
         topology servers;           ///< As of the last round.
         bool are_slots_used = true;
-        std::uint64_t cleared_epoch = 0;   ///< See clear_demoted_primary().
-        std::set<int> failing;             ///< Nodes whose last change has failed.
-        std::vector<std::string> missing;  ///< The last missing_standby_slots().
+        /// The last epoch in which the demoted primary's slots were recorded for dropping.
+        std::uint64_t cleared_epoch = 0;
+        std::set<int> failing;  ///< Nodes whose last change has failed.
+        /// The names in synchronized_standby_slots that had no slot in the last round.
+        std::vector<std::string> missing;
     };
 
     slot_rounds(const machine_part& step, memory& own) : machine_part(step), state_(own) {}

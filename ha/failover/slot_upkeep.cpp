@@ -82,7 +82,8 @@ outcome slot_upkeep::adopt_slot(int standby)
     return std::nullopt;
 }
 
-/// A standby that is down, or a former primary, needs its slot when it comes back.
+/// Returns true if no standby needs the replication slot any more. A standby that is down, or a
+/// former primary, needs its slot when it comes back.
 bool slot_upkeep::is_obsolete(const created_slot& slot) const
 {
     const auto* const standby = observed_.find(slot.standby);

@@ -23,6 +23,7 @@ public:
     /// Call it for every order that has ended.
     void on_result(const running_order& ended);
     void update();
+    /// Records the replication slot that pgtorii rejoin has created for this standby.
     outcome adopt_slot(int standby);
 
 private:

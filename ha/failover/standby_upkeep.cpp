@@ -49,7 +49,8 @@ bool standby_upkeep::is_undoing() const
     return is_running(unfence) || is_running(restore) || is_running(undo_demotion);
 }
 
-/// With standby.signal, one crashed backend would turn a primary into a standby.
+/// Removes a standby.signal that a switchover has left on a writable server. Otherwise the restart
+/// after one crashed backend would turn that server into a standby.
 void standby_upkeep::undo_demotions()
 {
     if (record_.plan.is_restarting()) return;
@@ -84,7 +85,7 @@ void standby_upkeep::undo_changes()
     using enum failover_order::kind;
     const bool is_idle = record_.has_history && !record_.plan.holds_clients();
     for (const auto& each : observed_.servers) {
-        // The setting may also have been copied, by pg_basebackup or pg_rewind.
+        // The read-only setting may also have been copied, by pg_basebackup or pg_rewind.
         const auto fenced = each.facts.fenced_timeline;
         const bool is_left_over = fenced != 0 && each.facts.may_alter_system &&
                                   (each.facts.in_recovery || fenced != each.facts.timeline);
@@ -127,8 +128,8 @@ void standby_upkeep::remove_seals()
     }
 }
 
-/// If the primary lacks synchronous standbys, repoints cascaded ones whose upstream has failed to
-/// it.
+/// If the primary lacks synchronous standbys, makes cascaded standbys whose upstream has failed
+/// stream from the primary.
 void standby_upkeep::repair_cascades()
 {
     const bool is_needed =

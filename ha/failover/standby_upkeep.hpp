@@ -4,7 +4,8 @@
 
 namespace pgtorii::ha {
 
-/// Work on the servers after a plan has ended: undoing its changes, or moving the standbys.
+/// Work on the servers after a failover or switchover has ended: undoing its changes, or repointing
+/// the standbys.
 class standby_upkeep : machine_part {
 public:
     struct node_memory {
@@ -12,6 +13,7 @@ public:
         int failure_count = 0;         ///< Consecutive failed orders.
         bool is_unfenced = false;  ///< `unfence` has succeeded, but no probe has confirmed that.
         int sender = -1;           ///< The last server that it was seen to stream from.
+        /// When the cleanup after repointing may be tried next.
         clock::time_point end_move_at{};
     };
     struct memory {
@@ -27,6 +29,7 @@ public:
     /// Call it for every order that has ended.
     void on_result(const running_order& ended, bool was_awaited);
     void update();
+    /// Returns true while the changes of a canceled failover or switchover are being undone.
     bool is_undoing() const;
 
 private:

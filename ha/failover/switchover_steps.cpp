@@ -17,7 +17,8 @@ constexpr std::chrono::seconds catch_up_timeout{10};
 /// Patroni may answer before its new leader is writable.
 constexpr std::chrono::seconds delegation_timeout{30};
 
-/// After it is repointed, such a standby streams only once it has replayed its existing WAL.
+/// Returns true if replay is delayed or paused. After it is repointed, such a standby streams only
+/// once it has replayed its existing WAL.
 bool replays_late(const server_evidence& standby)
 {
     return standby.facts.has_apply_delay || standby.facts.replay == replay_activity::paused;
@@ -176,7 +177,8 @@ bool switchover_steps::leave()
     return true;
 }
 
-/// follow_manager() ends the plan when Patroni's new leader is writable.
+/// Asks Patroni to perform the switchover. follow_manager() ends the plan when the new leader is
+/// writable.
 bool switchover_steps::delegate()
 {
     if (!step_.awaited.empty()) return false;

@@ -4,8 +4,8 @@
 
 namespace pgtorii::ha {
 
-/// Which standbys synchronous_mode lists. This affects availability only: synchronous_upkeep is
-/// safe with any choice.
+/// Chooses the standbys that synchronous_mode lists in synchronous_standby_names. This affects
+/// availability only: synchronous_upkeep is safe with any choice.
 class synchronous_choice : machine_part {
 public:
     using standby_list = std::vector<const server_evidence*>;

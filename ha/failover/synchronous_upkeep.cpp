@@ -50,7 +50,8 @@ void synchronous_upkeep::update()
     state_ = {.ended_at = state_.ended_at};
 }
 
-/// Unless the value is verified, the new primary's record starts without a synchronous standby.
+/// Sets synchronous_standby_names on the candidate before its promotion. Unless the value is
+/// verified, the new primary's record starts without a synchronous standby.
 void synchronous_upkeep::prepare_candidate(const server_evidence& next)
 {
     auto& plan = record_.plan;
@@ -118,7 +119,8 @@ void synchronous_upkeep::maintain_primary()
     show_state(choice, !standbys.empty());
 }
 
-/// Performs steps 1 to 3 of the class comment. Returns null until they are done.
+/// Takes the lock, weakens the recorded guarantee, and sets synchronous_standby_names on the
+/// server. Returns null until all three are done.
 const order_result* synchronous_upkeep::apply(const server_evidence& server,
                                               const std::string& setting)
 {
@@ -152,8 +154,9 @@ const order_result* synchronous_upkeep::apply(const server_evidence& server,
     return nullptr;
 }
 
-/// Uses the LSNs that the standbys report, because pg_stat_replication also lists diverged
-/// standbys.
+/// Returns true if the new setting is in effect, and enough standbys have received the WAL up to
+/// `lsn`. It uses the LSNs that the standbys report, because pg_stat_replication also lists
+/// diverged standbys.
 bool synchronous_upkeep::has_passed_barrier(const synchronous_choice::standby_list& standbys,
                                             std::uint64_t lsn)
 {

@@ -121,7 +121,8 @@ bool cluster_state::is_seen_by_all() const
     });
 }
 
-/// Only a later answer of the primary shows that another writable server is a false primary.
+/// Returns true if the primary should be probed again. Only a later answer of the primary shows
+/// that another writable server is a false primary.
 bool cluster_state::wants_second_look(const record& node) const
 {
     if (!compares_histories() || node.config.id != primary_) return false;

@@ -265,7 +265,8 @@ cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::ti
             next->outage.stalled_since = view_->outage.stalled_since;
     }
     if (next->primary >= 0) {
-        // Without histories to compare, any other server may lack commits.
+        // Without timelines to compare, any other server may lack commits. The primary's node ID
+        // then stands in for the count, so that the value changes with the primary.
         next->loss_count =
             compares_histories() ? decided_.loss_count : static_cast<std::uint64_t>(primary_);
         next->is_synchronous = decided_.sync.count > 0 || decided_.sync.is_owned ||

@@ -28,20 +28,24 @@ int cluster_state::usable_primary() const
     return is_fit && !is_replaced ? decided_.primary : -1;
 }
 
-/// Under a manager, or once it has been writable, ALWAYS_PRIMARY in recovery is a demoted primary.
+/// Returns true if the node may act as the primary although it is in recovery. An ALWAYS_PRIMARY
+/// node may not once it has been writable, or under a cluster manager: it has then been demoted.
 bool cluster_state::may_be_in_recovery(const record& node) const
 {
     if (config_.mode != config::clustering_mode::streaming_replication) return true;
     return node.config.always_primary && !node.was_writable && !config_.failover.has_manager;
 }
 
-/// Beside the writer endpoint of a managed cluster, a backend may be its reader endpoint.
+/// Returns true if the node's address may lead to several servers, as the reader endpoint of a
+/// managed cluster does.
 bool cluster_state::may_be_several(const record& node) const
 {
     return node.is_several || (config_.failover.has_manager && config_.flagged_primary() >= 0 &&
                                !node.config.always_primary && !node.config.is_discovered);
 }
 
+/// Returns true if the node must get no new reads, mainly because it may not be on the primary's
+/// timeline.
 bool cluster_state::is_astray(const record& node) const
 {
     const int id = node.config.id;

@@ -28,6 +28,7 @@ public:
 
 private:
     std::uint64_t flushed_lsn_ = 0;
+    /// Since when WAL is due to be flushed, and since when a process waits for that.
     std::optional<clock::time_point> pending_since_;
     std::optional<clock::time_point> waiting_since_;
     bool is_wal_pending_ = false;

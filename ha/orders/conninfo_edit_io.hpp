@@ -9,8 +9,9 @@ namespace pgtorii::ha {
 
 /// Changes a standby's primary_conninfo without a restart (PostgreSQL 13 and later).
 ///
-/// The seal serves as a fencing token: each change is made under a lock, and only if the seal is
-/// still the expected one. A late order therefore cannot undo the seal of a later failover.
+/// A *seal* is an invalid option in that setting, which stops the WAL receiver. It also serves as a
+/// fencing token: each change is made under a lock, and only if the seal is still the expected one.
+/// A late order therefore cannot undo the seal of a later failover.
 class conninfo_edit {
 public:
     /// Without `expected_seal`, any seal is replaced.
@@ -24,7 +25,7 @@ public:
     runtime::awaitable<std::string> read();
     /// Returns the value that ALTER SYSTEM overrides; empty if there is none.
     runtime::awaitable<std::string> read_overridden();
-    /// Nullopt resets the setting.
+    /// Sets primary_conninfo, or resets it for nullopt, and reloads the configuration.
     runtime::awaitable<void> write(std::optional<std::string> conninfo);
     /// Returns when the WAL receiver has stopped. An empty setting is left alone.
     runtime::awaitable<void> seal(std::string token);

@@ -28,8 +28,8 @@ constexpr const char* unfit_settings_query =
     " WHEN name = 'promote_trigger_file' AND setting <> '' THEN (pg_stat_file(setting, true)).size "
     "IS NOT NULL END";
 
-/// Returns the slot for the old primary; empty if it is to have none. Its primary_slot_name may be
-/// a copy of another standby's.
+/// Returns the replication slot for the old primary; empty if it is to have none. Its
+/// primary_slot_name may have been copied from a standby that still uses that slot.
 awaitable<std::string> choose_slot(sql_action& old, sql_action& candidate, int node)
 {
     const std::string query = "SELECT current_setting('primary_slot_name')";

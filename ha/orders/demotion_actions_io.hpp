@@ -15,7 +15,7 @@ runtime::awaitable<order_result> prepare_demotion(order_target target, std::stri
 /// last.
 runtime::awaitable<order_result> demote_server(order_target target, std::string conninfo);
 
-/// Fails, and leaves the file, if the server is in recovery.
+/// Removes standby.signal. Fails, and leaves the file, if the server is in recovery.
 runtime::awaitable<order_result> remove_standby_signal(order_target target);
 
 }  // namespace pgtorii::ha

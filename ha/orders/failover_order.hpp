@@ -18,11 +18,11 @@ struct failover_order {
         leave,       ///< Wait at most `limit` until no transaction is open on `node`.
         close,       ///< Wait until every session uses the stored record.
         fence,       ///< Make `node`, the primary of timeline `other`, read-only.
-        unfence,     ///< Undo `fence`.
+        unfence,     ///< Make a fenced `node` writable again.
         position,    ///< Flush the WAL of `node` and return its end.
         promote,     ///< Call pg_promote() on `node`.
         follow,      ///< Make the standby `node` stream from `other`.
-        end_follow,  ///< Remove what `follow` has set on `node` for the timeline switch.
+        end_follow,  ///< Restore the original restore_command of `node` after `follow`.
         seal,        ///< Keep the standby `node` from receiving WAL. `text` identifies the seal.
         unseal,      ///< Undo `seal`, unless the WAL has diverged from the primary `other`.
         lock_standby_names,  ///< Take the lock on synchronous_standby_names of `node`.
@@ -35,10 +35,11 @@ struct failover_order {
         stop_restart,    ///< Kill restart_command, if it is still running.
         check_slot,  ///< Drop the slot `text` of `node` if the standby `other` does not name it.
         drop_slot,   ///< Drop the slot `text` of `node`, unless it is in use.
-        maintain_slots,  ///< Carry out `slots` on `node`.
+        maintain_slots,  ///< Read or change the replication slots of `node`.
     };
     kind what;
     int node = -1;
+    /// A second node ID, or a timeline. Each kind above gives its meaning, and that of `text`.
     int other = -1;
     std::string text{};
     int port = 0;
@@ -57,8 +58,8 @@ struct failover_order {
     /// `follow`, `unseal`: a primary_conninfo that a script keeps in another file prevails.
     bool prefers_file = false;
     bool ends_conflicts = false;  ///< `follow`: terminate sessions that block WAL replay.
-    int recorded_count =
-        0;  ///< `set_standby_names`: the confirmations that commits are known to need.
+    /// `set_standby_names`: the number of confirmations that commits are known to need.
+    int recorded_count = 0;
     bool is_strict = false;  ///< `set_standby_names`: no commit may go unconfirmed.
     std::shared_ptr<void> lock{};
     slot_request slots{};
@@ -73,15 +74,17 @@ struct failover_order {
 };
 
 struct order_result {
+    /// Whether the order has succeeded.
     bool is_done = false;
     std::string cause{};  ///< The error, if the order failed.
-    std::uint64_t lsn =
-        0;  ///< The LSN from `position`; for `set_standby_names`, the end of all earlier commits.
-    /// `promote` has not begun; `seal` found no primary_conninfo; another order found another seal.
+    /// The LSN from `position`; for `set_standby_names`, the end of all earlier commits.
+    std::uint64_t lsn = 0;
+    /// The server is unchanged: `promote` has not begun; `seal` found no primary_conninfo; another
+    /// order found another seal.
     bool had_no_effect = false;
     std::string conninfo{};      ///< From `follow`: the previous primary_conninfo.
     std::string created_slot{};  ///< A slot created on `other`, even if the order then failed.
-    bool is_slot_gone = false;   ///< Set by `check_slot` and `drop_slot`.
+    bool is_slot_gone = false;   ///< The replication slot was dropped, or did not exist.
     /// From `check_slot` without a name: the standby's primary_slot_name.
     std::string slot_name{};
     slot_report slots{};

@@ -42,7 +42,8 @@ awaitable<void> await_candidate(const order_target& target, sql_action& standby,
         candidate.fail(fmt::format("it lacks WAL that node {} has", target.node.id));
 }
 
-/// Returns whether the condition has become true. A reload ends the pause between two attempts.
+/// Waits until the standby streams, as tested by the SQL `condition`, and returns false on a
+/// timeout. A reload makes the standby retry its connection at once.
 awaitable<bool> await_stream(sql_action& standby, std::string condition,
                              const failover_order& order)
 {
@@ -62,7 +63,8 @@ awaitable<std::optional<std::uint32_t>> timeline_of_primary(sql_action& server)
         "SELECT pg_walfile_name(pg_current_wal_lsn()) WHERE NOT pg_is_in_recovery()"));
 }
 
-/// Returns nullopt if a script has repointed the standby in a file that the seal overrides.
+/// Returns the primary_conninfo that leads to `sender`, or nullopt if a script has repointed the
+/// standby in a file that the seal overrides.
 awaitable<std::optional<std::string>> conninfo_for(conninfo_edit& edit, std::string before,
                                                    const node_config& sender, bool prefers_file)
 {

@@ -10,8 +10,9 @@ namespace {
 using namespace std::chrono_literals;
 using runtime::awaitable;
 
-/// The control file lags behind, and a standby also has the history files of timelines that it
-/// cannot follow. It has segments only of those that it has reached.
+/// Finds a standby's timeline, also from the names of its WAL segments. The control file lags
+/// behind, and a standby also has the history files of timelines that it cannot follow. It has
+/// segments only of those that it has reached.
 constexpr const char* standby_timeline_query =
     "SELECT GREATEST(timeline_id, min_recovery_end_timeline, (SELECT ('x' || max(left(name, 8) "
     "COLLATE \"C\"))::bit(32)::int"
@@ -24,7 +25,7 @@ awaitable<std::uint32_t> timeline_of_standby(sql_action& standby)
         .value_or(1);
 }
 
-/// Returns the last place in the history of `timeline` where one of the timelines `first` to `last`
+/// Returns the last LSN in the history of `timeline` where one of the timelines `first` to `last`
 /// ends; empty if there is none.
 awaitable<std::string> switch_point(sql_action& server, std::uint32_t timeline, std::uint32_t first,
                                     std::uint32_t last)

@@ -63,7 +63,8 @@ awaitable<order_result> check_replication(const order_target& target, const fail
     co_return primary.has_failed() ? primary.result() : candidate.result();
 }
 
-/// pgtorii.fenced marks the setting as ours. It is set first and reset last.
+/// Makes the old primary read-only. pgtorii.fenced shows that pgtorii did so, and is set first and
+/// reset last.
 awaitable<order_result> fence_server(const order_target& target, int timeline)
 {
     sql_action primary{target, target.node};
@@ -105,7 +106,8 @@ awaitable<order_result> unfence_server(const order_target& target)
     co_return server.result();
 }
 
-/// The position includes transactions with synchronous_commit = off.
+/// Flushes the primary's WAL and returns its end. That LSN includes transactions with
+/// synchronous_commit = off.
 awaitable<order_result> flush_position(const order_target& target)
 {
     sql_action primary{target, target.node};

@@ -9,13 +9,13 @@
 
 namespace pgtorii::ha {
 
-/// The slot of a former primary that has no primary_slot_name of its own.
+/// Returns the replication slot of a former primary that has no primary_slot_name of its own.
 inline std::string default_slot_name(int node)
 {
     return "pgtorii_node" + std::to_string(node);
 }
 
-/// A change to an inactive slot.
+/// A change to an inactive replication slot.
 struct slot_change {
     enum class kind : std::uint8_t {
         create,        ///< Create a physical slot, and advance it to `lsn`.

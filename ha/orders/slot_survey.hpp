@@ -26,7 +26,8 @@ struct slot_row {
 /// The state of synchronized_standby_slots on a server.
 struct standby_slots_setting {
     std::string value{};
-    std::string note{};  ///< pgtorii.standby_slots: see standby_slots_change.
+    /// pgtorii.standby_slots, which saves the administrator's value while pgtorii overrides it.
+    std::string note{};
     /// The value outside postgresql.auto.conf; read only if `note` is set.
     std::string file_value{};
     bool is_from_auto = false;  ///< `value` comes from postgresql.auto.conf.
@@ -36,8 +37,8 @@ struct standby_slots_setting {
 struct slot_survey {
     bool in_recovery = false;
     std::uint64_t lsn = 0;  ///< Written on a primary, replayed on a standby.
-    std::uint64_t redo_lsn =
-        0;  ///< The redo LSN of the last checkpoint or restartpoint, where a new slot begins.
+    /// The redo LSN of the last checkpoint or restartpoint, where a new slot begins.
+    std::uint64_t redo_lsn = 0;
     std::string primary_slot_name{};
     int slot_count_max = 0;
     std::uint64_t max_wal_bytes = 0;  ///< max_wal_size
@@ -49,7 +50,8 @@ struct slot_survey {
     const slot_row* find(std::string_view name) const;
 };
 
-/// An SQL condition on pg_replication_slots, which has the alias s. It works in all versions.
+/// An SQL condition for an invalidated slot in pg_replication_slots, which has the alias s. It
+/// works in all versions.
 inline constexpr std::string_view invalid_slot_condition =
     "(to_jsonb(s) @> '{\"wal_status\": \"lost\"}' OR"
     " to_jsonb(s) ->> 'invalidation_reason' IS NOT NULL)";

@@ -142,6 +142,7 @@ private:
     std::shared_ptr<idle_connections> idle_;
     std::unique_ptr<sql_connection> server_;
     runtime::timer pause_;
+    /// search_path and synchronous_commit have been set on this connection.
     bool is_prepared_ = false;
     std::string failure_;
 };

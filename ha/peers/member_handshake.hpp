@@ -20,7 +20,7 @@
 ///     hello: both ids, a nonce    ->
 ///                                 <-      challenge: its nonce
 ///     proof                       ->
-///                                 <-      welcome: its proof
+///                                 <-      acceptance: its proof
 ///     signed messages            <->      signed messages
 ///
 /// With wd_ssl, both ends first exchange the IDs in one plain message each (tls). The handshake
@@ -145,6 +145,7 @@ private:
     std::vector<int> members_;
     nonce nonce_;
     std::string transcript_;  // both ids and both nonces, the caller's first
+    /// The type of message that must arrive next.
     kind awaited_;
     state state_ = state::in_progress;
     std::string output_;

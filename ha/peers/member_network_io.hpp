@@ -40,7 +40,7 @@ struct member_network_config {
     int self = 0;
     std::vector<member_address> members;  ///< May name `self`, too.
     config::secret key;      ///< wd_authkey; if it is empty, any host can authenticate.
-    std::string settings{};  ///< See shared_settings_of().
+    std::string settings{};  ///< The settings to compare with each peer, as text.
 };
 
 /// Carries messages between watchdog nodes. Messages may be lost, and only the newest heartbeat is
@@ -115,6 +115,7 @@ private:
 
     runtime::executor home_;
     int self_;
+    /// The shared key, derived from wd_authkey.
     protocol::scram_key key_;
     std::uint64_t key_change_count_ = 0;
     bool has_authkey_;

@@ -12,7 +12,7 @@ namespace pgtorii::ha {
 /// first on each connection. `election` is the effective wd_heartbeat_deadtime.
 std::string shared_settings_of(const config::settings& settings, clock::duration election);
 
-/// Whether the node with these shared settings reads the messages that is_extension() names.
+/// Whether the node with these shared settings can read `status` and `succession` messages.
 bool reads_extensions(std::string_view remote);
 /// Whether that node reads the availability in a status message.
 bool reads_availability(std::string_view remote);

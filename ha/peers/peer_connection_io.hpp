@@ -70,6 +70,7 @@ public:
     /// Like end(), but blames the peer for a protocol violation or a timeout.
     void refuse(std::string cause);
     bool has_ended() const { return has_ended_; }
+    /// Returns true if the connection was closed for a protocol violation or a timeout.
     bool has_refused() const { return has_refused_; }
     const std::string& cause() const { return cause_; }
     /// Returns -1 if the peer has not sent its ID yet.

@@ -45,10 +45,11 @@ struct node_record {
     bool must_move = false;    ///< auto_promote has yet to point it at the primary.
     /// Its promotion was ordered, but no plan waits for the outcome any more.
     bool was_abandoned = false;
-    std::string identity{};  ///< See node_config and renumber_nodes().
+    /// Identifies the server even if its node ID changes.
+    std::string identity{};
     /// A switchover may have created standby.signal there while it was the primary.
     bool has_standby_signal = false;
-    std::string slot_name{};  ///< Its slot on the primary: see learn_slot_names().
+    std::string slot_name{};  ///< The name of its replication slot on the primary.
     friend bool operator==(const node_record&, const node_record&) = default;
 };
 
@@ -66,12 +67,14 @@ struct synchronous_set {
     int count = 0;          ///< Confirmations that a commit needs. Zero: asynchronous.
     std::vector<external_standby> externals{};
     std::uint64_t confirmed_lsn = 0;  ///< No server with less WAL is promoted automatically.
-    bool is_optional =
-        false;  ///< By default commits don't wait: see server_facts::commits_locally.
-    std::uint64_t since_lsn = 0;     ///< Earlier commits may have been asynchronous.
-    bool is_owned = false;           ///< synchronous_mode manages the setting.
-    bool is_changing = false;        ///< The server may have another value than `setting`.
-    std::uint64_t change_count = 0;  ///< Makes each attempt a write, which a deposed leader fails.
+    /// The primary's default synchronous_commit does not wait for standbys.
+    bool is_optional = false;
+    std::uint64_t since_lsn = 0;  ///< Earlier commits may have been asynchronous.
+    bool is_owned = false;        ///< synchronous_mode manages the setting.
+    bool is_changing = false;     ///< The server may have another value than `setting`.
+    /// Incremented to force a write of the record before a server is changed. A deposed watchdog
+    /// leader fails that write, and so changes nothing.
+    std::uint64_t change_count = 0;
     friend bool operator==(const synchronous_set&, const synchronous_set&) = default;
 };
 
@@ -94,16 +97,18 @@ struct change_plan {
     bool is_switchover = false;
     int candidate = -1;
     std::string candidate_start{};  ///< Its start time: a restart cancels a pending promotion.
-    /// The values of %m for which failover_command has finished.
+    /// The candidates (%m) for which failover_command has finished.
     std::vector<int> commands_run{};
-    std::string loss{};           ///< Describes the data that promoting the candidate may lose.
-    std::uint64_t event = 0;      ///< failover_record::number
-    bool restarts = false;        ///< The old primary becomes a standby before the promotion.
-    std::uint64_t end_lsn = 0;    ///< Switchover: the end of the old primary's last commit.
-    bool is_prepared = false;     ///< synchronous_mode has dealt with the candidate's setting.
+    std::string loss{};         ///< Describes the data that promoting the candidate may lose.
+    std::uint64_t event = 0;    ///< The number of its entry in the event history.
+    bool restarts = false;      ///< The old primary becomes a standby before the promotion.
+    std::uint64_t end_lsn = 0;  ///< Switchover: the end of the old primary's last commit.
+    /// synchronous_mode has set synchronous_standby_names on the candidate, or has given up.
+    bool is_prepared = false;
     std::string standby_names{};  ///< That setting, if it applies from the first commit on.
 
     bool is_active() const { return step != plan_step::none; }
+    /// Returns true if new transactions must wait.
     bool holds_clients() const { return step >= plan_step::leaving; }
     bool forbids_writes() const { return step >= plan_step::closing; }
     bool is_restarting() const { return restarts && step == plan_step::fencing; }
@@ -121,8 +126,9 @@ struct moved_standby {
 
 /// A physical replication slot that pgtorii has created, and may therefore drop.
 struct created_slot {
-    int node = -1;       ///< The server that has it.
-    int standby = -1;    ///< The server that it was created for. -1: a copy, see slot_plan.hpp.
+    int node = -1;  ///< The server that has it.
+    /// The standby that uses the slot; -1 for a copy that is kept in case of a failover.
+    int standby = -1;
     std::string name{};  ///< Empty until the standby has reported it, if pgtorii rejoin created it.
     friend bool operator==(const created_slot&, const created_slot&) = default;
 };

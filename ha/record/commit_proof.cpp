@@ -17,7 +17,8 @@ bool has_position(const cluster_record& record, const server_evidence* server)
            is_position_known(*server);
 }
 
-/// Compares only the LSN, because PostgreSQL accepts it as a confirmation on any timeline.
+/// Returns true if a synchronous standby is known to have received no WAL past `position`. Compares
+/// only the LSN, because PostgreSQL accepts it as a confirmation on any timeline.
 bool ends_before(const cluster_record& record, const server_evidence* member,
                  std::uint64_t position)
 {

@@ -16,15 +16,17 @@ namespace pgtorii::ha {
 /// before the server's position, the old primary has acknowledged nothing later, and never will.
 struct commit_proof {
     std::string evident_risk{};  ///< It lacks confirmed WAL, or a running standby may have more.
-    std::string risk{};          ///< That, or too few standbys report their position.
-    std::string unsealed{};      ///< Too few have stopped receiving from the old primary.
-    std::string open_set{};      ///< Standbys that pgtorii has never seen may be among the N.
+    /// Set with `evident_risk`, and also if too few standbys report their LSN.
+    std::string risk{};
+    std::string unsealed{};  ///< Too few have stopped receiving from the old primary.
+    std::string open_set{};  ///< Standbys that pgtorii has never seen may be among the N.
 
     /// Returns why the proof is incomplete although there is no known risk.
     const std::string& gap() const { return unsealed.empty() ? open_set : unsealed; }
 };
 
-/// `position` is the end of the WAL of `node` on the recorded timeline.
+/// Checks whether `node` has all synchronous commits. `position` is the end of its WAL on the
+/// recorded timeline.
 commit_proof prove_commits(const cluster_record& record, const cluster_evidence& observed, int node,
                            std::uint64_t position);
 

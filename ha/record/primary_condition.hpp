@@ -16,7 +16,7 @@ enum class primary_condition : std::uint8_t {
     in_recovery,
     other_history,  ///< It has another system identifier, an older timeline, or lost WAL.
     fenced,         ///< Another pgtorii has made it read-only for a switchover.
-    contested,      ///< See rival_at_start().
+    contested,      ///< At startup, the standbys follow another, newer primary.
     deposed,        ///< Patroni names another leader.
 };
 

@@ -13,6 +13,7 @@ namespace pgtorii::ha {
 /// Returns the node's normalized name as a standby; empty if it is not known.
 std::string standby_name_of(const cluster_record& record, const server_evidence& server);
 
+/// Returns true if the server has another system identifier than the recorded cluster.
 bool is_foreign(const cluster_record& record, const server_facts& facts);
 
 /// Returns the backend that a standby streams from; null if there is none or it is not known.
@@ -27,11 +28,11 @@ bool streams_from(const cluster_record& record, const cluster_evidence& observed
 /// last known position.
 bool catches_up(const server_evidence& standby, const server_evidence& primary);
 
-/// Whether any backend streams_from() the server.
+/// Whether any backend streams from the server, directly or in a cascade.
 bool has_standbys(const cluster_record& record, const cluster_evidence& observed,
                   const server_evidence& origin);
 
-/// Derives a standby's node_record::history from the probe results.
+/// Determines from the probe results whether a standby is on the primary's timeline.
 node_history history_of(const cluster_record& record, const cluster_evidence& observed,
                         const server_evidence& standby);
 

@@ -16,7 +16,8 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& obser
 /// Raises the minimum LSN of a failover candidate to `lsn`, unless it is already higher.
 void raise_minimum_lsn(cluster_record& record, std::uint64_t lsn);
 
-/// Returns the one listed name that no server uses; empty if there is none, or several.
+/// Returns the one name in synchronous_standby_names that no server uses; empty if there is none,
+/// or several.
 std::string unused_listed_name(const cluster_record& record, const cluster_evidence& observed,
                                const server_evidence& primary);
 

@@ -61,6 +61,7 @@ private:
     recovery_board& board_;
     attacher attach_;
     runtime::tls_context_ptr tls_;
+    /// A recovery is running.
     bool is_busy_ = false;
     runtime::task_group tasks_;
 };

@@ -20,6 +20,7 @@ struct moment {
 /// Facts that are derived from successive probes of one server. The time of a probe is its start,
 /// and a zero time means never.
 struct server_progress {
+    /// The start and the end of the last probe that the server answered.
     clock::time_point answered_at{};
     clock::time_point answer_ended{};
     clock::time_point standby_at{};      ///< The last probe that found it in recovery.

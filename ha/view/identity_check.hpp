@@ -18,7 +18,8 @@ public:
     identity_check() = default;
     explicit identity_check(const node_view& node);
 
-    /// Call it at each ReadyForQuery. When it returns nullopt, failure() has the result.
+    /// Returns the next query to send. Call it at each ReadyForQuery. When it returns nullopt,
+    /// failure() has the result.
     std::optional<std::string> next_query();
     bool is_running() const { return is_running_; }
     void on_row() { failure_ = {}; }

@@ -46,6 +46,7 @@ private:
 
     runtime::executor home_;
     std::string path_;
+    /// The latest text for the file, and the last one whose write was started.
     std::string wanted_;
     std::string written_;
     bool has_failed_ = false;  // the failure has been logged

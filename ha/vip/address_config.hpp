@@ -19,13 +19,15 @@ struct address_config {
     /// The interface on which pgtorii itself adds the address; nullopt if up_command adds it.
     std::optional<interface_binding> place{};
 
-    std::string up_command{};  ///< May hold $_LFT_$: see with_lifetime().
+    std::string up_command{};  ///< $_LFT_$ in it stands for the address's lifetime.
     std::string down_command{};
     std::string announce_command{};
     /// announce_command is arping, so pgtorii may replace it or repeat it.
     bool is_arping = false;
+    /// Pings the virtual IP.
     std::string test_command{};
 
+    /// A new leader invalidates the query cache (clear_memqcache_on_escalation).
     bool clears_cache = false;
     std::string escalation_command{};
     std::string de_escalation_command{};

@@ -17,7 +17,7 @@ struct address_report {
     address_step step = address_step::resting;
     bool is_escalated = false;  ///< This host leads, and the commands of the escalation were run.
     std::string failure{};      ///< The last error of the virtual IP, if any.
-    bool has_failed_to_set = false;  ///< See address_plan::has_failed_to_set().
+    bool has_failed_to_set = false;  ///< The last attempt to add or renew it has failed.
 };
 
 /// Executes the orders of address_plan, which ties the virtual IP (delegate_ip) and its commands to
@@ -34,7 +34,7 @@ public:
     {
         plan_.reconfigure(address_config_of(settings));
     }
-    /// Call it before the first on_lease().
+    /// Starts the timers, and removes a leftover address. Call it before the first on_lease().
     void start();
     /// Kills running commands. Call release() first, or the address stays until its lifetime
     /// expires.

@@ -101,6 +101,7 @@ public:
     bool has_failed_to_set() const { return is_escalated() && has_failed_to_set_; }
 
 private:
+    /// The purpose of a running order. `raise` adds the virtual IP, and `lower` removes it.
     enum class job : std::uint8_t {
         initial_check,
         escalation,
@@ -120,11 +121,13 @@ private:
         return step_ == address_step::escalating || step_ == address_step::raising ||
                step_ == address_step::holding;
     }
+    /// Returns how long before the end of the lease the virtual IP is released.
     clock::duration margin() const;
     std::chrono::seconds lifetime_of(clock::duration lease) const;
     std::chrono::seconds lifetime_left() const { return lifetime_of(lease_until_ - now_); }
 
     bool advance();
+    /// The next functions each run one address_step. True means that another step has begun.
     bool begin_escalation();
     bool escalate();
     bool raise();
@@ -178,8 +181,10 @@ private:
     bool was_raised_late_ = false;  // it was added while if_down_cmd was running
     bool is_de_escalated_ = false;  // wd_de_escalation_command was begun
 
+    /// The remaining gratuitous ARP announcements.
     int announce_left_ = 0;
     clock::time_point announce_at_{};
+    /// The remaining attempts to verify that the virtual IP responds.
     int test_left_ = 0;
     clock::time_point test_at_{};
     clock::time_point check_at_{};

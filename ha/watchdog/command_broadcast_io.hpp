@@ -19,11 +19,12 @@ namespace pgtorii::ha {
 class command_broadcast {
 public:
     using sender = std::function<void(const member_message&)>;
-    /// Carries out an order, and calls the function with its outcome, at once or later.
+    /// Executes a command, and calls the function with its outcome, at once or later.
     using command_handler =
         std::function<void(cluster_command, const std::function<void(outcome)>&)>;
 
-    /// `flush` runs after each call to `members`. Both references must outlive this object.
+    /// `flush` processes the output of the consensus after each call to it. Both references must
+    /// outlive this object.
     command_broadcast(runtime::executor home, consensus& members, const watchdog_config& config,
                       sender send, std::function<void()> flush);
     /// Sets the handler of received commands. Call it before the first message.
@@ -46,6 +47,7 @@ public:
     void stop_alone() { stop_ = stop::own; }
 
 private:
+    /// Whether this node shuts down alone, together with its peers, or after them.
     enum class stop : std::uint8_t { own, with_others, after_others };
 
     void send_unanswered();

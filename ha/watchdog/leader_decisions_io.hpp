@@ -12,7 +12,8 @@ namespace pgtorii::ha {
 /// Replicates the leader's decisions, and waits until they are in effect. Control thread only.
 class leader_decisions {
 public:
-    /// `flush` runs after each call to `members`, which must outlive this object.
+    /// `flush` processes the output of the consensus after each call to it. The consensus must
+    /// outlive this object.
     leader_decisions(runtime::executor home, consensus& members, std::function<void()> flush);
 
     /// Returns the term in which this node leads, or 0 if it is not the leader.

@@ -17,7 +17,8 @@ namespace pgtorii::ha {
 /// this node is the leader. Control thread only.
 class member_proposals {
 public:
-    /// `flush` runs after each call to `members`, which must outlive this object.
+    /// `flush` processes the output of the consensus after each call to it. The consensus must
+    /// outlive this object.
     member_proposals(runtime::executor home, consensus& members, std::function<void()> flush);
 
     using decider = std::function<runtime::awaitable<outcome>(proposal wanted)>;
@@ -26,9 +27,10 @@ public:
 
     /// Waits until the leader has carried out the proposal, or returns the error.
     runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit);
-    /// Handles the event `proposal_ended`.
+    /// Passes the leader's answer, or a timeout, to the task that waits in propose().
     void end(const consensus_event& event);
-    /// Handles the event `proposal_received`. A duplicate after a change of leader is harmless.
+    /// Executes a proposal on the leader, and sends the result to its sender. A duplicate after a
+    /// change of leader is harmless.
     runtime::awaitable<void> answer(consensus_event event);
 
 private:

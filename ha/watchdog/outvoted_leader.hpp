@@ -26,11 +26,15 @@ public:
     void apply(cluster_evidence& observed, const server_set& unreachable_servers) const;
 
 private:
+    /// A period in which the leader reaches the primary and most nodes do not.
     struct dispute {
         int primary = -1;
         clock::time_point since{};
+        /// The last time at which no failover was blocked.
         clock::time_point unblocked_at{};
+        /// Whether the primary is treated as failed; nullopt until that is decided.
         std::optional<bool> replaces{};
+        /// The failover was blocked for too long, so the primary stays.
         bool has_given_up = false;
     };
 

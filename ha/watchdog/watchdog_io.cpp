@@ -308,8 +308,8 @@ awaitable<void> watchdog::work()
     }
 }
 
-/// Passes this node's probe results to the consensus. A leader that cannot reach the primary while
-/// its peers can steps down for a while.
+/// Passes this node's probe results to the consensus. If only its peers reach the primary, a leader
+/// steps down for a while.
 void watchdog::report_servers()
 {
     const auto observed = callbacks_.get_evidence();
@@ -347,7 +347,8 @@ void watchdog::report_servers()
         tasks_.spawn([this] { return step_down(isolation_reason_); });
 }
 
-/// Follows each event outside work(), because the consensus may have a new wake-up time.
+/// Processes the output of the consensus and wakes the main loop. Call it after each event outside
+/// that loop, because the consensus may have a new wake-up time.
 void watchdog::flush_and_wake()
 {
     flush();
@@ -523,7 +524,8 @@ void watchdog::report()
     board_.set(std::move(built));
 }
 
-/// One responding host is enough to show that the network works.
+/// Handles a check of trusted_servers. This node may lead if at least one host responds, but half
+/// of the votes are a quorum only if all do.
 void watchdog::on_trusted(std::size_t answer_count, std::size_t count)
 {
     consensus_.on_trusted(answer_count == count);

@@ -52,7 +52,7 @@ public:
     watchdog(boost::asio::io_context& control, settings_ptr settings, watchdog_config config,
              watchdog_board& board, virtual_address::cache_clearer clear_cache);
 
-    /// Throws what member_network::start() throws.
+    /// Connects to the peers, and starts the consensus and the background checks.
     void start();
     /// Releases the virtual IP and the leadership, and announces the shutdown. Returns when another
     /// node may lead, or after a few seconds. Call it before stop().
@@ -83,41 +83,44 @@ public:
     const write_permission& permission() const { return permission_; }
     /// Lets this node's clients write to the present primary until there is a leader again.
     outcome serve_alone();
-    /// See consensus::newest() and consensus::agreed().
+    /// These return this node's newest state, and the last one that a majority has stored.
     const agreed_state& newest() const { return consensus_.newest(); }
     const agreed_state& agreed() const { return consensus_.agreed(); }
     bool has_leader() const { return consensus_.leader() >= 0; }
     bool is_following() const { return has_leader() && consensus_.leader() != consensus_.self(); }
 
-    /// A leader that accepts no clients does not take the virtual IP, but keeps it.
+    /// Sets whether this node accepts clients. A leader that accepts none does not acquire the
+    /// virtual IP, but keeps it if it already has it.
     void set_availability(availability state);
-    /// See consensus::has_successor().
+    /// Returns true if this leader could hand over to a node that accepts clients.
     bool has_successor() const;
     /// Releases the virtual IP and hands the leadership over, while this node's clients go on.
     /// Returns false if no other node leads within the election timeout.
     runtime::awaitable<bool> transfer_leadership(std::string why);
 
-    /// The leader's operations: see leader_decisions.
+    /// Returns the term in which this node leads, or 0 if it is not the leader.
     std::uint64_t leading_term() const { return decisions_.leading_term(); }
     bool can_decide() const { return decisions_.can_decide(); }
+    /// Waits until a majority has stored the record. Returns false if the leadership was lost.
     runtime::awaitable<bool> agree(cluster_record next)
     {
         return decisions_.agree(std::move(next));
     }
-    /// See apply_peer_votes().
+    /// Adjusts this node's probe results by the peers' votes on which servers are down.
     cluster_evidence with_peer_votes(cluster_evidence observed) const;
 
-    /// Forwards an administrator's request to the leader: see member_proposals.
+    /// Forwards an administrator's request to the leader, and waits for the result.
     runtime::awaitable<outcome> propose(proposal wanted, clock::duration limit)
     {
         return proposals_.propose(wanted, limit);
     }
 
-    /// Cluster-wide commands: see command_broadcast.
+    /// Sends a cluster-wide command to all peers, and waits for the live ones to answer.
     runtime::awaitable<outcome> broadcast_command(cluster_command handlers)
     {
         return orders_.broadcast(handlers);
     }
+    /// In a cluster-wide shutdown, waits until the peers have no clients left.
     runtime::awaitable<void> wait_for_others() { return orders_.wait_for_others(); }
     void stop_alone() { orders_.stop_alone(); }
     bool is_cluster_shutdown() const { return orders_.is_cluster_shutdown(); }
@@ -171,13 +174,13 @@ private:
     bool promotes_;  // automatic failover is configured
     outvoted_leader outvoted_{2 * config_.consensus.times.election};
     std::optional<clock::time_point> no_quorum_since_;
-    int lone_primary_ = -1;  // see serve_alone()
+    int lone_primary_ = -1;  // the primary while pcp_serve_alone applies; otherwise -1
     write_permission permission_{.level = write_permission::kind::closed};
     trusted_servers trusted_;
     life_check life_check_;
     std::string network_failure_;     // trusted_servers don't answer
     std::string disk_failure_;        // a write of the state file hangs
-    std::string life_check_failure_;  // see life_check
+    std::string life_check_failure_;  // the client port or the interfaces are down
     std::string isolation_reason_;    // peers reach the primary, but this node does not
     clock::time_point isolation_until_{};
     std::optional<clock::time_point> isolated_since_;  // since when only peers reach the primary

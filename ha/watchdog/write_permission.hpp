@@ -17,8 +17,8 @@ struct write_permission {
     };
     kind level = kind::open;
     int primary = -1;  ///< The agreed primary; -1 if there is none yet.
-    server_set
-        unreachable_servers{};  ///< Standbys that most nodes cannot reach are down on all nodes.
+    /// Standbys that most nodes cannot reach are down on all nodes.
+    server_set unreachable_servers{};
     /// Since when too few nodes can vote to elect a leader.
     std::optional<clock::time_point> no_quorum_since{};
     friend bool operator==(const write_permission&, const write_permission&) = default;
