@@ -92,7 +92,7 @@ struct transaction_model {
 
 }  // namespace
 
-TEST_CASE("Reads that arrive during a sample share the next one, which follows at once")
+TEST_CASE("Reads that arrive during an LSN query share the next one, which starts at once")
 {
     sampled_pair fixture;
     CHECK(fixture.board.next_ticket() == 1);
@@ -111,7 +111,7 @@ TEST_CASE("Reads that arrive during a sample share the next one, which follows a
     CHECK_FALSE(fixture.begin_sample(1));
 }
 
-TEST_CASE("A standby need not replay WAL without commits")
+TEST_CASE("A causal read does not wait for the replay of WAL that has no commits")
 {
     sampled_pair fixture;
     auto ticket = fixture.read();
@@ -130,7 +130,7 @@ TEST_CASE("A standby need not replay WAL without commits")
     CHECK(fixture.board.primary().first_ticket == ticket);
 }
 
-TEST_CASE("Transaction IDs of another timeline prove nothing")
+TEST_CASE("Transaction IDs of another timeline do not show that a standby has caught up")
 {
     sampled_pair fixture;
     const auto ticket = fixture.read();
@@ -139,7 +139,7 @@ TEST_CASE("Transaction IDs of another timeline prove nothing")
     CHECK_FALSE(fixture.board.has_replayed(1, ticket));
 }
 
-TEST_CASE("The lag at one commit is remembered until the next")
+TEST_CASE("A standby's lag at the last commit is kept until the next commit")
 {
     sampled_pair fixture;
     fixture.read();
@@ -174,7 +174,7 @@ TEST_CASE("Reads neither wait for nor resample a primary that reports no LSN")
     CHECK(fixture.board.primary().is_available);
 }
 
-TEST_CASE("Another server under a node's ID inherits no sample")
+TEST_CASE("A server that reuses a node ID does not inherit the previous server's LSN")
 {
     sampled_pair fixture;
     const auto ticket = fixture.read();
@@ -187,7 +187,7 @@ TEST_CASE("Another server under a node's ID inherits no sample")
     CHECK((fixture.board.primary().snapshot == 0) == (node == 0));
 }
 
-TEST_CASE("No schedule lets a standby or a cached result miss an acknowledged commit")
+TEST_CASE("No order of events lets a standby or a cached result miss an acknowledged commit")
 {
     struct pending_read {
         std::uint64_t ticket, lsn, commit_count;

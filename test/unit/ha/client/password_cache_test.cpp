@@ -89,7 +89,8 @@ TEST_CASE_METHOD(password_rotation, "A password is refreshed at half its lifetim
     CHECK(!cache.first(key, now));
 }
 
-TEST_CASE_METHOD(password_rotation, "A rotation in either order fails no login")
+TEST_CASE_METHOD(password_rotation,
+                 "No login fails whether the server or the secret store is rotated first")
 {
     warm_up();
     SECTION("the server changes first, and one login tries for all")
@@ -129,7 +130,8 @@ TEST_CASE_METHOD(password_rotation, "A rotation in either order fails no login")
     CHECK(cache.faults(now).empty());
 }
 
-TEST_CASE_METHOD(password_rotation, "A wrong password causes few runs and few extra logins")
+TEST_CASE_METHOD(password_rotation,
+                 "A wrong password causes few runs of the command and few extra logins")
 {
     warm_up();
     prints_new_tokens = GENERATE(false, true);
@@ -223,7 +225,8 @@ TEST_CASE_METHOD(password_rotation, "The password cache limits its entries and i
     CHECK(!cache.first(oldest, now));
 }
 
-TEST_CASE_METHOD(password_rotation, "A rejection is no fault if a crash has ended the retries")
+TEST_CASE_METHOD(password_rotation,
+                 "A rejected password is not reported if a server crash ended the retries")
 {
     warm_up();
     cache.request(key, {cache.first(key, now), now + 15s, [](const password_answer&) {}}, now);
@@ -234,7 +237,8 @@ TEST_CASE_METHOD(password_rotation, "A rejection is no fault if a crash has ende
     CHECK(cache.faults(now).size() == 1);
 }
 
-TEST_CASE_METHOD(password_rotation, "The new password of a repaired command is not called rejected")
+TEST_CASE_METHOD(password_rotation,
+                 "The new password of a repaired command is not reported as rejected")
 {
     warm_up();
     stored.clear();

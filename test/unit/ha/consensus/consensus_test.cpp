@@ -226,7 +226,7 @@ TEST_CASE("Brief faults do not change the leader")
     CHECK(three.machine(leader).term() == 1);
 }
 
-TEST_CASE("A leader that stops hands over")
+TEST_CASE("A leader that shuts down hands the leadership to another node")
 {
     cluster three{3};
     three.change_epoch();
@@ -241,7 +241,7 @@ TEST_CASE("A leader that stops hands over")
     CHECK(three.machine(three.leader()).agreed().memory.epoch == 1);
 }
 
-TEST_CASE("A node that does not serve leads only if no other can")
+TEST_CASE("A watchdog node that serves no clients leads only if no other can")
 {
     auto configs = configs_of(3);
     for (auto& each : configs) each.priority = 3 - each.self;
@@ -305,7 +305,7 @@ TEST_CASE("The other nodes write without a pause while the leader hands over")
     CHECK(three.leader() != leader);
 }
 
-TEST_CASE("A successor that closes writes waits only for inherited grants that may be in use")
+TEST_CASE("A new leader that forbids writes waits only for inherited grants that may be in use")
 {
     cluster five{5};
     const int leader = five.leader();
@@ -325,7 +325,7 @@ TEST_CASE("A successor that closes writes waits only for inherited grants that m
     CHECK((five.machine(next).grants_end() > five.local(five.at(next))) == is_isolated);
 }
 
-TEST_CASE("A failover does not wait for grants to a node that has long been silent")
+TEST_CASE("A failover does not wait for the write grant of a long unresponsive node")
 {
     cluster three{3};
     const int leader = three.leader();

@@ -57,7 +57,7 @@ struct listed_cluster {
 
 }  // namespace
 
-TEST_CASE("A discovered node is drained after three answers without it")
+TEST_CASE("A discovered node is drained when three server lists in a row lack it")
 {
     listed_cluster cluster;
     cluster.list({"a", "b", "rw"});
@@ -127,7 +127,7 @@ TEST_CASE("A reload displaces the discovered nodes whose ID or address a backend
     CHECK(cluster.under_test.displaced_by(cluster.settings) == std::vector{3, 4});
 }
 
-TEST_CASE("Hundreds of replaced servers need few node IDs, and no node leaves early")
+TEST_CASE("Hundreds of replaced servers need few node IDs, and no node is removed early")
 {
     const auto seed = GENERATE(range(0U, 10U));
     CAPTURE(seed);

@@ -47,7 +47,7 @@ TEST_CASE_METHOD(restarting_world, "Demotion: the old primary restarts before th
     check_healed(0);
 }
 
-TEST_CASE_METHOD(restarting_world, "Demotion: a command that restarts nothing is undone")
+TEST_CASE_METHOD(restarting_world, "Demotion: it is undone if restart_command restarts nothing")
 {
     SECTION("it fails")
     {
@@ -96,7 +96,8 @@ TEST_CASE_METHOD(restarting_world, "Demotion: the old primary is promoted again"
     CHECK(record().timeline == 2);
 }
 
-TEST_CASE_METHOD(restarting_world, "Demotion: pgtorii is killed at any moment")
+TEST_CASE_METHOD(restarting_world,
+                 "Demotion: the cluster recovers if pgtorii is killed at any moment")
 {
     run_for(GENERATE(range(0, 45)) * 100ms);
     const bool was_restarted = orders.find("restart0") != std::string::npos;
@@ -104,14 +105,15 @@ TEST_CASE_METHOD(restarting_world, "Demotion: pgtorii is killed at any moment")
     check_healed(was_restarted ? 1 : 0);
 }
 
-TEST_CASE_METHOD(restarting_world, "Demotion: follow_primary_command spares the old primary")
+TEST_CASE_METHOD(restarting_world,
+                 "Demotion: follow_primary_command is not run for the old primary")
 {
     config.failover.follow_primary_command = "follow %d %m";
     check_healed(1);
     CHECK(std::tuple(db[0].start_count, db[2].start_count) == std::tuple(1, 1));
 }
 
-TEST_CASE_METHOD(restarting_world, "Demotion: no read begins where the promotion would end it")
+TEST_CASE_METHOD(restarting_world, "Demotion: the old primary gets no reads during the promotion")
 {
     run_until(plan_step::promoting);
     CHECK(view().nodes[0].is_astray);

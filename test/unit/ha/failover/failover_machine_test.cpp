@@ -67,7 +67,8 @@ TEST_CASE("A primary that boots late is not replaced before its first health che
     CHECK(world.view().primary == 0);
 }
 
-TEST_CASE_METHOD(failover_world, "Where no primary was ever seen an administrator may name one")
+TEST_CASE_METHOD(failover_world,
+                 "An administrator can promote a standby if no primary was ever seen")
 {
     db[0].in_recovery = true;
     start();
@@ -80,7 +81,8 @@ TEST_CASE_METHOD(failover_world, "Where no primary was ever seen an administrato
     CHECK(view().primary == 1);
 }
 
-TEST_CASE_METHOD(failover_world, "Without a record a primary is replaced only if all others answer")
+TEST_CASE_METHOD(failover_world,
+                 "Without a state file, a failover needs all other servers to respond")
 {
     db[0].runs = db[2].runs = false;
     start();
@@ -190,7 +192,7 @@ TEST_CASE_METHOD(running_world, "A restart in the middle of a switchover undoes 
 }
 
 TEST_CASE_METHOD(running_world,
-                 "A mistaken promotion that the primary could not refute is not adopted")
+                 "A standby that was promoted unnoticed beside the primary is not adopted")
 {
     config.failover.auto_promote = false;
     SECTION("the primary was full")
@@ -212,7 +214,7 @@ TEST_CASE_METHOD(running_world,
     CHECK(view().primary == -1);
 }
 
-TEST_CASE_METHOD(running_world, "A candidate in a file of an earlier version is not promoted")
+TEST_CASE_METHOD(running_world, "A candidate in a state file of an earlier version is not promoted")
 {
     store({.epoch = 1, .primary = 0, .plan = {.step = plan_step::promoting, .candidate = 1}});
     start();
@@ -241,7 +243,7 @@ TEST_CASE("A timeline number that is used twice does not bring back the abandone
     CHECK(all.record().node(standby).history == node_history::diverged);
 }
 
-TEST_CASE("The standby of an abandoned candidate gets no reads")
+TEST_CASE("A standby that follows an abandoned failover candidate gets no reads")
 {
     failover_world all{4};
     all.db[3].sender = 1;
@@ -281,7 +283,8 @@ TEST_CASE("The standby of an abandoned candidate gets no reads")
     CHECK(all.record().node(3).history == node_history::diverged);
 }
 
-TEST_CASE_METHOD(running_world, "Positions of the last probes are stored, however little they grew")
+TEST_CASE_METHOD(running_world,
+                 "The LSNs of the last probes are stored, however little they advanced")
 {
     for (int i = 0; i < 5; ++i) {
         const auto written = model_cluster::lsn_of(db[0].wal.size());
@@ -290,7 +293,8 @@ TEST_CASE_METHOD(running_world, "Positions of the last probes are stored, howeve
     }
 }
 
-TEST_CASE_METHOD(running_world, "A restored primary stays unfit when it is restarted with more WAL")
+TEST_CASE_METHOD(running_world,
+                 "A primary restored from a backup stays rejected after a restart with more WAL")
 {
     config.failover.auto_promote = false;
     run_for(10s);
@@ -306,7 +310,8 @@ TEST_CASE_METHOD(running_world, "A restored primary stays unfit when it is resta
     }
 }
 
-TEST_CASE_METHOD(failover_world, "The synchronous set follows standbys that return or are removed")
+TEST_CASE_METHOD(failover_world,
+                 "The recorded synchronous standbys are updated when one returns or is removed")
 {
     db.synchronous_names = "*";
     db.synchronous_count = 1;
@@ -337,7 +342,7 @@ TEST_CASE_METHOD(failover_world, "The synchronous set follows standbys that retu
     }
 }
 
-TEST_CASE("A standby that may have been synchronous does not stand in for one that was")
+TEST_CASE("A standby that was only assumed synchronous does not replace a listed one")
 {
     failover_world all{4};
     all.db.synchronous_names = "ANY 1 (db1, db2)";
@@ -369,7 +374,7 @@ TEST_CASE_METHOD(failover_world, "No subscriber replaces a publisher with ALWAYS
     CHECK(view().primary == -1);
 }
 
-TEST_CASE("A plan whose primary is no longer configured ends before all servers are probed")
+TEST_CASE("A failover whose primary is no longer configured ends before all servers are probed")
 {
     failover_machine machine{
         {.primary = 5, .has_history = true, .plan = {.step = plan_step::choosing}}, {}};

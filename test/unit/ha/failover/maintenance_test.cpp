@@ -26,7 +26,8 @@ struct synchronous_world : running_world {
 
 }  // namespace
 
-TEST_CASE_METHOD(synchronous_world, "Maintenance: a pause outlasts restarts, and promotes nothing")
+TEST_CASE_METHOD(synchronous_world,
+                 "Maintenance: paused failover survives restarts, and promotes nothing")
 {
     ask(admin_request::kind::pause, -1);
     for (int i = 0; i < 40; ++i) {  // more events than the record holds
@@ -60,7 +61,7 @@ TEST_CASE_METHOD(synchronous_world, "Maintenance: a pause outlasts restarts, and
     CHECK(is_failover_paused(record().events) == record().is_paused);
 }
 
-TEST_CASE_METHOD(synchronous_world, "Maintenance: priorities cost no commit")
+TEST_CASE_METHOD(synchronous_world, "Maintenance: backend_failover_priority never loses a commit")
 {
     int primary = 2;
     SECTION("they break a tie")
@@ -89,7 +90,8 @@ TEST_CASE_METHOD(synchronous_world, "Maintenance: priorities cost no commit")
     if (primary >= 0) CHECK(db.streams(3 - primary));
 }
 
-TEST_CASE_METHOD(running_world, "Maintenance: a slot stays until its standby streams elsewhere")
+TEST_CASE_METHOD(running_world,
+                 "Maintenance: a replication slot stays until its standby streams elsewhere")
 {
     uses_slots = true;
     config.failover.restart_command = "restart %d";

@@ -80,7 +80,7 @@ struct slot_cluster {
 
 }  // namespace
 
-TEST_CASE_METHOD(slot_cluster, "Slots: a standby gets copies while it has room")
+TEST_CASE_METHOD(slot_cluster, "Slots: a standby gets copies within its max_replication_slots")
 {
     CHECK(plan(2) == changes{{create, "pgtorii_node0", redo}, {create, "s1", end}});
     surveys[2].slot_count_max = 3;
@@ -133,7 +133,7 @@ TEST_CASE_METHOD(slot_cluster, "Slots: the copy for an absent standby retains li
     CHECK(plan(1).empty());
 }
 
-TEST_CASE_METHOD(slot_cluster, "Slots: a copy that its standby has used has no limit")
+TEST_CASE_METHOD(slot_cluster, "Slots: a copy that its standby has used retains WAL without limit")
 {
     stop_node_2(gigabyte);
     promote_node_1();
@@ -143,7 +143,8 @@ TEST_CASE_METHOD(slot_cluster, "Slots: a copy that its standby has used has no l
     }
 }
 
-TEST_CASE_METHOD(slot_cluster, "Slots: an invalid copy is not dropped while its standby follows")
+TEST_CASE_METHOD(slot_cluster,
+                 "Slots: an invalid copy is not dropped while its standby is repointed")
 {
     promote_node_1();
     copy().is_invalid = true;
@@ -162,7 +163,8 @@ TEST_CASE_METHOD(slot_cluster, "Slots: xmin is cleared unless that costs an abse
     CHECK(plan(1) == changes{{replace, "s2", redo}});
 }
 
-TEST_CASE_METHOD(slot_cluster, "Slots: those of cascades and of other clients are left alone")
+TEST_CASE_METHOD(slot_cluster,
+                 "Slots: the slots of cascaded standbys and other clients are left alone")
 {
     seen.servers[2].facts.sender_port = 1;
     surveys[1].slots.push_back({"backup", 1});
@@ -174,7 +176,7 @@ TEST_CASE_METHOD(slot_cluster, "Slots: those of cascades and of other clients ar
     CHECK(plan(1).empty());
 }
 
-TEST_CASE_METHOD(slot_cluster, "Slots: the primary takes no name that is in use")
+TEST_CASE_METHOD(slot_cluster, "Slots: the slot reserved for the primary gets an unused name")
 {
     const std::string name = GENERATE("s0", "s2", "backup");
     surveys[0].primary_slot_name = name;

@@ -57,7 +57,7 @@ TEST_CASE("synchronous_mode survives any fault at any step")
     for (const auto& each : all_scenarios) check_all_settings(each, limits);
 }
 
-TEST_CASE("A deposed leader may continue at any later step")
+TEST_CASE("No commit is lost if a deposed leader resumes its work at any later step")
 {
     if (!is_fast_build) return check_all_settings(standby_stalls, {{{new_leader}}, 1});
     for (const auto& each : {primary_isolated, last_standby})
@@ -67,7 +67,7 @@ TEST_CASE("A deposed leader may continue at any later step")
 }
 
 // The tests above run the same schedules without a defect.
-TEST_CASE("The search finds each safeguard that is left out")
+TEST_CASE("The exhaustive fault search detects the removal of each safeguard")
 {
     const auto* const too_strong = "the record promises too much";
     const auto* const lost = "an acknowledged commit is lost";

@@ -412,7 +412,7 @@ TEST_CASE("The status file cannot mark a DISALLOW_TO_FAILOVER node down")
     CHECK(cluster.log().empty());
 }
 
-TEST_CASE("Raw mode: a main node that was replaced before a restart stays so")
+TEST_CASE("Raw mode: a main node that was replaced before a restart stays replaced")
 {
     managed_world cluster(with_mode(config::clustering_mode::raw), {down, usable, usable});
     cluster.see_all({primary(0), primary(1)});

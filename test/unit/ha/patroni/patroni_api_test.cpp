@@ -42,14 +42,14 @@ TEST_CASE("Patroni's members are matched by host, address or name")
     CHECK(members[4].node == -1);
 }
 
-TEST_CASE("A member keeps its tag until Patroni lists it without")
+TEST_CASE("A node keeps noloadbalance until Patroni lists it without that tag")
 {
     manager_report report;
     keep_tags(report, {{.name = "one", .host = "db1", .node = 1}}, {1, 2});
     CHECK(report.no_load_balance == std::vector{2});
 }
 
-TEST_CASE("A URL that leads to another cluster does not replace ours")
+TEST_CASE("A Patroni URL that leads to another cluster does not replace the known cluster")
 {
     // Zero stands for a URL that does not respond, and for no choice.
     const auto chosen = [](std::initializer_list<std::uint64_t> identifiers, known_cluster known) {

@@ -235,7 +235,7 @@ TEST_CASE("With TLS the handshake continues encrypted, and each certificate must
         CHECK(handshake.listener.cause() == "its certificate is another one's");
 }
 
-TEST_CASE("With an empty key on both sides the handshake is the same")
+TEST_CASE("The handshake also succeeds with an empty wd_authkey on both sides")
 {
     const auto no_key = member_key_of(config::secret{});
     handshake_pair handshake;

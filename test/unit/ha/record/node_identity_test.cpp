@@ -40,7 +40,7 @@ std::string entries_of(const cluster_record& record)
 
 }  // namespace
 
-TEST_CASE("The record follows a server to its new node id")
+TEST_CASE("The cluster record follows a server to its new node id")
 {
     const auto check = [](std::string_view after, std::string_view entries, int primary) {
         INFO(after);
@@ -61,7 +61,7 @@ TEST_CASE("The record follows a server to its new node id")
     check("abcc", "abc-", 2);
 }
 
-TEST_CASE("No change of the backends loses an entry of the record, or separates a plan from it")
+TEST_CASE("Renumbering backends keeps each server's record entry and its role in a failover")
 {
     std::mt19937 random{1};
     std::string letters = "abcdefgh";

@@ -56,7 +56,7 @@ cluster_record full_record()
 
 }  // namespace
 
-TEST_CASE("A record survives the file and the watchdog's messages")
+TEST_CASE("A cluster record is read back unchanged from the state file and from a message")
 {
     const auto record = full_record();
     const persistent_state memory{.state = with_record({}, record)};
@@ -70,7 +70,7 @@ TEST_CASE("A record survives the file and the watchdog's messages")
     CHECK(is_promoting(memory.state));
 }
 
-TEST_CASE("The largest record keeps all that safety depends on")
+TEST_CASE("A cluster record that is shortened to fit keeps all safety-critical data")
 {
     auto record = full_record();
     record.nodes.resize(128, record.nodes.front());
@@ -85,7 +85,7 @@ TEST_CASE("The largest record keeps all that safety depends on")
     CHECK((read.is_paused && read.nodes.at(0).has_standby_signal));
 }
 
-TEST_CASE("A malformed record is refused")
+TEST_CASE("A malformed cluster record is refused")
 {
     for (const auto* text :
          {"", "[]", "{", R"({"primary":128})", R"({"primary":-2})", R"({"lsn":-1})",
@@ -169,7 +169,7 @@ TEST_CASE("A state file of release 0.2.0 is read completely")
     CHECK(text_of(record) == expected);
 }
 
-TEST_CASE("Transitions that break an invariant are illegal")
+TEST_CASE("Changes of the cluster record that break an invariant are illegal")
 {
     const cluster_record before{.epoch = 1,
                                 .primary = 0,

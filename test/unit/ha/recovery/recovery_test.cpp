@@ -113,7 +113,7 @@ TEST_CASE("Recovery needs streaming replication and a primary")
           "process recovery request failed / there is no primary server to copy from");
 }
 
-TEST_CASE("The plan logs in as recovery_user, and by default as postgres")
+TEST_CASE("Online recovery logs in as recovery_user, and by default as postgres")
 {
     CHECK(plan_for_node_2().login ==
           check_login{.user = "boss", .database = "postgres", .password = "secret"});
@@ -126,7 +126,7 @@ TEST_CASE("The plan logs in as recovery_user, and by default as postgres")
           check_login{.user = "postgres", .database = "template1", .password = ""});
 }
 
-TEST_CASE("Scripts get seven values, none of which is part of the statement")
+TEST_CASE("The seven arguments of the recovery script are bound as parameters")
 {
     auto plan = plan_for_node_2();
     plan.first_stage_command = "it's.sh";
@@ -194,7 +194,7 @@ TEST_CASE("A rejected login of recovery_user is reported with the primary's mess
     CHECK(session.refusal() == "role \"boss\" does not exist");
 }
 
-TEST_CASE("A failed first stage names the command, and what the server adds to it")
+TEST_CASE("A failed first recovery stage reports the command and the server's error")
 {
     const auto plan = plan_for_node_2();
     CHECK(text_of(first_stage_failed(plan, "pgpool_recovery failed")) ==

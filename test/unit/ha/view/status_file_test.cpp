@@ -73,14 +73,14 @@ TEST_CASE("The status file lists the status of each node in Pgpool-II's format")
     CHECK(read.unreadable_line == 0);
 }
 
-TEST_CASE("When all nodes are down, the file stays as it is")
+TEST_CASE("When all nodes are down, the status file is left unchanged")
 {
     CHECK(
         status_file_text(view_of({down_reason::unreachable, down_reason::administrator})).empty());
     CHECK(status_file_text(view_of({})).empty());
 }
 
-TEST_CASE("A file that Pgpool-II or a person has written is read as Pgpool-II reads it")
+TEST_CASE("A status file written by Pgpool-II or by hand is read as Pgpool-II reads it")
 {
     CHECK(read_status_file("UP\r\nDown \nUNUSED\nup").nodes ==
           statuses{usable, down, usable, usable});

@@ -89,7 +89,7 @@ TEST_CASE("An unrecognized if_up_cmd is left to be run as a command")
     }
 }
 
-TEST_CASE("The parameters of Pgpool-II work unchanged")
+TEST_CASE("Pgpool-II's virtual IP parameters work unchanged")
 {
     const auto found = address_config_of(defaults());
     CHECK(found.place == at("eth0", 24, "eth0:0"));
@@ -117,7 +117,7 @@ TEST_CASE("Virtual IP commands get their directory prefix, and their arguments a
           "exec /sbin/move_ip.sh 10.0.0.100 '$HOME' ''\\''a' 'b'\\''' '4'");
 }
 
-TEST_CASE("An if_down_cmd of another kind is run, and so is if_up_cmd")
+TEST_CASE("With a custom if_down_cmd, both it and if_up_cmd are run as commands")
 {
     auto settings = defaults();
     settings.if_down_cmd = "/opt/release.sh $_IP_$";

@@ -51,7 +51,7 @@ TEST_CASE("An isolated watchdog node reports why there is no leader")
     CHECK_FALSE(report.may_write);
 }
 
-TEST_CASE("The log has the lines that scripts look for")
+TEST_CASE("Watchdog events are logged in the Pgpool-II wording that scripts search for")
 {
     const isolated_node fixture;
     using kind = ha::consensus_event::kind;
