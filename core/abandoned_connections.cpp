@@ -48,12 +48,12 @@ public:
     }
 
 private:
-    static constexpr std::chrono::milliseconds host_limit{500};
-    static constexpr std::chrono::seconds server_limit{2};
+    static constexpr std::chrono::milliseconds host_limit{500};  // for connecting to the lost host
+    static constexpr std::chrono::seconds server_limit{2};       // for name resolution and SQL
     static constexpr std::chrono::seconds retry_interval{10};
 
     struct loss {
-        std::set<int> swept_servers;
+        std::set<int> swept_servers;  // the IDs of the servers that are done
         clock::time_point next_attempt;
     };
 

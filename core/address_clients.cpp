@@ -49,8 +49,8 @@ public:
         program_.push_back({BPF_JMP | BPF_JEQ, 1, 0, value});
         program_.push_back({BPF_RET, 0, 0, verdict});
     }
-    /// The last condition. A local client that connects from the address itself does not match,
-    /// because it cannot follow the address.
+    /// Ends the filter with a test of the destination address. A local client that connects from
+    /// the address itself does not match, because it cannot follow the address to another host.
     void match_destination(const config::ip_address& address, std::uint32_t matched,
                            std::uint32_t otherwise)
     {
@@ -147,8 +147,9 @@ connection_hold::connection_hold(const std::vector<listening_socket>& listeners,
       address_(address),
       requests_(capture_requests(address, static_cast<std::uint32_t>(port)))
 {
-    // This also stops handshakes that have begun. If a client's first message were acknowledged
-    // here, the client would wait for a response forever. Instead, the next holder resets it.
+    // The filter also stops handshakes that have begun. If a client's first message were
+    // acknowledged here, the client would wait for a response forever. Instead, the address's next
+    // host resets the connection.
     packet_filter filter;
     filter.match_destination(address, drop_packet, keep_packet);
     for (const auto& each : listeners_) {

@@ -25,7 +25,8 @@ std::span<const std::uint8_t> prepare_captured_syn(std::span<std::uint8_t> packe
 /// connections and other addresses are not affected.
 ///
 /// The listeners ignore a SYN to the address. The client would repeat it only after a second, so
-/// with CAP_NET_RAW a copy is kept for the next holder, which responds to the client directly.
+/// with CAP_NET_RAW a copy is kept for the address's next host, which responds to the client
+/// directly.
 class connection_hold {
 public:
     /// `listeners` must outlive the hold. A failure is logged.
@@ -35,10 +36,11 @@ public:
     connection_hold(const connection_hold&) = delete;
     connection_hold& operator=(const connection_hold&) = delete;
 
-    /// Sends the requests that have arrived so far to the host that has the address now.
+    /// Sends the SYN packets captured so far to the host that has the address now.
     void forward() const;
 
-    /// Also ends a hold that a killed process has left on the sockets of a service manager.
+    /// Lets the listeners accept all connections again. This also ends a hold that a killed process
+    /// has left on the sockets of a service manager.
     static void release(const std::vector<listening_socket>& listeners);
 
 private:

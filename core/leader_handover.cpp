@@ -25,8 +25,9 @@ constexpr std::chrono::seconds successor_wait_limit{2};
 constexpr std::chrono::milliseconds short_transaction_age{100};
 /// How long terminated sessions get to send their error.
 constexpr std::chrono::milliseconds termination_wait_limit{200};
+/// Replaces the grace period if all open transactions are younger than this.
 constexpr std::chrono::milliseconds steady_load_grace{750};
-constexpr int forwarding_rounds = 5;
+constexpr int forwarding_rounds = 5;  // how often held SYN packets are sent to the new leader
 
 void log_handover(std::string_view message, std::string_view detail = {})
 {
@@ -169,7 +170,7 @@ awaitable<ha::outcome> leader_handover::hand_over()
         co_await disconnect_clients();
     }
     if (co_await process_.watchdog.transfer_leadership(why)) {
-        // Requests keep arriving here until the other hosts have received the gratuitous ARP.
+        // SYN packets keep arriving here until the other hosts have received the gratuitous ARP.
         for (int i = 0; hold && i < forwarding_rounds && !has_address(); ++i) {
             co_await pause();
             hold->forward();

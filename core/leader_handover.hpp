@@ -43,12 +43,12 @@ public:
 
     void start();
     runtime::awaitable<> stop();
-    /// Call it when operations::availability() has changed.
+    /// Advertises this node's availability to the watchdog. Call it when that has changed.
     void update();
-    /// See operations::set_impaired().
+    /// An impaired node cannot log in to the servers, and leads only if no other node can.
     void set_impaired(bool is_impaired);
 
-    /// See operations::hand_over().
+    /// Starts a handover. With `waits`, returns only when it has ended.
     runtime::awaitable<ha::outcome> request(bool waits);
     /// Returns when this node is not the leader, or no other node can take over.
     runtime::awaitable<> prepare_stop();
@@ -70,6 +70,7 @@ private:
     const std::optional<config::ip_address> address_;  // delegate_ip
     bool is_running_ = false;                          // a handover is in progress or requested
     bool is_impaired_ = false;
+    // At shutdown, a running failover does not delay the handover.
     bool interrupts_failover_ = false;
     bool had_address_ = false;  // this node has held the virtual IP since another node last led
     ha::outcome last_outcome_;

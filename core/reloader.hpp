@@ -39,9 +39,10 @@ public:
     reloader(runtime::executor home, startup_files first, const settings_ptr& settings,
              const login_rules_ptr& login, installer install);
 
-    /// See operations::reload(), last_reload() and preview_reload().
+    /// Reads the files again, and applies all of them or none.
     runtime::awaitable<reload_result> run();
     const reload_result& last() const { return last_; }
+    /// Returns pgpool.conf as a reload would read it now.
     config::load_outcome preview() const;
 
     /// Reloads changed certificates and passwords every secret_check_period, until it is cancelled.
@@ -52,8 +53,8 @@ private:
     /// The current contents of the files. Reading stops at the first file with an error.
     struct candidate {
         config::config_file file;
-        config::settings wanted{};  // with the passwords of pool_passwd
-        config::reload_outcome merged{};
+        config::settings wanted{};        // with the passwords of pool_passwd
+        config::reload_outcome merged{};  // keeps the running values that need a restart
         login_rules_outcome login{};
         secret_digests secrets{};
     };
@@ -84,7 +85,7 @@ private:
     reload_result last_;
     secret_watch certificates_;
     secret_watch passwords_;
-    std::string command_failure_;
+    std::string command_failure_;  // why secret_refresh_command has failed, or empty
     bool is_running_ = false;
     runtime::timer ended_;  // never expires: cancelled at the end of each reload
 };

@@ -90,7 +90,7 @@ std::string find_incomplete_file(const file_digests& before, const file_digests&
         if (fresh.failure != 0)
             return fmt::format("could not read \"{}\": {}", path, std::strerror(fresh.failure));
         if (fresh.is_empty) return fmt::format("\"{}\" is empty", path);
-        // The other files have a syntax that shows a missing end.
+        // The syntax of the other files shows whether they are truncated.
         if (path == pool_passwd_path_of(values, invocation) && old.ends_with_newline &&
             !fresh.ends_with_newline)
             return fmt::format("\"{}\" appears to be truncated: it has no final newline", path);

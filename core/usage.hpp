@@ -13,7 +13,7 @@ struct usage_form {
     std::string_view options;  ///< The options before the subcommand.
     std::string_view rest;     ///< The arguments after the subcommand.
     std::string_view meaning;
-    bool is_control = false;  ///< See verb::control.
+    bool is_control = false;  ///< The subcommand uses the running process's control socket.
 };
 
 /// A global command-line option. The table for getopt_long is also built from these rows.

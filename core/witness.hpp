@@ -46,6 +46,7 @@ private:
     void on_signal(signal_request request, int signal_number);
     runtime::awaitable<ha::outcome> install(settings_ptr settings,
                                             std::optional<runtime::tls_contexts> tls);
+    // Periodically logs how many repeated messages were suppressed.
     runtime::awaitable<> tell_repeats();
     runtime::awaitable<> shut_down();
 

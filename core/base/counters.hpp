@@ -16,6 +16,7 @@ public:
     {
         value_.store(value_.load(std::memory_order_relaxed) + by, std::memory_order_relaxed);
     }
+    /// Subtracts from the counter.
     void take(std::uint64_t by = 1)
     {
         value_.store(value_.load(std::memory_order_relaxed) - by, std::memory_order_relaxed);

@@ -21,12 +21,12 @@ struct time_limits {
     /// How long an idle connection is reserved for a session that may call currval(): enough
     /// for an application on a local network that does so at once.
     milliseconds currval_reservation = from("PGTORII_TEST_CURRVAL_RESERVATION_MS", 10);
-    /// How long a session that holds another slot waits for a standby's.
+    /// How long a session that already holds a pool slot waits for another one on a standby.
     milliseconds standby_slot = from("PGTORII_TEST_STANDBY_SLOT_MS", 100);
-    /// How long a pool keeps an idle slot for which a larger pool waits.
+    /// How long a pool keeps an idle pool slot for which a larger pool waits.
     milliseconds slot_linger = from("PGTORII_TEST_SLOT_LINGER_MS", 10);
-    /// A synchronous commit that takes this long is checked for a canceled wait. Its request hardly
-    /// notices another round trip.
+    /// After a commit that takes this long, pgtorii checks whether the wait for synchronous
+    /// standbys was canceled. One more round trip hardly delays such a request.
     milliseconds slow_commit = from("PGTORII_TEST_SLOW_COMMIT_MS", 100);
     /// How long a cancel request waits for other instances.
     milliseconds peer_cancel = from("PGTORII_TEST_PEER_CANCEL_MS", 3000);

@@ -7,7 +7,8 @@
 
 namespace pgtorii::core {
 
-/// Limits what one worker spends on results that may never be read again. No I/O.
+/// Limits the effort that one worker spends on caching results that may never be read again. No
+/// I/O.
 class cache_admission {
 public:
     /// At most this many results per second are cached at the first run of their query.
@@ -41,7 +42,8 @@ public:
 private:
     clock::time_point second_ends_at_{};
     int first_runs_ = 0;
-    clock::time_point paid_at_{};  // when the past waits will again be within wait_ratio
+    // When the waits so far will again amount to no more than 1/wait_ratio of the elapsed time.
+    clock::time_point paid_at_{};
 };
 
 }  // namespace pgtorii::core

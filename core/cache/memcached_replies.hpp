@@ -29,8 +29,9 @@ private:
     bool is_broken_ = false;
 };
 
-/// Returns the name of an item in a generation. `kind` is 'r' for a result, 'v' for a table's
-/// version, 'w' for its count of writers, 'm' for the list of members, or 'l' for a member's lease.
+/// Returns the name of a memcached item in a cache generation. `kind` is 'r' for a result, 'v' for
+/// a table's version, 'w' for its count of writers, 'm' for the list of pgtorii processes, or 'l'
+/// for the lease of one process.
 std::string item_name(std::string_view generation, char kind, std::string_view rest);
 /// Returns null if memcached has not sent this item.
 const std::string* value_of(const memcached_response::values& found, const std::string& name);

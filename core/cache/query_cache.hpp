@@ -50,7 +50,8 @@ public:
     result_store results;
     /// Null without memcached. With memcached, `results` stays empty.
     std::unique_ptr<shared_results> shared;
-    /// A notification from these backends implies no unknown write.
+    /// The server processes that have recently written for this pgtorii. A NOTIFY from one of them
+    /// need not invalidate the cache, because its writes are known.
     recent_writers writers;
 
     void count_hit(int worker) { of(worker).hits.add(); }
@@ -59,7 +60,7 @@ public:
         of(worker).misses[static_cast<std::size_t>(why)].add();
     }
 
-    /// Records the hash of a key. Returns true if this worker has seen that hash recently.
+    /// Records the hash of a cache key. Returns true if this worker has seen that hash recently.
     bool note_seen(int worker, std::uint64_t hash)
     {
         auto& slot = of(worker).seen[hash % seen_count];
@@ -68,7 +69,7 @@ public:
     }
 
     cache_admission& admission(int worker) { return of(worker).admission; }
-    /// The newest causal ticket that this worker has seen a standby replay.
+    /// Returns the newest logical timestamp that this worker has seen the standby replay.
     std::uint64_t& replayed_ticket(int worker, int node) { return of(worker).replayed[node]; }
 
     cache_report report() const;
@@ -77,16 +78,16 @@ public:
     bool forget(std::string_view database, std::string_view user, std::string_view sql);
     void invalidate_all();
     /// Invalidates all results of a database, also in memcached. An empty name means all databases.
-    /// For `ticket`, see table_version.
+    /// A standby must replay the logical timestamp `ticket` before its results are cached again.
     void invalidate(std::string_view database, std::uint64_t ticket);
 
 private:
     static constexpr std::size_t seen_count = 64 * 1024;
     /// Written by one worker, and read by any thread.
     struct alignas(64) worker_counts {
-        std::array<std::uint32_t, seen_count> seen{};
+        std::array<std::uint32_t, seen_count> seen{};  // hashes of recent cache keys
         cache_admission admission;
-        std::map<int, std::uint64_t> replayed;
+        std::map<int, std::uint64_t> replayed;  // the newest replayed logical timestamp, by node
         relaxed_counter hits;
         std::array<relaxed_counter, routing::cache_refusal_count> misses;
     };
@@ -96,7 +97,7 @@ private:
     const std::chrono::system_clock::time_point began_ = std::chrono::system_clock::now();
 };
 
-/// Performs the memcached part of query_cache::invalidate(). Any thread.
+/// Invalidates all results of a database in memcached. Any thread.
 void invalidate_shared(shared_results& shared, std::string_view database);
 
 /// `cache` is null if the query cache is off.
@@ -114,14 +115,14 @@ public:
     pending_writes& operator=(const pending_writes&) = delete;
 
     void add(table_versions::pointer written);
-    /// Works like add(), but the results are valid again after end(), unless add() is called too.
+    /// Blocks the table's cached results between begin() and end(), but does not invalidate them.
     void suspend(table_versions::pointer version);
-    /// Turns every add() into suspend(), because nothing has run.
+    /// Records that no write has run, so that end() leaves the cached results valid.
     void cancel();
     /// Must be called before sending a request that may commit the writes.
     void begin();
-    /// Ends the writes after a commit, a rollback or an unknown outcome. For `ticket`, see
-    /// table_version.
+    /// Ends the writes after a commit, a rollback or an unknown outcome. A standby must replay the
+    /// logical timestamp `ticket` before its results for these tables are cached again.
     void end(std::uint64_t ticket);
     bool is_empty() const { return written_.empty() && announced_.empty(); }
     /// Returns true between begin() and end().

@@ -28,7 +28,8 @@ public:
 
     /// The table versions in memcached; empty without memcached.
     std::vector<std::string> versions{};
-    /// The causal ticket that the node must replay before the read is sent; nullopt if it has.
+    /// The logical timestamp that the standby must replay before the read is sent; nullopt if it
+    /// has.
     std::optional<std::uint64_t> awaited_ticket{};
 
     /// Appends bytes of the response.

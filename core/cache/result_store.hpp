@@ -33,10 +33,11 @@ struct cached_result {
     std::string description;
     std::string rows;  ///< DataRows and CommandComplete.
     std::vector<table_dependency> dependencies;
-    /// The ticket of ha::causal_board from just before the query was sent.
+    /// The logical timestamp (see ha::causal_board) from just before the query was sent.
     std::uint64_t ticket = 0;
     clock::time_point made_at{};
-    /// The result reflects all commits of this ha::wal_position::snapshot. Zero if that is unknown.
+    /// Identifies a snapshot of the primary whose commits the result reflects
+    /// (ha::wal_position::snapshot). Zero if none is known.
     std::uint64_t snapshot = 0;
 
     bool is_valid() const
@@ -79,7 +80,7 @@ public:
     {
         return find(reader, key, hash_of(key), now, std::move(use));
     }
-    /// This overload takes the hash_of() of the key.
+    /// This overload takes the precomputed hash of the key.
     template <class Use>
     bool find(std::size_t reader, std::string_view key, std::uint64_t hash, clock::time_point now,
               Use use)
@@ -138,7 +139,7 @@ private:
         clock::time_point ends_at{};
         mutable std::atomic<bool> was_used{false};  // since eviction last examined the entry
         std::atomic<entry*> next{nullptr};
-        std::list<entry*>::iterator position{};
+        std::list<entry*>::iterator position{};  // in the eviction order
         std::size_t bytes = 0;
     };
     struct retired_entry {

@@ -213,8 +213,8 @@ void shared_results::invalidate_all()
     }});
 }
 
-/// Renews the lease. In a new generation the request is retried at once, which announces the writes
-/// in progress there.
+/// Returns a request that renews this process's lease in memcached. If the cache generation has
+/// changed, the request is retried at once, which announces the writes in progress again.
 shared_results::request shared_results::heartbeat()
 {
     auto text = [this](const std::string& generation, bool) {

@@ -41,7 +41,7 @@ public:
         enum class kind : std::uint8_t { unreachable, being_written, known };
         kind what = kind::unreachable;
         std::vector<std::string> versions{};  ///< One for each requested table, in order.
-        std::string result{};                 ///< The output of seal(), or empty on a miss.
+        std::string result{};                 ///< Serialized and signed; empty on a miss.
     };
 
     shared_results(boost::asio::io_context& control, const config::settings& settings);
@@ -53,9 +53,10 @@ public:
     // Any thread may call the functions below. Callbacks run on the control thread.
 
     /// Fetches a result and the versions of its tables. `tables` come from
-    /// table_versions::name_of(), and `item` is the short_name() of the cache key.
+    /// table_versions::name_of(), and `item` is the hashed cache key.
     void lookup(std::vector<std::string> tables, std::string item,
                 std::function<void(lookup_result)> callback);
+    /// Stores a serialized and signed result under its hashed cache key.
     void keep(std::string item, std::string sealed);
     /// Announces that a server may commit a write to these tables. The callback receives an ID for
     /// the write, even if memcached is unreachable. The write is announced again in each new
@@ -66,6 +67,7 @@ public:
     void end_writes(std::vector<std::string> tables, std::string write_id);
     void invalidate_all();
 
+    /// Returns the HMAC key with which results are signed.
     const std::string& secret() const { return secret_; }
     bool is_reachable() const { return is_reachable_.load(std::memory_order_relaxed); }
 
@@ -97,7 +99,7 @@ private:
     void complete(request done, const values& found, const std::string& sent_generation);
     void log_connect_failure(std::string_view why);
     void disconnect();
-    void give_up();
+    void give_up();  // disconnects, and fails all queued requests
 
     boost::asio::io_context& control_;
     const long life_time_;  // in seconds
@@ -111,8 +113,8 @@ private:
     /// not wait for it then.
     bool is_unresponsive_ = true;
     bool is_heartbeat_only_ = false;  // only a heartbeat is in progress, and no session is waiting
-    clock::time_point heartbeat_at_{};
-    clock::time_point quiet_until_{};  // no connection failure is logged before this time
+    clock::time_point heartbeat_at_{};  // when the next heartbeat is due
+    clock::time_point quiet_until_{};   // no connection failure is logged before this time
     write_leases leases_;
     std::atomic<std::uint64_t> write_count_{0};
     std::string input_;

@@ -23,16 +23,17 @@ public:
     /// If two states are equal and have no write in progress, nothing was written between them.
     using state = std::uint64_t;
 
-    /// `ticket` is the current ticket, because earlier writes are unknown.
+    /// `ticket` must be the current logical timestamp, because earlier writes are unknown.
     explicit table_version(std::uint64_t ticket) : ticket_(ticket) {}
 
     state now() const { return state_.load(); }
+    /// Returns true if no write is in progress.
     static bool is_quiet(state at) { return (at & writers) == 0; }
 
     /// Must be called before a server may commit the write.
     void begin_write() { state_.fetch_add(1); }
     /// Must be called after the write may have committed, and before a client learns of the commit.
-    /// `ticket` is the current ticket.
+    /// `ticket` is the current logical timestamp.
     void end_write(std::uint64_t ticket)
     {
         raise_ticket(ticket);
@@ -44,8 +45,8 @@ public:
     /// it does after a write by another pgtorii process.
     bool note_remote_version(std::uint64_t hash) { return remote_version_.exchange(hash) != hash; }
     void note_remote_write(std::uint64_t ticket) { raise_ticket(ticket); }
-    /// Returns the ticket of the last write. If it is read after now(), it belongs to that state or
-    /// to a later one.
+    /// Returns the logical timestamp of the last write. If it is read after now(), it belongs to
+    /// that state or to a later one.
     std::uint64_t ticket() const { return ticket_.load(); }
 
 private:
@@ -56,8 +57,8 @@ private:
         }
     }
 
-    static constexpr state one_write = state{1} << 32;
-    static constexpr state writers = one_write - 1;
+    static constexpr state one_write = state{1} << 32;  // the high half counts finished writes
+    static constexpr state writers = one_write - 1;     // the low half counts writes in progress
 
     std::atomic<state> state_{0};
     std::atomic<std::uint64_t> ticket_;
@@ -72,7 +73,7 @@ class table_versions {
 public:
     using pointer = std::shared_ptr<table_version>;
 
-    /// `ticket_now` returns the current ticket of ha::causal_board.
+    /// `ticket_now` returns the current logical timestamp of ha::causal_board.
     explicit table_versions(std::function<std::uint64_t()> ticket_now)
         : ticket_now_(std::move(ticket_now))
     {
@@ -96,6 +97,7 @@ private:
     struct shard {
         mutable std::mutex mutex;
         std::unordered_map<std::string, pointer> known;
+        // The size at which unreferenced versions are removed.
         std::size_t sweep_at = count_max / shard_count;
     };
 

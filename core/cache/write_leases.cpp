@@ -114,7 +114,7 @@ write_leases::verdict write_leases::judge(const std::string& generation, const s
     const auto count = writer_count_in(value_of(found, item_name(generation, 'w', table)));
     verdict made{.is_written = count % member_share != 0};
     if (count < member_share) return made;
-    // The share may belong to a member whose lease was not fetched.
+    // The writer may be a process whose lease was not fetched.
     const auto* const list = value_of(found, item_name(generation, 'm', {}));
     if (!list || *list != members_) return {.is_written = true};
     for (std::size_t at = 0; at < members_.size(); at += name_bytes) {
@@ -125,7 +125,7 @@ write_leases::verdict write_leases::judge(const std::string& generation, const s
         else if (*lease == any_table || lease->find(table) != std::string::npos)
             made.is_written = true;
     }
-    // Only a member without a lease explains a share that no lease names.
+    // If no lease has expired, the nonzero count cannot come from a dead process.
     if (made.lapsed.empty()) made.is_written = true;
     return made;
 }

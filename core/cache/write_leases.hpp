@@ -16,14 +16,14 @@ namespace pgtorii::core {
 /// Lets the pgtorii processes that share a memcached announce the writes that a server may commit.
 /// No I/O: this class builds commands and interprets responses.
 ///
-/// Each process is a *member* of the generation and has a *lease*: an item that lists the tables
-/// being written, and that expires unless it is renewed. Each table has a count that never expires.
-/// A member adds `member_share` to the count while it writes the table. An older release without
-/// leases adds 1, and treats any nonzero count as a write.
+/// Each process is on the *process list* of the cache generation, and has a *lease*: an item that
+/// lists the tables being written, and that expires unless it is renewed. Each table has a writer
+/// count that never expires. A process adds `member_share` to the count while it writes the table.
+/// An older release without leases adds 1, and treats any nonzero count as a write.
 ///
 /// Invariants:
 /// - A process subtracts only what it has added, so a dead process cannot end the write of another.
-/// - A share is in a count only while its member is listed and its lease names the table, or after
+/// - A share is in a count only while its process is listed and its lease names the table, or after
 ///   that lease has expired.
 class write_leases {
 public:
@@ -33,11 +33,11 @@ public:
     static constexpr std::size_t name_bytes = 16;
     static constexpr std::chrono::seconds lease_life{8};
     static constexpr std::uint64_t member_share = std::uint64_t{1} << 32;
-    /// Above this number of tables, a lease is a wildcard for all tables whose count has a share.
+    /// With more tables than this, a lease has a wildcard instead of their names.
     static constexpr std::size_t named_count_max = 32;
     static constexpr std::size_t member_count_max = 256;
 
-    /// Begins a write to `tables`, each given as its short_name(). `write` is a unique ID.
+    /// Begins a write to `tables`, which are hashed names. `write` is a unique ID.
     void begin(const std::string& write, std::vector<std::string> tables);
     /// Does nothing for a write that has not begun.
     void end(const std::string& write);
@@ -45,20 +45,21 @@ public:
     /// memcached, or else this generation must not be used again.
     std::string renew(const std::string& generation);
     /// Checks the response to a `get` of items() that followed renew(). If memcached has lost the
-    /// list of members, the next renew() adds this process again.
+    /// process list, the next renew() adds this process again.
     void check_listing(const std::string& generation, const memcached_response::values& found);
 
-    /// Returns the item names of the member list and of the leases, each preceded by a space. A
-    /// `get` must have them after the counts and before the versions.
+    /// Returns the item names of the process list and of the leases, each preceded by a space. A
+    /// `get` must have them after the writer counts and before the versions.
     std::string items(const std::string& generation) const;
-    /// Reads the list of members from a response. items() uses it after the next follow_members().
+    /// Reads the process list from a response. It takes effect at the next follow_members().
     void note_members(const std::string& generation, const memcached_response::values& found);
-    /// Must not be called between items() and the judge() call for that response.
+    /// Switches to the newest process list. Must not be called between items() and the judge() call
+    /// for that response.
     void follow_members();
 
     struct verdict {
-        bool is_written = false;
-        /// The members whose lease has expired, if one of them may have written the table. Such a
+        bool is_written = false;  ///< A write to the table may be in progress.
+        /// The processes whose lease has expired, if one of them may have written the table. Such a
         /// write may have committed without a new version.
         std::string lapsed{};
     };
@@ -71,12 +72,12 @@ private:
     std::string lease_text() const;
 
     std::string own_name_;
-    std::map<std::string, std::vector<std::string>> writes_;
-    std::map<std::string, std::size_t> write_counts_;  // by table; never zero
+    std::map<std::string, std::vector<std::string>> writes_;  // tables, by write ID
+    std::map<std::string, std::size_t> write_counts_;         // by table; never zero
     std::string announced_generation_;
-    bool is_listed_ = false;         // this process is in the member list of that generation
-    std::set<std::string> counted_;  // tables whose count has our share in that generation
-    std::string members_;            // the concatenated member names that items() uses
+    bool is_listed_ = false;         // this process is in the process list of that generation
+    std::set<std::string> counted_;  // tables whose writer count includes this process
+    std::string members_;  // the concatenated names of the processes whose leases are fetched
     std::string newest_members_;
 };
 

@@ -15,6 +15,7 @@ using routing::entry_kind;
 
 namespace {
 
+/// Tags rows that show a lookup statement replaced by PREPARE.
 constexpr std::uint32_t forgery_tag = 100;
 
 std::string_view query_of_kind(entry_kind kind)

@@ -21,7 +21,7 @@ using failure_kind = internal_connection::error::kind;
 
 namespace {
 
-/// An entry lives for at most two intervals.
+/// Returns the time between catalog checks. A cache entry stays valid for at most two intervals.
 clock::duration check_interval(const config::settings& settings)
 {
     const clock::duration interval = settings.catalog_check_interval;
@@ -165,7 +165,8 @@ task<catalog_reader::outcome> catalog_reader::connect(const lookup_request& requ
     co_return co_await connection_.open_soon(request.pool, node_);
 }
 
-/// A reload changes the settings of open sessions too.
+/// Invalidates cached defaults and results after a server has reloaded its configuration, which
+/// changes the settings of open sessions too.
 void catalog_reader::note_reloads()
 {
     if (!catalog_.note_reload_count(all_.reload_count())) return;
@@ -217,8 +218,9 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     co_return std::nullopt;
 }
 
-/// A name or a source that is invalid in an encoding fails its query each time. Stores empty
-/// entries for the suspects, whose statements then have unknown effects.
+/// A name or function body that is invalid in an encoding fails its query each time. Stores empty
+/// entries for the objects that may be the cause; statements that use them then have unknown
+/// effects.
 bool catalog_reader::skip_unreadable(const internal_connection::error& failure,
                                      const fetched_rows& rows, routing::revision read_at)
 {

@@ -43,7 +43,7 @@ public:
 private:
     using outcome = internal_connection::outcome;
     struct pending : lookup_request {
-        unsigned round_count = 0;
+        unsigned round_count = 0;  // the round trips made for this request
     };
 
     void take_requests();
@@ -74,10 +74,10 @@ private:
     std::deque<pending> lookups_;
     std::deque<pending> checks_;
     std::optional<database_catalog::check> check_;  // the check in progress
-    std::vector<std::function<void()>> finished_;
+    std::vector<std::function<void()>> finished_;   // callbacks that wake the finished requests
     clock::time_point committed_at_ = clock::now();
     int node_ = -1;
-    bool has_retried_ = false;
+    bool has_retried_ = false;  // a lost prepared statement is retried only once
     bool has_stopped_ = false;
 };
 

@@ -25,11 +25,11 @@ public:
         /// are no names.
         std::string names_sql;
         bool has_computed_name = false;  ///< Some code computes the name of a setting.
-        bool are_too_many = false;
+        bool are_too_many = false;  ///< There are too many names to check; both texts are empty.
     };
     using known_ptr = std::shared_ptr<const known>;
 
-    /// Returns the equivalent of known::sql for these names.
+    /// Returns an SQL expression, with a leading comma, that lists the values of these settings.
     static std::string values_sql(std::span<const std::string_view> names);
 
     /// Returns null if the sources must be scanned first.
@@ -52,8 +52,8 @@ private:
     name_set analyzed_;
     known_ptr known_;
     clock::time_point scanned_at_{};
-    clock::time_point expired_at_{};
-    clock::time_point due_at_{};
+    clock::time_point expired_at_{};  // a scan that began earlier is already outdated
+    clock::time_point due_at_{};      // when the next scan is required
 };
 
 }  // namespace pgtorii::core

@@ -139,7 +139,8 @@ void database_catalog::confirm(const check& by)
 void database_catalog::begin_check(check& new_check)
 {
     const std::lock_guard guard{mutex_};
-    // The workers resolve their texts again, which shows the entries that are in use.
+    // A new revision makes the workers resolve their queries again, which shows the entries that
+    // are in use.
     const auto now = ++revision_;
     if (new_check.snapshot.empty() || new_check.snapshot != snapshot_) new_check.since = now;
     if (new_check.began - paths_read_from_ >= new_check.path_lifetime) {
@@ -218,7 +219,8 @@ routing::catalog_store::change database_catalog::put(entry_list entries, routing
 bool database_catalog::trim(std::size_t bytes_max)
 {
     const std::lock_guard guard{mutex_};
-    // A plan must not outlive the entries of its names, which alone can show that one gets hidden.
+    // Without the evicted entries, a new object that shadows one in a cached plan would go
+    // unnoticed. So assume that there is one.
     if (store_.bytes() > bytes_max) name_hidden_at_ = clock::now();
     if (!store_.trim(bytes_max)) return false;
     all_changed_at_ = ++revision_;

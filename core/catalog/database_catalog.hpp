@@ -39,9 +39,9 @@ public:
     /// Returns true if a definition may have changed after this revision.
     bool has_changed_since(routing::revision since) const { return changed_at_ > since; }
     bool has_changed_since(routing::revision since, routing::name_mask names) const;
-    /// Returns true, and empties `judged`, if one of its definitions may have changed. That
-    /// includes all entries that DDL has made stale, since a direct change of those no longer shows
-    /// as such.
+    /// Returns true, and empties `judged`, if the definition of one of its names may have changed.
+    /// Every entry that DDL has made stale counts as changed, because a change that bypasses
+    /// pgtorii can no longer be detected in it.
     bool take_outdated(judged_names& judged) const;
     /// Returns the last revision at which the version of any object may have changed.
     routing::revision altered_at() const { return altered_at_; }
@@ -71,12 +71,15 @@ public:
     void suspect(routing::ddl_scope scope);
     /// Returns the scope of the DDL that the checked connection may have run.
     routing::ddl_scope changes_in(const routing::effect_check& observed) const;
-    /// Records counters whose changes have been reported.
+    /// Stores the catalogs' statistics counters as the baseline, after their changes have been
+    /// handled.
     void keep_counters(const routing::effect_check::counters& counters);
     /// Marks entries as stale, without affecting the requests in progress.
     void reread(routing::ddl_scope scope = routing::ddl_scope::database);
+    /// Marks only the entry with roles and schemas as stale.
     void reread_roles();
-    /// Works like reread(), for a change that may precede the requests under way.
+    /// Marks all entries as stale even for the requests in progress, because the change may precede
+    /// them.
     void doubt();
     /// `version` is the memcached version that covers all databases. A change means that some
     /// pgtorii process has run DDL.
@@ -95,6 +98,7 @@ public:
     {
         return now >= due_at_.load(std::memory_order_acquire);
     }
+    /// Returns true if the last check is recent enough for the cache to be used.
     bool is_confirmed(clock::time_point now) const { return now < confirmed_until_.load(); }
     /// Returns true for one of the callers that find a check due, and again after a second.
     bool claim_check(clock::time_point now);
@@ -102,23 +106,24 @@ public:
     struct check {
         clock::time_point began;
         clock::duration interval;
-        std::string snapshot;  ///< See queries/snapshot.sql.
-        clock::duration path_lifetime = std::chrono::minutes{1};
+        std::string snapshot;  ///< The primary's snapshot, which changes with every commit.
+        clock::duration path_lifetime = std::chrono::minutes{1};  // of resolved search paths
         /// Older entries become stale when the check ends.
         routing::revision since = 0;
-        std::vector<routing::entry_key> keys{};  ///< The keys still to be read, last first.
+        /// The cache entries still to be read, last first.
+        std::vector<routing::entry_key> keys{};
     };
-    /// Fills in the rest of the check. If the catalog is not confirmed, marks possibly changed
-    /// entries as stale at once, and confirms it.
+    /// Fills in `since` and `keys`. If the previous check is too old for the cache to be used,
+    /// marks possibly changed entries as stale at once, which makes the cache usable again.
     void begin_check(check& new_check);
-    /// Confirms the catalog for two intervals. The next check is due after one.
+    /// Makes the cache usable for two more intervals. The next check is due after one.
     void end_check(const check& done);
     /// Returns when the last complete check began.
     clock::time_point last_check() const;
     /// Returns true if no change of a definition has become known since then.
     bool is_unchanged_since(clock::time_point since) const;
 
-    // For the catalog_reader.
+    // The functions below serve the catalog_reader, which fills the cache.
 
     routing::entry_ptr peek(const routing::entry_key& key) const;
     /// Adds stale entries that are likely to be needed soon, once several have been missed.
@@ -129,7 +134,8 @@ public:
     routing::catalog_store::change put(entry_list entries, routing::revision read_at,
                                        bool is_from_primary,
                                        const std::function<void()>& before_use);
-    /// Returns true if cached results must be invalidated; see catalog_store::trim().
+    /// Evicts entries above the limit. Returns true if one was in use, so that cached results must
+    /// be invalidated.
     bool trim(std::size_t bytes_max);
 
 private:
@@ -139,9 +145,9 @@ private:
     routing::revision last_change_of(routing::name_mask names) const;
 
     std::atomic<routing::revision> revision_{1};
-    std::atomic<routing::revision> required_revision_{1};
-    std::atomic<routing::revision> changed_at_{0};
-    std::atomic<routing::revision> altered_at_{0};
+    std::atomic<routing::revision> required_revision_{1};  // no request may use older facts
+    std::atomic<routing::revision> changed_at_{0};  // the last possible change of a definition
+    std::atomic<routing::revision> altered_at_{0};  // also counts TRUNCATE and changed roles
     std::atomic<clock::time_point> due_at_{clock::time_point::min()};
     std::atomic<clock::time_point> confirmed_until_{clock::time_point::min()};
     std::atomic<clock::time_point> name_hidden_at_{clock::time_point::min()};
@@ -154,9 +160,10 @@ private:
     std::size_t stale_miss_count_ = 0;      // since the last invalidation
     std::string snapshot_;                  // predates the reading of every fresh entry
     routing::effect_check::counters counters_;
-    std::string shared_version_;
+    std::string shared_version_;  // from memcached
     std::uint64_t reload_count_ = 0;
-    clock::time_point paths_read_from_ = clock::now();
+    clock::time_point paths_read_from_ = clock::now();  // when search paths were last made stale
+    // When the last complete check began.
     clock::time_point checked_from_ = clock::time_point::min();
     clock::time_point change_time_ = clock::time_point::min();
     clock::time_point standby_read_time_ = clock::time_point::min();

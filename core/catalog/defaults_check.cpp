@@ -17,7 +17,7 @@ runtime::task<> check_pool_defaults(internal_connection& connection, link_pool& 
         };
         connection.query(query.sql_for(target->user), 1);
         failure = co_await connection.exchange(take_row);
-        // The entry may be from the time when this server was a standby.
+        // The recorded defaults may date from when this server was a standby.
         is_confirmed = !failure && history.confirm(primary, query.answer()) &&
                        known.defaults->id() == target->defaults_id;
     }

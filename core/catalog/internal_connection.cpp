@@ -106,7 +106,7 @@ task<internal_connection::outcome> internal_connection::open(std::shared_ptr<poo
 task<internal_connection::outcome> internal_connection::open_soon(std::shared_ptr<pool> target,
                                                                   int node)
 {
-    // Logins and the lookups of other databases hold the extra slots only briefly.
+    // Logins and the lookups of other databases hold the reserve pool slots only briefly.
     const auto until = clock::now() + std::chrono::milliseconds{100};
     for (;;) {
         auto failure = co_await open(target, node);

@@ -24,7 +24,7 @@ public:
         enum class kind : std::uint8_t {
             busy,  ///< A connection limit is reached.
             no_server,
-            not_admitted,
+            not_admitted,  ///< The server has refused the login.
             query_failed,
         };
         kind what;

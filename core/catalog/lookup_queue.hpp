@@ -17,10 +17,10 @@ namespace pgtorii::core {
 struct pool;
 
 struct lookup_request {
-    std::shared_ptr<core::pool> pool;  ///< Provides the connection.
-    routing::catalog_namespace_ptr space;
+    std::shared_ptr<core::pool> pool;      ///< Provides the connection.
+    routing::catalog_namespace_ptr space;  ///< The role and search_path of the session.
     routing::query_facts_ptr text;  ///< Null asks for a catalog check that begins after `asked_at`.
-    std::uint64_t floor = 0;        ///< See catalog_store::use().
+    std::uint64_t floor = 0;        ///< Entries read since this catalog revision count as fresh.
     clock::time_point asked_at{};
     std::function<void()> wake{};  ///< Called once on any thread, also after a failure.
 };
@@ -35,7 +35,8 @@ public:
         needs_reader,  ///< The request is queued, and the caller must start the reader.
     };
 
-    /// `notify` wakes the reader that the caller would start. Later calls use it.
+    /// Queues a request. If the caller must start a reader, `notify` is kept, and later calls wake
+    /// the reader with it.
     outcome add(lookup_request request, clock::duration wait_max, std::function<void()> notify)
     {
         constexpr std::size_t request_count_max = 10'000;
@@ -88,9 +89,9 @@ private:
     std::mutex mutex_;
     std::vector<lookup_request> requests_;
     std::function<void()> notify_;  // set while there is a reader
-    clock::time_point taken_at_{};
-    std::size_t held_count_ = 0;
-    clock::time_point idle_at_{};
+    clock::time_point taken_at_{};  // when the reader last took requests
+    std::size_t held_count_ = 0;    // requests that the reader has taken but not finished
+    clock::time_point idle_at_{};   // when the reader last ran out of work
     std::size_t burst_count_ = 0;
 };
 

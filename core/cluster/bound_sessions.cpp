@@ -14,7 +14,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Clients choose these texts. The bound keeps a page within one watchdog message.
+/// Truncates a text that a client has chosen, so that a page of sessions fits in one watchdog
+/// message.
 std::string bound_field(std::string_view text)
 {
     constexpr std::size_t bytes_max = 96;

@@ -21,7 +21,7 @@ struct bound_session {
     std::string database{};
     std::string address{};
     std::string application{};
-    std::string reason{};
+    std::string reason{};      ///< What keeps the session on the primary.
     bool is_blocking = false;  ///< The session is not expected to leave within the time limit.
     bool is_terminated = false;
     /// The age of the transaction or statement. Zero if waiting for its end is pointless.
@@ -34,6 +34,7 @@ struct bound_session {
     friend bool operator==(const bound_session&, const bound_session&) = default;
 };
 
+/// Asks which sessions cannot leave the primary.
 struct bound_query {
     int node = -1;                      ///< The primary.
     std::chrono::milliseconds limit{};  ///< A transaction that is older is blocking.
@@ -50,13 +51,14 @@ struct bound_list {
 /// One message between watchdog nodes has at most this many sessions.
 inline constexpr std::size_t bound_page_size = 25;
 
-/// Returns the bound sessions by pid, and marks those that the caller is to terminate. `idle_limit`
-/// is client_idle_limit_in_recovery.
+/// Returns the sessions that cannot leave the primary, sorted by pid, and marks those that the
+/// caller is to terminate. `idle_limit` is client_idle_limit_in_recovery.
 std::vector<bound_session> select_bound(std::span<const session_facts> sessions,
                                         const bound_query& query, std::chrono::seconds idle_limit);
 
-/// Removes the suspects that are missing from a `later` list, or have finished their transaction. A
-/// session that has been blocking stays so while it is bound: a statement may hide its state.
+/// Removes the sessions that are missing from a `later` list, or have finished their transaction. A
+/// blocking session stays blocking while it is listed, because a running statement may hide its
+/// session state.
 void narrow_suspects(std::vector<bound_session>& suspects, std::span<const bound_session> later);
 
 /// Names up to `count_max` sessions, for an error message.

@@ -246,7 +246,9 @@ void cluster::publish_view()
     if (has_new_primary) cache_->invalidate_all();
     view_ = view;
     pool_.set_primary(view->primary);
-    causal_watch_->on_view(*view);  // must precede the sessions; see causal_watch
+    // Do this before the sessions get the view, so that an LSN of the old primary cannot be taken
+    // to cover a write on the new one.
+    causal_watch_->on_view(*view);
     users_.on_view(view);
     roles_.on_view(view);
     on_each_context(

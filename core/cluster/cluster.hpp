@@ -29,11 +29,11 @@ namespace pgtorii::core {
 /// The status that a cluster publishes for the SHOW commands, which read it on any thread.
 struct cluster_status {
     node_counters counters;
-    pin_board pins;
-    primary_runs runs;
-    ha::check_board checks;
-    ha::recovery_board recovery;
-    ha::failover_board failovers;
+    pin_board pins;                ///< The pinned sessions.
+    primary_runs runs;             ///< Counts the restarts and changes of the primary.
+    ha::check_board checks;        ///< Health check statistics.
+    ha::recovery_board recovery;   ///< The progress of online recovery.
+    ha::failover_board failovers;  ///< The failover history.
 };
 
 /// Owns the components for a primary and its standbys: the view, monitoring, failover and recovery,
@@ -70,7 +70,8 @@ public:
     /// removed.
     runtime::awaitable<ha::outcome> drain_removed_nodes(const config::settings& next,
                                                         const std::function<void()>& remove);
-    /// The caller publishes the settings to the contexts, in one step with each session_home.
+    /// Applies a reload. The caller passes the settings to the workers, so that each worker updates
+    /// its process-wide and its cluster context in one step.
     void reconfigure(settings_ptr settings, login_rules_ptr login);
     /// The caller publishes the TLS contexts to the workers.
     void use_tls(const runtime::tls_contexts& tls);
@@ -84,10 +85,12 @@ public:
 
     // Returns this process's observations of the servers, for the watchdog.
     ha::cluster_evidence evidence() const { return monitor_->state().evidence(); }
-    /// Publishes the monitor's view, as far as the watchdog permits writes.
+    /// Publishes the monitor's view of the servers, restricted if the watchdog does not permit
+    /// writes.
     void publish_view();
     void adopt(const ha::agreed_state& agreed) { failover_->adopt(agreed); }
-    /// Carries out a request on this node, which is the leader or has no watchdog.
+    /// Carries out an administrator's request in this process, which is the watchdog leader or has
+    /// no watchdog.
     runtime::awaitable<ha::outcome> decide_here(ha::proposal wanted);
 
     // For administrators: cluster_administration.cpp and cluster_reports.cpp.
@@ -135,17 +138,17 @@ private:
     bool has_connections(int node);
     void log_outage(clock::time_point now);
     void open_spare_connections();
-    void recall_idle();
+    void recall_idle();  // makes the workers return their idle connections to the shared pool
     std::size_t recall_slots(slot_recall wanted, const std::function<void()>& done);
-    void leave_database(const std::string& database);
+    void leave_database(const std::string& database);  // closes the connections to it
 
     runtime::awaitable<std::optional<census>> collect_from_workers(census_scope scope);
     runtime::awaitable<> log_full_pool(pool_load full);
     runtime::awaitable<ha::outcome> drain(int node);
     ha::outcome refuses_removal(const std::vector<int>& nodes) const;
-    runtime::awaitable<> detach_for_all(int node);
+    runtime::awaitable<> detach_for_all(int node);  // on all watchdog nodes
     runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
-    runtime::awaitable<> settle();
+    runtime::awaitable<> settle();  // waits until all node states are known and no failover runs
     runtime::awaitable<promotion_result> check_promotion(promotion_request request,
                                                          bound_query query);
     runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);
@@ -170,19 +173,20 @@ private:
     login_rules_ptr login_;
     link_pool pool_;
     catalog_generations generations_;
-    ha::causal_board causal_;
-    routing::written_table_clock tables_;
+    ha::causal_board causal_;              // the replay progress of the standbys
+    routing::written_table_clock tables_;  // when each table was last written
     user_directory users_;
     role_monitor roles_;
-    std::atomic<std::uint32_t> iteration_count_{0};
-    std::unique_ptr<query_cache> cache_;  // null if memory_cache_enabled is off
+    std::atomic<std::uint32_t> iteration_count_{0};  // of the servers' SCRAM secrets
+    std::unique_ptr<query_cache> cache_;             // null if memory_cache_enabled is off
     ha::cluster_view_ptr view_;
     std::string logged_outage_;
-    std::uint64_t view_count_ = 0;  // of views that the watchdog has restricted
+    std::uint64_t view_count_ = 0;  // numbers the views that the watchdog has restricted
     paused_databases paused_;
     full_pool_log full_pools_;
     std::vector<cluster_context*> contexts_;     // by worker
     notification_hub* notifications_ = nullptr;  // owned by the first context
+    /// The progress of moving the LISTEN connections to the new primary in a switchover.
     enum class listener_move : std::uint8_t { none, due, running };
     listener_move listener_move_ = listener_move::none;
     std::unique_ptr<switchover_sessions> switchover_;
@@ -191,7 +195,7 @@ private:
     std::unique_ptr<ha::discovery> discovery_;
     std::unique_ptr<ha::recovery> recovery_;
     std::unique_ptr<ha::causal_watch> causal_watch_;
-    std::vector<int> checked_counts_;  // by node: its connection_count_max, as last checked
+    std::vector<int> checked_counts_;  // by node: the server's connection limit, as last checked
     std::size_t next_opener_ = 0;      // the worker that opens the next spare connection
 };
 

@@ -21,6 +21,7 @@ constexpr std::chrono::milliseconds short_poll_period{5};
 /// How long a forced promotion waits for open transactions.
 constexpr std::chrono::milliseconds forced_promotion_limit{10'000};
 
+/// How long a command waits for the state of the nodes to become stable.
 constexpr std::chrono::seconds settling_limit{10};
 
 /// How long the watchdog may take to agree on an administrator's request.
@@ -105,7 +106,8 @@ awaitable<ha::outcome> cluster::detach(int node, bool gracefully)
     co_return std::nullopt;
 }
 
-/// Ends when the record has the node as detached, or when it is attached again or promoted.
+/// Proposes the detach to the watchdog until it is agreed, or until the node is attached again or
+/// promoted.
 awaitable<> cluster::detach_for_all(int node)
 {
     const ha::proposal wanted{.what = ha::proposal::kind::detach, .node = node};
@@ -275,7 +277,7 @@ awaitable<promotion_result> cluster::check_promotion(promotion_request request, 
     const auto preview = failover_->preview(request.node.value_or(-1));
     promotion_result result{.old_primary = query.node,
                             .candidate = request.node.value_or(preview.node)};
-    // Otherwise the failover machine decides, on fresh probes.
+    // Unless the preview is final, the failover state machine decides later, on fresh probes.
     const bool is_final = request.is_dry_run || !request.node ||
                           (request.is_switchover_only && !preview.is_switchover);
     if (request.node == view_->primary) {  // the node was promoted while this request waited
@@ -344,11 +346,11 @@ awaitable<promotion_result> cluster::promote(promotion_request request)
     co_return result;
 }
 
-/// Waits, in a switchover, until no session is bound to the node. Returns the reason for a failure,
-/// or an empty string. The view already admits no new transaction there.
+/// Waits, in a switchover, until all sessions have left the node. Returns the reason for a failure,
+/// or an empty string. New transactions are already held back.
 awaitable<std::string> cluster::wait_until_left(int node, std::chrono::milliseconds limit)
 {
-    co_await wait_for_listeners();  // an earlier switchover may be holding the view back
+    co_await wait_for_listeners();  // an earlier switchover may still be moving them
     auto failure = co_await switchover_->wait_until_left(node, limit);
     if (failure.empty()) co_await drain_listeners();
     co_return failure;

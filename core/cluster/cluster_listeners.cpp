@@ -35,7 +35,8 @@ awaitable<> cluster::wait_for_listeners()
     static_cast<void>(co_await done->async_wait(runtime::tuple_token));
 }
 
-/// Returns false if the sessions must not have this view yet. It is then published again later.
+/// Passes the cluster view to the LISTEN connections. Returns false if the sessions must not get
+/// the view until those have moved; it is then published again.
 bool cluster::publish_to_listeners(const ha::cluster_view_ptr& view)
 {
     if (notifications_) notifications_->publish(view);

@@ -28,8 +28,8 @@ namespace pgtorii::core {
 
 /// Information about the servers that the cluster view does not contain.
 struct cluster_details {
-    ha::cluster_evidence seen{};
-    ha::cluster_record record{};
+    ha::cluster_evidence seen{};  ///< What this process has observed.
+    ha::cluster_record record{};  ///< The recorded primary and node states.
     login_rules_ptr login{};
     std::vector<int> lookup_nodes{};  ///< Where users are looked up, in the order of the attempts.
     bool has_lookup_connection = false;
@@ -67,6 +67,7 @@ public:
     virtual runtime::awaitable<std::optional<query_report>> report_queries() = 0;
     virtual void reset_queries() = 0;
 
+    /// Returns the statistics of all sessions.
     virtual const session_stats& figures() const = 0;
     /// Counts of statements sent to servers, indexed by node id.
     virtual std::vector<node_counts> counters() const = 0;

@@ -30,7 +30,8 @@ public:
         std::string detail;
         std::string hint;
     };
-    /// Names the sessions that hold the slots of the limit that `full` has reached.
+    /// Formats the entry, which names the sessions whose connections count against the reached
+    /// limit.
     static entry describe(const pool_load& full, std::span<const session_facts> sessions);
 
 private:

@@ -12,9 +12,10 @@ using runtime::awaitable;
 namespace {
 
 constexpr std::chrono::milliseconds observation_period{50};
-constexpr std::chrono::milliseconds held_poll_period{5};
+constexpr std::chrono::milliseconds held_poll_period{5};  // while new transactions are held
 constexpr std::chrono::seconds peer_response_limit{1};
-/// The cause of a canceled switchover is stored in the state file.
+/// The cause of a canceled switchover names only this many sessions, because it is stored in the
+/// state file.
 constexpr std::size_t stored_session_count_max = 3;
 
 }  // namespace

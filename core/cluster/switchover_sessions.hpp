@@ -9,7 +9,7 @@
 
 namespace pgtorii::core {
 
-/// Finds, waits for and terminates the sessions that are bound to the primary, in this process and
+/// Finds, waits for and terminates the sessions that cannot leave the primary, in this process and
 /// on the other watchdog nodes. Control thread only.
 class switchover_sessions {
 public:
@@ -19,18 +19,20 @@ public:
                         const std::shared_ptr<const config::settings>& settings,
                         ha::watchdog* watchdog, std::function<void(int node)> evict_idle);
 
-    /// Waits for the sessions that are bound now, and returns those that remain. Gives up after
-    /// `timeout` if one is blocking, and after `limit` in any case. Does not pause any client.
+    /// Waits for the sessions that are using the primary now, and returns those that remain. Gives
+    /// up after `timeout` if one is blocking, and after `limit` in any case. Does not pause any
+    /// client.
     runtime::awaitable<bound_list> observe(bound_query query, clock::duration timeout,
                                            clock::duration limit);
 
-    /// Waits, while new transactions are held, until no session is bound to the node. Returns the
+    /// Waits, while new transactions are held, until all sessions have left the node. Returns the
     /// reason for a failure, or an empty string.
     runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);
 
-    /// Terminates the blocking sessions once new transactions are held, and all bound sessions
-    /// after `timeout`. Any earlier, a refused switchover would cost sessions, and their clients
-    /// would be back in time to block it again. Runs for as long as `terminated` exists.
+    /// Terminates the blocking sessions once new transactions are held, and all others on the
+    /// primary after `timeout`. Terminating earlier would end sessions even if the switchover is
+    /// refused, and their clients could reconnect and block it again. Runs for as long as
+    /// `terminated` exists.
     runtime::awaitable<> terminate(bound_query query, clock::duration timeout,
                                    std::weak_ptr<std::vector<bound_session>> terminated);
 

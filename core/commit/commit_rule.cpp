@@ -34,7 +34,8 @@ std::optional<std::string_view> take_column(std::span<const std::byte>& row)
     return value;
 }
 
-/// Returns true if no other run can have assigned transaction IDs between the two.
+/// Returns true if no other primary, or restart of one, can have assigned transaction IDs between
+/// the two runs.
 bool follows_directly(const primary_run& before, const primary_run& now)
 {
     if (now.number != before.number + 1) return false;

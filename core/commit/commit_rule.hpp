@@ -17,7 +17,7 @@ namespace pgtorii::core {
 
 struct commit_mark {
     std::uint64_t xid = 0;  ///< Zero if the transaction has no ID, because it has written nothing.
-    std::uint64_t lsn = 0;  ///< The end of the record.
+    std::uint64_t lsn = 0;  ///< The end of the WAL record.
 
     static constexpr std::string_view sql =
         "SELECT pg_catalog.txid_current_if_assigned(), CASE WHEN "
@@ -32,19 +32,19 @@ struct commit_mark {
 struct primary_run {
     using time = std::chrono::microseconds;
 
-    std::uint64_t system = 0;
+    std::uint64_t system = 0;  ///< The system identifier.
     std::uint64_t timeline = 0;
     /// The start of the postmaster, which survives the crash of a backend.
     time started{};
-    std::uint64_t recovery_end = 0;  ///< Zero after a clean start.
+    std::uint64_t recovery_end = 0;  ///< The last replayed LSN; zero after a clean start.
     time statistics_reset{};         ///< Each crash recovery changes it.
     time last_replayed_commit{};     ///< By the previous primary's clock.
     time seen_at{};                  ///< The run lasted at least until then.
     bool has_streamed = false;       ///< The server was a standby, and has not crashed since.
-    bool allows_marks = false;       ///< Every role may call the functions of the mark.
+    bool allows_marks = false;       ///< Every role may call the functions in commit_mark::sql.
 
     int node = -1;
-    std::uint64_t number = 0;  ///< See primary_runs.
+    std::uint64_t number = 0;  ///< The position among the runs that this process has seen.
 
     bool is_same(const primary_run& other) const
     {
@@ -85,7 +85,8 @@ struct commit_finding {
     std::string_view reason{};  ///< A sentence that explains an unknown outcome.
 };
 
-/// Judges a transaction that got `mark` in the run `before`, by the report of the run `now`.
+/// Decides whether a transaction has committed. It wrote the WAL record `mark` on the primary
+/// `before`, and `report` comes from the primary `now`.
 commit_finding judge_commit(const commit_mark& mark, const side_effects& effects,
                             const primary_run& before, const primary_run& now,
                             const xid_report& report);

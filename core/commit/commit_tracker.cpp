@@ -7,7 +7,8 @@ namespace pgtorii::core {
 
 namespace {
 
-/// Returns true if the statement cannot end its transaction, and a mark can follow it.
+/// Returns true if the statement cannot end its transaction, and the query for a commit mark can
+/// follow it.
 bool stays_in_transaction(routing::statement_kind kind)
 {
     using enum routing::statement_kind;
@@ -87,7 +88,7 @@ commit_tracker::step commit_tracker::before_sync(bool commits)
 {
     if (!request_.is_provable || request_.commits || !may_have_xid_) return step::none;
     request_.commits = commits;
-    // After the first write of a block, the mark costs no round trip.
+    // Sent with the first write of a transaction block, the commit mark costs no round trip.
     return commits || (request_.writes_rows && mark_.xid == 0) ? take_mark() : step::none;
 }
 

@@ -9,8 +9,8 @@
 
 namespace pgtorii::core {
 
-/// Follows a transaction for resolve_commits: decides when it needs a mark, and knows what can be
-/// proven if its connection is lost. No I/O.
+/// Follows a transaction for resolve_commits. Decides when it needs a commit mark (a WAL record
+/// with its ID), and what can be proven about its outcome if the connection is lost. No I/O.
 ///
 /// Invariant: a commit is resolved only if the mark, and the results of all other statements, had
 /// arrived before the committing message left. Where needed, that message is withheld until then.
@@ -32,6 +32,7 @@ public:
     void begin_request();
     /// Records a statement that is sent, other than a COMMIT that was passed to before_commit().
     void note_statement(const routing::statement_facts& facts);
+    /// Records the possible effects of a statement.
     void note_verdict(const routing::verdict& found);
     /// Records a Parse, Bind or Describe that does not belong to a COMMIT.
     void note_message();
@@ -44,8 +45,8 @@ public:
     /// transaction block.
     step before_sync(bool commits);
 
-    /// Handles the result of the mark query, which is nullopt if the query failed or was skipped.
-    /// No message is withheld afterwards.
+    /// Handles the result of the query that writes the commit mark; nullopt means that it failed or
+    /// was skipped. No message is withheld afterwards.
     void on_mark(std::optional<commit_mark> mark);
     bool awaits_mark() const { return request_.awaits_mark; }
 
@@ -60,7 +61,7 @@ public:
 
 private:
     struct request {
-        bool is_provable = true;
+        bool is_provable = true;   // the outcome can be determined after a connection loss
         bool has_results = false;  // results cannot be reconstructed after a connection loss
         bool writes_rows = false;
         bool commits = false;

@@ -29,8 +29,8 @@ public:
     };
     enum class action : std::uint8_t {
         pass,     ///< Send the held replies and this one.
-        hold,     ///< Hold the reply until a barrier has confirmed the commit.
-        give_up,  ///< No barrier can run: end the session.
+        hold,     ///< Hold the reply until the standbys have confirmed a later commit.
+        give_up,  ///< The commit cannot be confirmed: end the session.
     };
 
     void note(sign seen)
@@ -38,9 +38,10 @@ public:
         if (seen > sign_) sign_ = seen;
     }
     sign strongest() const { return sign_; }
+    /// Returns true if the wait for the standbys may have been canceled.
     bool is_suspected() const { return sign_ != sign::none; }
 
-    /// Needs to be called only while is_suspected().
+    /// Decides what to do with a reply. Needs to be called only while is_suspected().
     action on(const reply& next);
     bool is_holding() const { return is_holding_; }
     /// Returns true if statements have run after the commit. A client would take an ERROR to mean
@@ -57,7 +58,7 @@ private:
     bool was_cancel_used_ = false;  // the cancel request has aborted a statement
 };
 
-/// Returns the error for a commit that no barrier has confirmed.
+/// Returns the error for a commit that the synchronous standbys have not confirmed.
 protocol::pg_error unconfirmed_commit_error();
 
 /// Returns the whole messages of `held`, with `error` in place of the last statement's completion.

@@ -7,11 +7,13 @@
 
 namespace pgtorii::core {
 
-/// Numbers the runs of a cluster's primaries in the order in which any session sees them. A session
-/// can then detect that other sessions have written in a run that it has missed. Any thread.
+/// Numbers the runs of a cluster's primaries (each start or promotion begins one) in the order in
+/// which any session sees them. A session can then detect that other sessions have written in a run
+/// that it has missed. Any thread.
 class primary_runs {
 public:
-    /// A run that is seen again after another gets a new number, which can only prevent a proof.
+    /// A run that is seen again after another gets a new number. At worst, that leaves the outcome
+    /// of a commit unknown.
     std::uint64_t number_of(const primary_run& seen)
     {
         const std::scoped_lock lock{mutex_};

@@ -23,7 +23,7 @@ struct budget_limit;
 
 /// A client's request for a pool slot, which can wait in a queue.
 struct slot_request {
-    pool_slot slot;  ///< The requested slot.
+    pool_slot slot;  ///< The requested pool slot.
     clock::time_point since{};
     /// A server has yet to authenticate the client.
     bool is_unauthenticated = false;
@@ -33,12 +33,12 @@ struct slot_request {
 private:
     friend class pool_budget;
     friend struct slot_queue;
-    std::uint64_t ticket_ = 0;
+    std::uint64_t ticket_ = 0;  // the sequence number in its queue
     boost::intrusive::list_member_hook<> in_queue_;
     boost::intrusive::list_member_hook<> in_worker_;
 };
 
-/// The clients that wait for a slot of one account, in order of arrival.
+/// The clients that wait for a slot of one pool on one server, in order of arrival.
 struct slot_queue {
     template <auto Hook>
     using list = boost::intrusive::list<
@@ -65,7 +65,7 @@ struct slot_queue {
     list<&slot_request::in_queue_> requests;
     std::vector<list<&slot_request::in_worker_>> by_worker;
     budget_limit* blocked_by = nullptr;  ///< An exhausted limit; null if the queue is empty.
-    /// When a smaller pool first kept a slot from the first request.
+    /// When the oldest request was first passed over in favor of a smaller pool.
     std::optional<clock::time_point> passed_over_at;
     /// How often the first request was within its user's limit but not its database's.
     unsigned miss_count = 0;
@@ -93,9 +93,9 @@ struct budget_limit {
 class budget_account {
 public:
     int server() const { return server_; }
-    /// Returns true if a slot of this account must not be kept idle. A worker checks this after it
-    /// has published an idle slot, and a recall looks for idle slots after this was set, so one of
-    /// them sees the other.
+    /// Returns true if a pool slot must not be kept idle. A worker checks this after it has
+    /// published an idle slot, and a waiting client looks for idle slots after this was set, so one
+    /// of them sees the other.
     bool is_contended() const
     {
         return std::ranges::any_of(limits_,
@@ -114,11 +114,12 @@ private:
     int server_ = primary_budget;
     std::array<std::shared_ptr<budget_limit>, 4> limits_;  // pool, user, database, server
     std::array<slot_queue, 2> queues_;                     // authenticated, unauthenticated
-    std::atomic<std::size_t> backlog_{0};
-    std::optional<clock::time_point> spare_until_;  // see pool_budget::allow_spare()
+    std::atomic<std::size_t> backlog_{0};  // the number of clients that wait, other than briefly
+    // Until then, the pool may keep one connection above its limit.
+    std::optional<clock::time_point> spare_until_;
 };
 
-/// The accounts of one pool. Any thread may call the public functions.
+/// The limits and queues of one pool on all servers. Any thread may call the public functions.
 class pool_accounts {
 public:
     budget_account& primary() const { return *find(primary_budget); }

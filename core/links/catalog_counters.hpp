@@ -9,11 +9,12 @@
 
 namespace pgtorii::core {
 
-/// The last reading of one server connection's statistics on the system catalogs. The effect check
-/// attributes every write since then to the unknown code that it follows.
+/// The last reading of one server connection's write statistics for the system catalogs. After code
+/// with unknown effects has run, an increase is taken to mean that the code has run DDL.
 class catalog_counters {
 public:
-    /// Returns the result of an effect check, which becomes the baseline; nullopt if malformed.
+    /// Parses the result of queries/effect_check.sql, which becomes the baseline. Returns nullopt
+    /// if it is malformed.
     std::optional<routing::effect_check> take(std::string_view value, clock::time_point now)
     {
         auto result = routing::effect_check::read(value, baseline_);

@@ -23,7 +23,7 @@ enum class residue : std::uint8_t {
     late_cancel,        ///< The server has a cancel request, and may act on it at any time.
     permanent_state,    ///< State that outlives DISCARD ALL, such as dblink connections.
     read_transaction,   ///< A standby has joined the session's transaction.
-    unknown_state,      ///< See connection_residue::doubt().
+    unknown_state,      ///< Untracked state is possible, until a session state check.
     pinning_state,      ///< Possible state since the last state check. It pins the session.
     names_by_code,      ///< User code may have defined custom settings.
     names_by_triggers,  ///< Triggers unknown to the catalog cache may have defined some.
@@ -35,17 +35,19 @@ enum class residue : std::uint8_t {
     foreign_sequences,  ///< currval() may return a wrong value. That needs DISCARD SEQUENCES.
 };
 
-/// How a connection is treated between transactions. A later enumerator overrides an earlier one.
+/// How a connection is treated between transactions: shared with other clients, closed, or kept by
+/// its session. A later enumerator overrides an earlier one.
 enum class disposal : std::uint8_t { share, close, keep };
 
-/// The event that removes a residue at the latest. With `close`, no earlier cleanup is possible.
+/// The event that removes leftover state at the latest. With `close`, no earlier cleanup is
+/// possible. `names_query` asks the server which custom settings are defined.
 enum class residue_end : std::uint8_t { discard_all, names_query, login, close };
 
 struct residue_rule {
     residue what;
     disposal after_transaction;
     residue_end end;
-    std::optional<residue> for_next_client{};  ///< Replaces the residue when the client changes.
+    std::optional<residue> for_next_client{};  ///< What the state becomes for another client.
 };
 
 // A connection that has failed is kept, so that its session handles the loss.
@@ -76,7 +78,8 @@ inline constexpr auto residue_rules = std::to_array<residue_rule>({
 /// Decides by `residue_rules` whether a server connection may serve another client, and after which
 /// cleanup. Only the holder of the connection uses it.
 class connection_residue {
-    // The columns of the table as masks. Constant expressions need them before their use.
+    // These turn the columns of residue_rules into bit masks. Constant expressions need them before
+    // their use.
     static constexpr std::uint32_t bit(residue what) { return 1U << static_cast<unsigned>(what); }
     static constexpr std::uint32_t bits_where(auto applies)
     {
@@ -100,7 +103,7 @@ public:
         always_assert(what != residue::unknown_state && what != residue::unfinished_login);
         bits_ |= bit(what);
     }
-    /// Records the cleanup of one residue. Returns true if the connection had it.
+    /// Records that one kind of state has been cleaned up. Returns true if the connection had it.
     bool remove(residue what)
     {
         always_assert((ended_by<residue_end::close> & bit(what)) == 0);
@@ -117,7 +120,7 @@ public:
         was_standby_ = is_standby;
         if (why != routing::doubt::none) bits_ |= bit(residue::unknown_state);
     }
-    /// Returns the strongest reason for residue::unknown_state.
+    /// Returns the strongest reason why the connection may have untracked state.
     routing::doubt doubt() const { return doubt_; }
     /// Returns true if the connection has unknown state that arose while its server was a standby.
     bool has_unknown_standby_state() const { return has(residue::unknown_state) && was_standby_; }

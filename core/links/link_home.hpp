@@ -38,7 +38,7 @@ public:
     settings_ptr settings;
     runtime::tls_contexts tls;  ///< For new connections.
     ha::cluster_view_ptr view;
-    idle_leases idle;
+    idle_leases idle;                          ///< The idle connections that this worker keeps.
     ha::password_source* passwords = nullptr;  ///< Set before the worker runs.
 
     /// Returns the endpoint of a node. It has no addresses if the node does not exist or its name

@@ -27,11 +27,12 @@ public:
         prompt_client,  ///< Send message() to the client, and forward its response before the next
                         ///< call.
         notify_client,  ///< Send message() to the client, which does not respond.
-        over,           ///< See outcome().
+        over,           ///< The login has succeeded or failed; see outcome().
     };
 
-    /// `packet` is the startup message. `key_bit` is raised when keys or a password arrive. For
-    /// `relays`, see link_login. All arguments except the packet must outlive this object.
+    /// `packet` is the startup message. The event `key_bit` is raised when SCRAM keys or a password
+    /// arrive. With `relays`, the server's challenges go to the client if the pool has no
+    /// credential. All arguments except the packet must outlive this object.
     link_opener(link_home& home, server_link& link, const server_dial::listener& dial_events,
                 std::uint32_t key_bit, std::string packet, std::string_view user, bool relays);
 
@@ -75,14 +76,15 @@ private:
     std::uint32_t key_bit_;
     std::string packet_;
     std::string_view user_;
-    bool relays_;
+    bool relays_;  // the client may answer the server's challenges
     credential::server_secrets secrets_;
     std::shared_ptr<command_login> command_;  // null without server_password_command
     std::optional<server_dial> dial_;         // never empty
     // Created after connecting, since channel binding needs TLS.
     std::optional<link_login> login_;
-    std::optional<awaited_keys> keys_;
-    ha::identity_check identity_;  // each login gets a copy
+    std::optional<awaited_keys> keys_;  // set while SCRAM keys are being derived
+    // Verifies that this is the expected server; each login gets a copy.
+    ha::identity_check identity_;
     opening outcome_;
     std::optional<login_attempts> attempts_;
     bool is_for_new_session_ = false;

@@ -37,7 +37,7 @@ bool link_opener::must_log_in_again()
     return true;
 }
 
-/// Returns false if another attempt is due.
+/// Checks the role and defaults that the login has got. Returns false if another attempt is due.
 bool link_opener::take_verdict()
 {
     using enum login_attempts::verdict;

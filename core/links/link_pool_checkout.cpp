@@ -133,7 +133,7 @@ bool link_pool::leave_queue(waiting_session& waiter)
 bool link_pool::is_queued(const waiting_session& waiter) const
 {
     if (!waiter.is_queued.load(std::memory_order_acquire)) return false;
-    // Another thread may be granting the slot right now.
+    // Another thread may be granting the pool slot right now.
     const std::lock_guard guard{mutex_};
     return waiter.is_queued.load(std::memory_order_relaxed);
 }
@@ -218,7 +218,8 @@ bool link_pool::is_over_limit(const pool& of, int node)
     return pool_budget::would_exceed(budget_.account(*of.family->accounts, node), 0);
 }
 
-/// While an extra slot is taken, its connection is the one to close. The caller holds the mutex.
+/// Returns true if a released connection must be closed. An excess that catalog lookups have caused
+/// is removed by closing their connections. The caller holds the mutex.
 bool link_pool::must_close(const server_link& link, clock::time_point now, bool is_for_lookup) const
 {
     const auto extra = is_for_lookup ? 0 : static_cast<std::ptrdiff_t>(budget_.extra_count());
@@ -250,7 +251,8 @@ void link_pool::put(std::unique_ptr<server_link> link, clock::time_point now, bo
     link->returned_at = now;
     if (pass_locally(link)) return;
     link->park();
-    std::unique_ptr<server_link> closed;  // destroyed after the guard, which releases its slot
+    // Destroyed, with its pool slot, after the mutex is unlocked.
+    std::unique_ptr<server_link> closed;
     const std::lock_guard guard{mutex_};
     if (is_for_lookup) pool_budget::allow_spare(*link->counted_in_, now);
     if (must_close(*link, now, is_for_lookup)) {

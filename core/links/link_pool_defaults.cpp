@@ -20,11 +20,12 @@ void give_defaults(pool& to, const login_defaults_ptr& defaults)
 
 }  // namespace
 
-/// Returns the pool of the same family with these defaults. The caller holds the mutex.
+/// Returns the pool that differs from `of` only in having these defaults. The caller holds the
+/// mutex.
 std::shared_ptr<pool> link_pool::sibling(const pool& of, const login_defaults_ptr& defaults)
 {
     const auto id = defaults->id();
-    // expire() keeps the first pool as long as its family has others.
+    // expire() keeps the original pool as long as it has variants with other defaults.
     if (const auto& first = pools_.at(of.family->name); first->defaults_id == id) return first;
     auto& found = pools_[of.family->name + '\0' + std::to_string(id)];
     if (found) return found;

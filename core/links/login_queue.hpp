@@ -62,7 +62,7 @@ private:
     std::list<entry*> waiters_;
     std::uint64_t round_ = 0;  // counts the leaders that were chosen among waiters
     bool has_leader_ = false;
-    bool is_shared_ = true;
+    bool is_shared_ = true;  // a server's answer to one login also serves the others
 };
 
 }  // namespace pgtorii::core

@@ -41,7 +41,7 @@ slot_recall recall_of(const budget_limit& limit, int server)
 
 }  // namespace
 
-/// A node's own limit includes the extra connections, which mostly go to the primary.
+/// A node's own limit includes the reserve connections, which mostly go to the primary.
 std::size_t pool_budget::limit_of_server(int server) const
 {
     auto listed = limit_in(limits_.node_limits, server == primary_budget ? primary_ : server);
@@ -173,7 +173,8 @@ void pool_budget::unlist(slot_queue& queue)
     queues_[kind].erase(queues_[kind].iterator_to(queue));
 }
 
-/// A queue that no limit blocks stays at its last limit, where serve() finds it.
+/// Registers a queue with the limit that blocks it. If there is none, the queue stays with its last
+/// limit, where serve() finds it.
 void pool_budget::list(slot_queue& queue)
 {
     if (queue.requests.empty()) {
@@ -236,7 +237,7 @@ slot_queue* pool_budget::oldest_with_room(std::span<budget_limit* const> limits)
     return oldest;
 }
 
-/// Grants slots until each of these limits is exhausted or blocks no queue.
+/// Grants pool slots until each of these limits is exhausted or blocks no queue.
 void pool_budget::serve(std::span<budget_limit* const> limits)
 {
     while (auto* const queue = oldest_with_room(limits)) {
@@ -321,8 +322,8 @@ void pool_budget::release(pool_slot slot)
     serve(*slot.account);
 }
 
-/// Returns the time by which a client of the account must have arrived to get a connection that
-/// the account releases, ahead of all others.
+/// Returns the time by which a client of this pool must have arrived to get a connection that the
+/// pool releases, ahead of all other clients.
 clock::time_point pool_budget::latest_eligible_arrival(const budget_account& owner,
                                                        clock::time_point now)
 {
@@ -412,7 +413,7 @@ bool pool_budget::add_connection(pool_accounts& owner, int node)
     if (limits[server_limit]->connection_count >= limit_in(limits_.node_limits, node)) return false;
     const auto& slots = node == primary_ ? owner.primary().limits_ : limits;
     for (std::size_t i = 0; i < limits.size(); ++i) {
-        // A slot from before a limit was lowered is still good for a connection.
+        // A pool slot that was taken before a limit was lowered still allows a connection.
         const auto allowed = std::max(limits[i]->count_max, slots[i]->slot_count);
         if (limits[i]->connection_count >= allowed + extra_count_max) return false;
     }

@@ -10,32 +10,34 @@
 
 namespace pgtorii::core {
 
-/// Asks workers to release the idle slots of one server that are contended.
+/// Asks workers to release the idle pool slots of one server that clients are waiting for.
 struct slot_recall {
     int server = primary_budget;
-    std::uint64_t workers = 0;
+    std::uint64_t workers = 0;  ///< A bit mask.
     /// Beyond 64 workers, several share a bit.
     static std::uint64_t bit_of(std::size_t worker) { return std::uint64_t{1} << worker % 64; }
 };
 
-/// Keeps all limits on slots and server connections, and the queues. It has no I/O, clock or lock.
+/// Enforces all limits on pool slots and server connections, and queues the waiting clients. It has
+/// no I/O, clock or lock.
 ///
 /// A slot counts against four limits on its server: those of its pool, its user, its database and
 /// the server itself. Each queue is listed at one exhausted limit, so a release looks only at the
 /// oldest queue of its own four limits. The cost of an operation does not depend on the number of
 /// waiting clients, and grows with the logarithm of the number of queues.
 ///
-/// Unauthenticated clients hold at most a quarter of the primary's slots. Together they have one
-/// place among the others: they cannot starve, and only one goes ahead of any other client.
+/// Unauthenticated clients hold at most a quarter of the primary's pool slots. They queue as if
+/// they were one client: they cannot starve, and only one goes ahead of any other client.
 class pool_budget {
 public:
-    static constexpr std::size_t extra_count_max = 2;
+    static constexpr std::size_t extra_count_max = 2;  ///< The number of reserve pool slots.
     /// A client on the worker that releases a connection may overtake clients that have waited at
     /// most this much longer.
     static constexpr std::chrono::milliseconds local_preference{5};
     /// A pool does not give up its connections to a larger pool, unless the larger pool's queue has
     /// not advanced for this long.
     static constexpr std::chrono::milliseconds stall_max{100};
+    /// How long a full pool may keep the connection of a catalog lookup.
     static constexpr std::chrono::seconds spare_life{2};
 
     /// The caller must carry these out and clear them after each change.
@@ -48,7 +50,7 @@ public:
 
     explicit pool_budget(slot_limits limits) { set_limits(std::move(limits)); }
     const slot_limits& limits() const { return limits_; }
-    /// Slots beyond a lowered limit stay valid until they are released.
+    /// Pool slots beyond a lowered limit stay valid until they are released.
     void set_limits(slot_limits limits);
     /// Applies this node's own limit to the primary's budget. `node` is negative if there is no
     /// primary.
@@ -59,10 +61,10 @@ public:
     budget_account& account(pool_accounts& owner, int server);
     void forget_unused_pools();
 
-    // Slots and queues.
-    /// Returns the narrowest limit that has no slot left for the account, or null.
+    // Pool slots and queues.
+    /// Returns the narrowest of the pool's limits that is exhausted, or null.
     static const budget_limit* exhausted_limit(const budget_account& owner);
-    /// Takes the slot if it is free. No waiting client could have used it then.
+    /// Takes the pool slot if it is free, in which case no waiting client could have used it.
     bool take(pool_slot slot);
     enum class outcome : std::uint8_t { taken, queued, refused };
     /// If too many clients wait, the newest of the longest queue is rejected, which may be this
@@ -70,15 +72,18 @@ public:
     outcome take_or_queue(slot_request& request);
     void leave(slot_request& request);
     void release(pool_slot slot);
-    /// Returns the request of the same account that should get this slot with its connection,
-    /// preferably on the same worker. Returns null if the slot must be released instead.
+    /// Returns the waiting request of the same pool that should get this pool slot with its
+    /// connection, preferably on the same worker. Returns null if the slot must be released
+    /// instead.
     slot_request* successor(pool_slot slot, clock::time_point now);
     void pass(pool_slot slot, slot_request& successor);
-    /// Returns true if only pools with at least as many slots are next in line for the account's.
+    /// Returns true if the pool may keep its slots, because only pools with at least as many are
+    /// waiting for them.
     bool is_within_share(const budget_account& owner, clock::time_point now);
-    /// An unauthenticated client with a slot has been authenticated, or is about to release it.
+    /// Records that an unauthenticated client with a pool slot has been authenticated, or is about
+    /// to release the slot.
     void end_authentication();
-    /// The extra slots serve brief work that must not wait.
+    /// Takes one of the reserve pool slots, which serve brief work that must not wait.
     bool take_extra();
     void release_extra();
     std::size_t extra_count() const { return extra_count_; }
@@ -91,10 +96,10 @@ public:
     {
         return exceeded_limits(owner, change).front() != nullptr;
     }
-    /// Counts a new connection, unless it would exceed a limit by more than the extra ones.
+    /// Counts a new connection, unless it would exceed a limit by more than the reserve.
     bool add_connection(pool_accounts& owner, int node);
     static void remove_connection(budget_account& owner);
-    /// Lets a pool that exceeds its own limit keep one of the extra connections for `spare_life`.
+    /// Lets a pool that exceeds its own limit keep one of the reserve connections for `spare_life`.
     /// Each catalog lookup of a full pool would otherwise start a server process.
     static void allow_spare(budget_account& owner, clock::time_point now);
     void expire_spares(clock::time_point now);
@@ -102,8 +107,9 @@ public:
     // Reports.
     /// Clients that have left from the middle of the queue may still be counted.
     static std::size_t count_ahead_of(const slot_request& request);
-    /// Names the workers that hold the slots for which a queued request waits.
+    /// Returns the workers that hold the pool slots for which a queued request waits.
     static slot_recall recall_for(const slot_request& request);
+    /// Returns the limit that keeps the pool's clients waiting.
     reached_slot_limit bound_of(const budget_account& owner) const;
     std::size_t slot_count() const { return slot_count_; }
     std::size_t waiting_count(bool unauthenticated) const { return waiting_[unauthenticated]; }
@@ -123,7 +129,7 @@ private:
     void list(slot_queue& queue);
     void dequeue(slot_request& request);
     static void drop_claim(slot_queue& queue);
-    void publish(const budget_account& owner);
+    void publish(const budget_account& owner);  // updates is_contended of its limits
     slot_queue* oldest_with_room(std::span<budget_limit* const> limits) const;
     void serve(std::span<budget_limit* const> limits);
     void serve(const budget_account& owner);
@@ -138,6 +144,7 @@ private:
     clock::time_point unauthenticated_queue_time_{};
     clock::time_point newest_arrival_{};
     std::array<slot_queue::set<&slot_queue::in_budget, slot_queue::longer>, 2> queues_;
+    // The numbers of authenticated and unauthenticated waiters.
     std::array<std::size_t, 2> waiting_{};
     std::size_t slot_count_ = 0;
     std::size_t extra_count_ = 0;

@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-/// The limits on the slots and connections of each server.
+/// The limits on the pool slots and connections of each server.
 struct slot_limits {
     std::size_t count_max = 1;           ///< num_init_children * max_pool, for each node
     std::size_t count_max_per_pool = 1;  ///< num_init_children

@@ -6,8 +6,9 @@ namespace pgtorii::core {
 
 class budget_account;
 
-/// A budget is identified by a standby's node ID, or by this constant. The primary's budget follows
-/// the role, so that its slots and its queue outlast a failover.
+/// Each server has a budget of pool slots, identified by a standby's node ID or by this constant.
+/// The primary's budget belongs to whichever node is the primary, so that its slots and its queue
+/// outlast a failover.
 inline constexpr int primary_budget = -1;
 inline constexpr std::size_t budget_count_max = 129;
 constexpr std::size_t index_of_budget(int server)

@@ -92,7 +92,8 @@ awaitable<> role_monitor::run()
             close();
             continue;
         }
-        // The login must not use up the grace period.
+        // Connect before taking the time, so that a slow login does not shorten a lockout's grace
+        // period.
         if (!co_await connect()) continue;
         const auto at = clock::now();
         statuses found;

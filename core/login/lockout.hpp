@@ -47,10 +47,10 @@ public:
     state note(const role_status& status, clock::time_point at);
 
 private:
-    bool needs_role_;
+    bool needs_role_;  // false if the user need not exist as a role
     std::uint32_t login_oid_;
-    std::uint32_t oid_;
-    std::optional<clock::time_point> since_;
+    std::uint32_t oid_;                       // the expected role; zero if it is not known yet
+    std::optional<clock::time_point> since_;  // when a check first found the role locked out
 };
 
 /// Returns the reason of a confirmed lockout, as the detail of a message.

@@ -34,8 +34,8 @@ public:
     }
     /// Records that a connection was left in the listen backlog.
     void note_backlog(clock::time_point now) { backlog_at_ = now; }
-    /// Records that a slow client has logged in. Others are then probably just busy, like an
-    /// application that computes thousands of SCRAM proofs.
+    /// Records that a slow client has logged in. Other slow clients are then probably just busy,
+    /// like an application that computes thousands of SCRAM proofs.
     void note_slow_login(clock::time_point now) { slow_login_at_ = now; }
 
     /// Returns true if a login that has waited since `since` must be closed. That ends its wait.

@@ -9,7 +9,8 @@ namespace pgtorii::core {
 /// Tracks whether the role and password of a pool are still valid. Any thread.
 class login_status {
 public:
-    /// See link_pool::retire().
+    /// Returns true if the login is no longer valid, so that a server must authenticate new
+    /// clients.
     bool is_retired() const { return is_retired_; }
     void retire() { is_retired_ = true; }
     /// Records that a server has accepted the login.
@@ -18,7 +19,7 @@ public:
     bool is_watched() const { return is_watched_; }
     /// Returns true for the first caller, which must register the pool with the role_monitor.
     bool begin_watch() { return !is_watched_.exchange(true); }
-    /// Returns the result of the last role check.
+    /// Returns true unless the last role check has found that the role cannot become a superuser.
     bool can_be_superuser() const { return can_be_superuser_; }
     void note_role_check(bool can_be_superuser) { can_be_superuser_ = can_be_superuser; }
 

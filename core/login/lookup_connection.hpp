@@ -21,6 +21,7 @@ public:
     runtime::awaitable<bool> exchange();
     void close();
 
+    /// Returns the protocol state machine, which builds the queries and holds their results.
     user_talk& talk() { return talk_; }
     int node() const { return node_.id; }
     /// Returns the detail of a log message.

@@ -5,12 +5,13 @@
 namespace pgtorii::core {
 
 /// Collects the notifications of a session's own server connection while its channels move to or
-/// from the listening connection, and splits them at the marker.
+/// from the shared listening connection. Splits them at the marker, a notification that both
+/// connections receive.
 class channel_transfer {
 public:
     explicit channel_transfer(std::string marker) : marker_(std::move(marker)) {}
 
-    /// Returns the statements that send the marker, and leave the connection on its channel.
+    /// Returns the statements that listen on the marker's channel and send the marker.
     std::string marker_statements() const;
     /// Takes the body of a NotificationResponse.
     void add(std::string_view body);

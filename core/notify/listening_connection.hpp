@@ -8,8 +8,8 @@
 
 namespace pgtorii::core {
 
-/// Receives the notifications of one database for all its subscriptions. Only the hub's worker may
-/// use it. It ends with its last subscription.
+/// Receives the notifications of one database for all its subscriptions. Only the
+/// notification_hub's worker may use it. It ends with its last subscription.
 ///
 /// Invariant: it changes servers only after drain(), while no client can write. Any other loss of
 /// the server is a loss of all subscriptions, so that no client overlooks a gap.

@@ -16,7 +16,8 @@ public:
     /// `host` supplies the worker, the settings and the TLS contexts, and must outlive the hub.
     notification_hub(const link_home& host, runtime::side_threads& calculations);
 
-    /// The subscription becomes active or lost. `node` has the session's channels now.
+    /// Adds a subscription, which later becomes active or lost. `node` is the server on which the
+    /// session listens now.
     void subscribe(subscription_ptr added, int node);
     void unsubscribe(subscription_ptr removed);
     bool is_in_use() const { return is_in_use_; }

@@ -17,10 +17,12 @@ struct pool;
 
 /// A NotificationResponse. All subscriptions of its channel share one copy.
 struct notification {
-    std::uint32_t sender = 0;
+    std::uint32_t sender = 0;  ///< The process ID of the notifying backend.
     std::string channel;
     std::string payload;
-    mutable bool is_write_noted = false;  ///< Only for note_notified_write(), which is atomic.
+    /// Causal reads and the query cache have accounted for the sender's write. Accessed through
+    /// std::atomic_ref.
+    mutable bool is_write_noted = false;
 
     /// Parses a message body. Returns nullopt if it is malformed.
     static std::optional<notification> read(std::string_view body);
@@ -29,7 +31,7 @@ struct notification {
 };
 using notification_ptr = std::shared_ptr<const notification>;
 
-/// Returns the channel that carries markers. Each process has its own.
+/// Returns this process's private channel for markers; see subscription.
 const std::string& marker_channel();
 /// Returns LISTEN or UNLISTEN (`command`) for a channel, with a semicolon.
 std::string channel_statement(std::string_view command, std::string_view channel);

@@ -14,17 +14,18 @@
 
 namespace pgtorii::core {
 
+/// The search for the instance that has the session of one cancel request.
 struct cancel_forwarder::search {
     std::string packet;
     runtime::tls_context_ptr tls;  // null if the client has not used TLS
     runtime::timer wake;
     clock::time_point began = clock::now();
     clock::time_point deadline = began + fixed_limits.peer_cancel;
-    std::set<std::string> asked{};
+    std::set<std::string> asked{};  // peers, by name
     std::set<std::string> unanswered{};
     std::string awaited_name{};  // a host name that has not been resolved since `began`
     std::string error{};
-    bool is_found = false;
+    bool is_found = false;  // a peer has the session
 };
 
 cancel_forwarder::cancel_forwarder(runtime::task_group& tasks, ha::peer_queries* watchdog,

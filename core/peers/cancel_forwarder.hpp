@@ -52,7 +52,7 @@ public:
 private:
     struct search;
     using search_ptr = std::shared_ptr<search>;
-    /// A client port, or the connection to a watchdog node.
+    /// The address of a peer's client port, or the ID of a watchdog node.
     using destination = std::variant<ha::socket_address, int>;
     struct peer_queue {
         std::deque<search_ptr> waiting;

@@ -37,7 +37,7 @@ private:
     runtime::task_group& tasks_;
     std::function<void()> on_lookup_;
     std::vector<entry_ptr> entries_;
-    clock::time_point wanted_since_{};
+    clock::time_point wanted_since_{};  // names resolved before this time are resolved again
 };
 
 }  // namespace pgtorii::core

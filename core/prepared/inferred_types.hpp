@@ -16,8 +16,9 @@ bool has_undeclared_parameter(std::string_view sql, std::span<const std::uint32_
 /// The parameter types that a server chose when the client prepared a statement. PostgreSQL keeps
 /// them for the life of the statement, even if a column's type changes.
 ///
-/// A replay declares them once the client may encode values by them. Until then, each server infers
-/// them again, because they may come from a standby that had not replayed an ALTER TABLE.
+/// When pgtorii prepares the statement on another connection, it declares these types once the
+/// client may encode values by them. Until then, each server infers them again, because they may
+/// come from a standby that had not replayed an ALTER TABLE.
 class inferred_types {
 public:
     /// Reads the body of a ParameterDescription, unless it is incomplete.
@@ -31,12 +32,13 @@ public:
     void on_bind(std::span<const std::byte> formats, std::span<const std::uint32_t> declared);
 
     bool are_known() const { return hash_ != 0; }
-    /// Returns true if a replay must declare them.
+    /// Returns true if the types must be declared when the statement is prepared on another
+    /// connection.
     bool are_required() const { return are_required_ && are_known(); }
     std::span<const std::uint32_t> oids() const { return oids_; }
     /// Zero if the types are not known.
     std::uint64_t hash() const { return hash_; }
-    /// The hash() of what a replay declares.
+    /// Returns the hash of the types if another connection must declare them, and otherwise zero.
     std::uint64_t replayed_hash() const { return are_required_ ? hash_ : 0; }
 
 private:

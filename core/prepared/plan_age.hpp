@@ -9,8 +9,8 @@
 namespace pgtorii::core {
 
 /// Tracks whether the cached plans of a server connection may still use an object that a newer one
-/// of the same name hides. PostgreSQL does not replan for that. `hidden_at` is always
-/// database_catalog::name_hidden_at().
+/// of the same name hides. PostgreSQL does not replan for that. `hidden_at` is the last time at
+/// which such an object may have appeared.
 class plan_age {
 public:
     /// Records that the connection has no plan from before `now`. `has_ddl` is false for a standby
@@ -36,7 +36,8 @@ public:
                now - begun_at_ >= std::max(begun_at_ - hidden_at, interval_min);
     }
 
-    /// Returns a ticket of the causal_board that follows the DDL. Calls `request` if it has none.
+    /// Returns a logical timestamp after the DDL, which a standby must replay. Calls `request` if a
+    /// new one is needed.
     std::uint64_t ticket(clock::time_point hidden_at, auto request)
     {
         if (ticket_for_ != hidden_at) ticket_ = request();
@@ -45,10 +46,10 @@ public:
     }
 
 private:
-    clock::time_point begun_at_{};
-    clock::time_point ticket_for_{};
+    clock::time_point begun_at_{};    // no plan is older
+    clock::time_point ticket_for_{};  // the hidden_at for which ticket_ was requested
     std::uint64_t ticket_ = 0;
-    bool has_ddl_ = false;
+    bool has_ddl_ = false;  // the server had replayed the DDL at begun_at_
 };
 
 }  // namespace pgtorii::core

@@ -61,6 +61,7 @@ public:
     std::vector<prepared_ptr> statements_on_other_nodes(int main) const;
     bool has_named() const { return !named_.empty() && has_open_named(); }
     bool has_named_on(int node) const;
+    /// Returns the number of named portals whose commands pgtorii answers itself.
     std::size_t named_command_count() const;
     /// Returns the statements of lost portals, including those whose Close is not answered yet.
     std::vector<prepared_ptr> lost_statements(bool includes_unnamed) const;
@@ -76,7 +77,7 @@ public:
     }
     /// Opens the unnamed portal for a cache hit. `node` will get it if the client uses it again.
     void open_cached(prepared_ptr statement, std::string_view arguments, int node);
-    /// Opens a local portal, without an entry in the journal.
+    /// Opens a portal for a command that pgtorii answers itself, without an entry in the journal.
     void open_command(std::string_view name, prepared_ptr statement,
                       std::shared_ptr<command_portal> command);
     void close(std::string_view name);
@@ -122,7 +123,7 @@ private:
 
     portal unnamed_;
     std::unordered_map<std::string, portal> named_;
-    std::vector<std::string> unplaced_;
+    std::vector<std::string> unplaced_;  // the names of portals that have no node yet
     std::vector<change> journal_;
     std::size_t answered_count_ = 0;  // the leading journal entries that are answered
     std::size_t sent_count_ = 0;      // the leading journal entries that are sent or answered

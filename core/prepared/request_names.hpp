@@ -29,7 +29,7 @@ public:
     void forget(const std::string& name) { made_.erase(name); }
     void forget_named() { made_.clear_named(); }
 
-    /// Saves the state of a name that the current segment is about to change.
+    /// Saves the state of a name in the undo log, before a Parse or Close changes it.
     void keep(std::string_view name);
     void begin_segment() { undo_log_.clear(); }
     /// Undoes the changes of the current segment, which will be read again.
@@ -44,7 +44,7 @@ private:
         bool was_closed = false;
     };
 
-    statements_by_name made_;
+    statements_by_name made_;  // the statements that this request has prepared
     std::unordered_set<std::string> closed_;
     std::vector<undo_entry> undo_log_;  // the undo log of the current segment, oldest first
 };

@@ -32,7 +32,8 @@ public:
                                        std::span<const std::string> values);
     /// Records a statement that may well change a setting, so the next check reads the view.
     void expect_change() { expects_change_ = true; }
-    /// Records a completed check. If it has found unrecorded settings, a list may contain them.
+    /// Records a completed session state check. If it has found unrecorded settings, the remembered
+    /// lists may contain them, and are dropped.
     void note_checked(bool is_as_recorded)
     {
         expects_change_ = false;
@@ -41,8 +42,8 @@ public:
 
 private:
     struct entry {
-        std::uint64_t values = 0;  // a hash
-        std::string list;
+        std::uint64_t values = 0;  // a hash of the output of SHOW ALL
+        std::string list;          // the changed settings according to pg_settings
     };
     std::unordered_map<std::uint64_t, entry> lists_;  // by a hash of the recorded settings
     bool expects_change_ = false;

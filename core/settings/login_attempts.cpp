@@ -13,7 +13,7 @@ login_attempts::login_attempts(request options, clock::time_point now)
       must_list_(!known_.defaults)
 {
     if (known_.defaults) expected_version_ = known_.defaults->version;
-    // The privileges may have been granted again.
+    // Try again to read defaults that were denied, since the privileges may have been granted.
     if (!known_.defaults && known_.seen_at < now - std::chrono::minutes{1}) known_ = {};
     plan(now);
     // The servers behind a reader endpoint have different load times. Listing the values at once
@@ -34,8 +34,9 @@ restoration login_attempts::needed() const
     return restore_defaults(request_.packet, *wanted(), *found(), request_.allows_empty);
 }
 
-/// Startup options would hide configured values from the list. If the defaults could not be
-/// restored, a login without options checks whether the cause persists.
+/// Chooses the startup options of the next attempt. It has none if the values must be listed,
+/// because options would hide the configured ones. If the defaults could not be restored, a login
+/// without options checks whether the cause persists.
 void login_attempts::plan(clock::time_point now)
 {
     began_ = now;

@@ -32,6 +32,7 @@ public:
 
     /// Returns the startup message of the current attempt.
     const std::string& packet() const { return is_restoring() ? plan_.packet : request_.packet; }
+    /// Returns true if this attempt sets the wanted defaults through startup options.
     bool is_restoring() const { return !plan_.packet.empty(); }
     /// Returns the query that follows the login. `is_last`: the login cannot be repeated, since the
     /// client has authenticated itself.
@@ -41,14 +42,16 @@ public:
     /// Judges a login whose query has ended. `altered_at`: when a session last ran ALTER ROLE or
     /// ALTER DATABASE.
     verdict on_ready(clock::time_point now, clock::time_point altered_at);
-    /// The server has refused an attempt that is_restoring(). Another one follows.
+    /// Records that the server has refused a login with added startup options. Another attempt
+    /// follows.
     void on_refused(std::string_view message, clock::time_point now);
 
-    /// Returns the server's defaults after a verdict, or null if they could not be read.
+    /// Returns the server's defaults after on_ready(), or null if they could not be read.
     const login_defaults_ptr& found() const { return known_.defaults; }
     /// Returns the defaults that the connection must have. Requires found().
     const login_defaults_ptr& wanted() const;
     clock::time_point began() const { return began_; }
+    /// Returns why the wanted defaults cannot be restored.
     const std::string& obstacle() const { return plan_.obstacle; }
 
 private:
@@ -63,9 +66,9 @@ private:
     restoration plan_;
     login_query query_{login_query::method::none, false};
     clock::time_point began_;
-    unsigned count_ = 0;
-    bool must_list_;  // `known_` is missing or out of date
-    bool is_last_ = false;
+    unsigned count_ = 0;  // of repeated attempts
+    bool must_list_;  // the query must list all values, because `known_` is missing or out of date
+    bool is_last_ = false;  // the login cannot be repeated
 };
 
 }  // namespace pgtorii::core

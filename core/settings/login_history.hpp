@@ -16,7 +16,7 @@ public:
         login_query::method method = login_query::method::by_database;
         clock::time_point seen_at = clock::time_point::min();  ///< When that login began.
         std::int64_t last_load = 0;  ///< The latest login_defaults::loaded_at of any connection.
-        /// When a login last found another load time than was known.
+        /// When a login last found that the server had reloaded its configuration.
         clock::time_point reloaded_at = clock::time_point::min();
     };
 
@@ -31,7 +31,7 @@ public:
 
     /// Returns true if no check is under way. The caller then makes one.
     bool begin_check(clock::time_point now);
-    /// Returns true if the answer of the check confirms the entry.
+    /// Returns true if the answer shows that the server's defaults are still the recorded ones.
     bool confirm(int node, const login_defaults& answer);
     void end_check();
     /// Returns when the last finished check began, whatever its result.

@@ -69,7 +69,8 @@ bool is_independent(const recorded_setting& each)
            is_ascii_sql(each.name) && each.name.find('"') == std::string::npos;
 }
 
-/// Settings with the statements that chose their roles. The role is empty if any role may set one.
+/// Pairs each setting with the SET ROLE under which it was made. The role is empty if any role may
+/// change the setting.
 struct settings_by_role {
     struct value {
         std::string_view sql;
@@ -93,7 +94,8 @@ struct settings_by_role {
     }
 };
 
-/// Changes only the settings that differ. Returns nullopt if RESET ALL is needed, or loses nothing.
+/// Changes only the settings that differ. Returns nullopt if RESET ALL is needed, or if no existing
+/// setting is worth keeping.
 std::optional<std::vector<std::string>> change_differing(setting_list existing, setting_list wanted)
 {
     if (!std::ranges::all_of(existing, is_independent) ||

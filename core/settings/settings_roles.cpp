@@ -1,4 +1,4 @@
-// Replaces the names of roles in a record of settings by OIDs.
+// Replaces role names by OIDs in a session's recorded settings.
 
 #include "core/settings/session_settings.hpp"
 

@@ -78,8 +78,8 @@ struct query_counts {
         max_time = std::max(max_time, time);
         times.add(time);
     }
-    /// Adds a further fetch to an execution that has been counted as `kind` and has taken
-    /// `earlier`.
+    /// Adds a further Execute of a portal to its execution, which was counted as `kind` with the
+    /// duration `earlier`.
     void extend(execution_kind kind, clock::duration earlier, std::uint64_t row_count,
                 clock::duration time, bool has_failed);
     /// Adds the time of a Parse, Bind or PREPARE that was sent without an Execute.

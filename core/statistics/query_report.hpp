@@ -18,7 +18,7 @@ namespace pgtorii::core {
 struct query_identity {
     std::uint64_t fingerprint = 0;
     std::string login_user;  ///< The name under which the client has authenticated.
-    std::string user;        ///< The name on the servers, like `database`.
+    std::string user;        ///< The user name on the servers.
     std::string database;
     std::string text;  ///< Normalized from a statement of this user.
 };

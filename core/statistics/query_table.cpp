@@ -15,7 +15,7 @@ namespace {
 /// An entry's cost protects it from eviction half as much after this time.
 constexpr std::chrono::duration<double> cost_half_life = std::chrono::hours{1};
 
-/// Executions have a cost of their own, or cache hits would have none.
+/// Each execution adds a fixed cost, because cache hits take almost no time.
 clock::duration cost_of(const query_counts& counts)
 {
     constexpr std::chrono::microseconds cost_of_call{100};
@@ -70,7 +70,7 @@ query_table::handle query_table::insert(key wanted, query_identity identity, clo
 
 void query_table::age(clock::time_point now)
 {
-    // The cost since the last pass has no date, so it loses at most one half.
+    // It is not known when the cost since the last pass arose, so at most half of it decays.
     const auto halvings = std::min((now - std::exchange(aged_at_, now)) / cost_half_life, 1.0);
     const auto lost_share = 1 - std::exp2(-halvings);
     for (auto& [id, each] : entries_) {

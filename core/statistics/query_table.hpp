@@ -22,7 +22,7 @@ class query_table {
 public:
     struct key {
         std::uint64_t fingerprint = 0;
-        std::uint64_t owner = 0;  ///< See owner_of().
+        std::uint64_t owner = 0;  ///< A hash of the user names and the database.
         bool operator==(const key&) const = default;
     };
     struct entry {

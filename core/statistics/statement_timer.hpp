@@ -37,7 +37,7 @@ public:
         statement_timer::part part = part::whole;
         std::int16_t node = -1;
         std::uint32_t portal = 0;  ///< For a fetch, the hash of the portal's name.
-        prepared_ptr prepared{};   ///< Null in a Query, and for an unknown portal.
+        prepared_ptr prepared{};   ///< Null in a simple Query, and for an unknown portal.
 
         bool may_be_slow() const;
     };
@@ -66,7 +66,7 @@ public:
         done->row.counts.add(sole_kind_, sole_rows_, now - began_at_);
         done->row.counts.wait_time += wait_time;
     }
-    /// Makes the sole statement, if there is one, an ordinary one.
+    /// Moves the statement of the single-statement shortcut, if there is one, to the general list.
     void leave_shortcut(clock::time_point now);
 
     void add(statement sent, clock::time_point now)
@@ -118,13 +118,13 @@ public:
     void record();
     /// Forgets all statements without recording them.
     void discard();
-    /// Also forgets the portals, for another session.
+    /// Forgets all statements and portals, so that another session can use the timer.
     void clear();
 
 private:
     /// A portal that has been executed with a row limit since its Bind.
     struct fetched_portal {
-        std::uint32_t name = 0;
+        std::uint32_t name = 0;  // a hash
         execution_kind counted_as = execution_kind::local;
         clock::duration time{};
     };
@@ -132,7 +132,7 @@ private:
 
     void record_one(const statement& done, clock::duration time, clock::duration wait);
 
-    query_table::handle sole_;
+    query_table::handle sole_;  // set only while the single-statement shortcut is in use
     std::uint64_t sole_rows_ = unanswered;
     execution_kind sole_kind_ = execution_kind::local;
     clock::time_point began_at_{};

@@ -18,12 +18,12 @@ enum class entry_kind : std::uint8_t {
     type_name,
     function_name,
     operator_name,
-    converted_name,
+    converted_name,  ///< A name in a client's encoding, and its conversion.
     relation,
-    relation_writes,
+    relation_writes,  ///< The code that a write to the relation runs.
     type,
     function,
-    environment,
+    environment,  ///< Roles, schemas, casts and event triggers.
     search_path,
 };
 
@@ -45,7 +45,7 @@ struct name_entry {
     std::vector<match> matches;   ///< Sorted by schema.
     char builtin_volatility = 0;  ///< The highest one; zero if nothing built in has the name.
     bool has_domain = false;      ///< A domain has the same name as these functions.
-    std::string converted;        ///< For entry_kind::converted_name.
+    std::string converted;  ///< For entry_kind::converted_name, the name in the cache's encoding.
 };
 
 /// The tables and code that a read of a relation involves.
@@ -55,7 +55,7 @@ struct relation_entry {
     /// the list ends after one more.
     std::vector<std::string> tables;
     std::size_t table_count = 0;
-    std::string tree;  ///< See tree_name(). Empty for a plain table.
+    std::string tree;  ///< Names the partition or inheritance tree. Empty for a plain table.
     std::string owner;
     char kind = 0;  ///< pg_class.relkind
     bool is_system = false;
@@ -75,6 +75,7 @@ struct writes_entry {
         bool is_deferrable = false;
         std::string user{};  ///< The role that runs the action, unless it is the writing role.
     };
+    /// The action of a foreign key: `events` on this relation cause `table_events` on `table`.
     struct cascade {
         unsigned events = 0;
         oid table = 0;
@@ -107,6 +108,7 @@ struct type_entry {
     code_summary default_value;
 };
 
+/// The objects of a database that can affect any statement.
 struct environment_entry {
     struct cast {
         oid source = 0;
@@ -125,7 +127,7 @@ struct path_entry {
     std::string setting;
     std::string user;
     std::string encoding;            ///< The client encoding, if names must be converted.
-    std::string signature;           ///< See effect_check.
+    std::string signature;           ///< The encoding, user, role and search_path as one string.
     bool is_catalog_hidden = false;  ///< The role may not read the system catalogs.
 };
 

@@ -12,11 +12,12 @@ namespace pgtorii::routing {
 /// The settings by which a session's names resolve: database, user, role, search_path and encoding.
 
 struct catalog_namespace {
-    std::string key;
+    std::string key;  ///< Identifies these settings in the catalog cache.
     /// The statements that apply these settings to a new connection of the session's pool, in
     /// order.
     std::vector<std::string> statements;
-    /// A hash of effect_check::signature, as of the last lookup. Only the owning worker uses it.
+    /// A hash of these settings as a server reported them at the last lookup. Only the owning
+    /// worker uses it.
     std::size_t signature = 0;
     // The backoff after failed lookups. Any thread.
     std::atomic<clock::time_point> retry_at{};

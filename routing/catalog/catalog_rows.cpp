@@ -36,7 +36,7 @@ std::vector<oid> oids_in(std::string_view list)
     return found;
 }
 
-/// Each read_rows() returns the bytes that the entry has allocated.
+/// Compacts a summary. Like each read_rows() below, returns the number of allocated bytes.
 std::size_t finish_code(code_summary& code)
 {
     code.compact();
@@ -265,7 +265,8 @@ name_mask names_in(const catalog_row& row)
     // An index or a sequence may be that of a partition.
     if (is("dependent")) names |= dependent_objects | tree_members;
     if (is("type") && row.name == "c") names |= dependent_objects;
-    if (row.name.ends_with("_del\"")) names |= dependent_objects;  // see add_foreign_key()
+    // The table is referenced by a foreign key.
+    if (row.name.ends_with("_del\"")) names |= dependent_objects;
     return names;
 }
 

@@ -12,14 +12,14 @@ namespace pgtorii::routing {
 
 /// A row of a catalog query, after the first column, which has the key. NULL reads as empty.
 struct catalog_row {
-    std::string what;
+    std::string what;  ///< The kind of row, such as "relation" or "trigger".
     oid object = 0;
     std::string name{};
     std::string text{};
-    std::string version{};  ///< See catalog_entry::version.
+    std::string version{};  ///< Data whose change affects results, but not the definition.
 };
 
-/// Returns false for a row of queries/relations.sql that is no part of the relation_entry.
+/// Returns false for a row of queries/relations.sql that matters only for writes to the relation.
 inline bool concerns_reads(const catalog_row& row)
 {
     return row.version != "write";

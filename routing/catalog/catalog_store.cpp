@@ -12,11 +12,11 @@ namespace {
 
 std::size_t slot_bytes(const entry_key& key, const catalog_entry& entry)
 {
-    constexpr std::size_t overhead = 240;  // the slot, its nodes, and the headers of allocations
+    constexpr std::size_t overhead = 240;  // the cache entry, container nodes and malloc headers
     return overhead + key.name.size() + entry.bytes;
 }
 
-/// Calls `use` with an index for each possible member of a mask.
+/// Calls `use` with an index for each object class and each pair of name bits in the mask.
 void for_each_member(name_mask names, auto use)
 {
     if ((names & environment_objects) != 0) use(0);
@@ -59,7 +59,7 @@ catalog_store::group catalog_store::group_of(const entry_key& key)
     const bool is_builtin = key.object != 0 && key.object < first_user_oid;
     switch (key.kind) {
     case entry_kind::environment: return environment;
-    case entry_kind::search_path: return paths;  // its key has the version of the environment
+    case entry_kind::search_path: return paths;  // its key includes the environment's version
     case entry_kind::converted_name: return constant;
     case entry_kind::function: return is_builtin ? constant : functions;
     case entry_kind::function_name: return relations;  // these entries include domains
@@ -92,7 +92,8 @@ bool catalog_store::postpone_read(const entry_key& key, bool is_for_ddl)
     constexpr std::size_t table_count_min = 100;
     constexpr std::size_t read_count_min = 3;
     constexpr std::size_t table_read_count_min = 10'000;
-    // A check costs as much as 50 partitions, and its statement is resolved about five times.
+    // Checking a statement's effects afterwards costs as much as reading 50 partitions, and each
+    // statement calls this function about five times.
     constexpr std::size_t tables_per_call = 10;
     auto& stored = slots_.at(key);
     const auto* const relation = stored.entry->as<relation_entry>();

@@ -28,13 +28,13 @@ public:
     /// Looks up an entry for a request that began at `min_revision`, and counts that as a use.
     /// Whatever was read since then is fresh for the request, so constant DDL cannot starve it.
     found use(const entry_key& key, revision min_revision);
-    /// Returns true if a statement should rather run with unknown effects than have a stale
+    /// Returns true if a statement should run with unknown effects instead of having a stale
     /// relation read again. That applies to a large partition tree that keeps turning out
-    /// unchanged, or that a series of DDL keeps changing. It ends when the checks of such
-    /// statements have cost as much as the lookup would.
+    /// unchanged, or that a series of DDL keeps changing. It ends when checking the effects of such
+    /// statements afterwards has cost as much as the lookup would.
     bool postpone_read(const entry_key& key, bool is_for_ddl);
-    /// Returns the minimum revision for entries that DDL cannot change in a way that affects a
-    /// verdict.
+    /// Returns the revision of the last periodic check. It suffices for entries that DDL cannot
+    /// change in a way that alters a statement's effects.
     revision last_check() const { return last_check_; }
     /// Notes that a name has no object in the schemas with the hash `where`. Returns true if the
     /// entry must be read again: it was read for other schemas, and these may be newer.
@@ -56,7 +56,7 @@ public:
     {
         return std::max(ddl_at_[relations], last_ddl_on(droppable_objects));
     }
-    /// Makes only the environment stale, which has the roles.
+    /// Makes only the entry with roles, schemas, casts and event triggers stale.
     void invalidate_environment(revision now);
     /// Makes the search paths stale, whose defaults may come from a file or an older connection.
     void invalidate_paths(revision now) { stale_before_[paths] = now; }
@@ -65,19 +65,19 @@ public:
     enum class change : std::uint8_t {
         none,
         added,    ///< A function or type is new to the store, and a standby may have an older one.
-        version,  ///< Cached results that depend on the entry get another key.
+        version,  ///< Cached results that depend on the entry get another cache key.
         /// Code has changed after known DDL. Unknown DDL may have preceded that, and have hidden
         /// writes.
         code,
-        unexpected,  ///< Statements may have been judged by an outdated definition.
+        unexpected,  ///< Statements may have been classified by an outdated definition.
     };
     change put(const entry_key& key, entry_ptr entry, revision read_at);
 
     /// Appends up to `count` small stale entries that were used since they were read, the most
     /// recent first.
     void add_stale(std::size_t count, std::vector<entry_key>& keys) const;
-    /// Starts another period of use. Returns the entries of the last periods that are stale or were
-    /// read before `since`, the most recently used last.
+    /// Starts the next period between catalog checks. Returns the entries used in the last periods
+    /// that are stale or were read before `since`, the most recently used last.
     std::vector<entry_key> begin_check(revision since);
 
     /// Evicts the least recently used entries if they exceed `bytes_max`. Returns true if one of
@@ -91,9 +91,9 @@ private:
         revision read_at = 0;
         std::uint64_t used_in = 0;  // the period of the last use; zero if only prefetched
         std::list<const std::pair<const entry_key, slot>*>::iterator position;
-        bool needs_reread = false;  // note_absence() requires another read
+        bool needs_reread = false;  // the name was not found in a new search path
         bool is_used_since_read = false;
-        bool has_new_match = false;
+        bool has_new_match = false;         // another object with this name has appeared
         std::uint32_t read_count = 0;       // in the period of its last use
         std::uint32_t unchanged_count = 0;  // consecutive recent reads that found no change
         std::uint32_t postponed_count = 0;  // since the last read
@@ -101,7 +101,8 @@ private:
     struct key_hash {
         std::size_t operator()(const entry_key& key) const;
     };
-    /// Each scope of DDL concerns the groups up to its own.
+    /// Groups of entries that become stale together. DDL that affects a group also affects those
+    /// before it.
     enum group : std::uint8_t {
         relations,
         functions,
@@ -120,13 +121,14 @@ private:
     std::unordered_map<entry_key, slot, key_hash> slots_;
     std::list<const std::pair<const entry_key, slot>*> by_use_;  // the most recent first
     std::array<revision, group_count> stale_before_{};
-    std::array<revision, group_count> ddl_at_{};
-    // By the two bits of a name, and for the four other members of a name_mask.
+    std::array<revision, group_count> ddl_at_{};  // the last known DDL on each whole group
+    // The last DDL on each pair of name bits, and on each of the four object classes of a
+    // name_mask.
     std::array<revision, name_field_bits * name_field_bits + 4> named_ddl_at_{};
     revision last_named_ddl_ = 0;
     revision last_check_ = 0;
     std::unordered_set<std::uint64_t> absences_;  // hashes of a name and schemas
-    std::uint64_t period_ = 1;
+    std::uint64_t period_ = 1;                    // counts the catalog checks
     std::size_t bytes_ = 0;
 };
 

@@ -68,7 +68,7 @@ struct name_use {
     kind what = kind::relation;
     std::string schema;  ///< Empty if the name is not qualified.
     std::string name;
-    unsigned events = 0;       ///< See table_event.
+    unsigned events = 0;       ///< What is done to a relation, as bits of table_event.
     bool is_optional = false;  ///< The statement can run although nothing has this name.
     friend auto operator<=>(const name_use&, const name_use&) = default;
 };
@@ -86,7 +86,7 @@ struct code_summary {
     /// A default or constraint of one of `temporary_tables` may call a function with effects.
     bool may_store_calls = false;
 
-    /// Records a SET or set_config(). An empty name is computed.
+    /// Records a SET or set_config(). An empty name means that it is computed at run time.
     void add_setting(std::string_view name, bool is_local);
     /// Records a use of a type's values.
     void add_type(oid type);

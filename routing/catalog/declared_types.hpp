@@ -10,7 +10,7 @@ namespace pgtorii::routing {
 
 /// Adds the parameter types of a Parse message to the facts of its text: a domain's constraint, a
 /// cast or an overload may run for them. Recent results are kept, because the catalog cache finds
-/// its verdicts by the address of the facts. One for each worker.
+/// its results by the address of the facts. One for each worker.
 class declared_types {
 public:
     /// Returns `text` itself unless one of `types` is user-defined.

@@ -20,7 +20,8 @@ struct counter_baseline {
     std::array<std::uint64_t, 4> totals{};
 };
 
-/// The result of queries/effect_check.sql.
+/// The result of queries/effect_check.sql, which runs after code with unknown effects. It shows
+/// whether the code has run DDL, created temporary objects or changed how names resolve.
 struct effect_check {
     /// The shared statistics of the catalogs of relations, of functions, of the rest of the
     /// database, and of roles. Empty if they are of no use: before PostgreSQL 15, or if `pending`

@@ -34,7 +34,7 @@ const catalog_facts* facts_memo::put(const catalog_namespace_ptr& space,
          {&facts.tables, &facts.trees, &facts.written_tables, &facts.missing_relations,
           &facts.temporary_tables, &facts.searched_names}) {
         bytes += names->capacity() * sizeof(std::string);
-        // The hash in table_keys.
+        // Each name also has a 32-bit hash in table_keys.
         for (const auto& each : *names) bytes += each.size() + sizeof(std::uint32_t);
     }
     evict(bytes);

@@ -12,8 +12,8 @@
 
 namespace pgtorii::routing {
 
-/// One worker's cache of the catalog facts of whole texts, so that a repeated statement takes no
-/// lock. Bounded in bytes; it keeps neither texts nor namespaces alive.
+/// One worker's cache of the catalog facts of whole queries, so that a repeated statement takes no
+/// lock. Bounded in bytes; it keeps neither queries nor namespaces alive.
 class facts_memo {
 public:
     explicit facts_memo(std::size_t bytes_max) : bytes_max_(bytes_max) {}

@@ -21,7 +21,7 @@ unsigned effects_of_utility(const statement_facts& statement)
 {
     const auto utility = statement.utility;
     if (utility == utility_kind::truncate || utility == utility_kind::refresh) return 0;
-    // The resolver finds out whether these concern permanent relations.
+    // The name resolver later finds out whether the named relations are permanent.
     if (statement.concerns_only_named) return 0;
     if (!statement.creates_temp || statement.changes_schema || statement.created.empty())
         return effect::unknown;
@@ -106,7 +106,8 @@ bool may_catch_read_only_error(std::string_view source)
     return false;
 }
 
-/// Code that stays unknown gets a session state check, which can only ask for settings by name.
+/// Scans code that cannot be analyzed for the names of settings and functions. A session state
+/// check follows such code, and can ask for custom settings only by name.
 void add_hints(std::string_view source, code_summary& into)
 {
     auto hints = scan_settings(source);

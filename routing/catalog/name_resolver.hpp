@@ -49,8 +49,8 @@ public:
 
     struct candidates {
         std::vector<oid> objects;
-        char builtin_volatility = 0;  ///< See name_entry.
-        bool has_domain = false;
+        char builtin_volatility = 0;  ///< The highest one; zero if no built-in has the name.
+        bool has_domain = false;      ///< A domain has the same name as these functions.
     };
     /// Returns the objects that a name may refer to, including all overloads.
     candidates resolve(const name_use& use, const name_scope& scope);
@@ -60,8 +60,9 @@ public:
     name_mask names() const { return names_; }
     /// Returns true if an object was gone or could not be read.
     bool has_gap() const { return has_gap_; }
-    /// See resolution.
+    /// Returns true if a name has gained an object that may hide the one in cached plans.
     bool may_shadow_object() const { return may_shadow_object_; }
+    /// Returns true if a stale relation was used because its lookup has been postponed.
     bool is_provisional() const { return !postponed_.empty(); }
     bool is_complete() const { return missing_.empty(); }
     /// Returns the keys that must be read, and those worth prefetching with them.
@@ -75,7 +76,7 @@ private:
     catalog_store& store_;
     revision min_revision_;
     bool is_ddl_;
-    std::vector<oid> postponed_;
+    std::vector<oid> postponed_;  // stale relations that are not read again yet
     std::vector<entry_key> missing_;
     std::vector<entry_key> ahead_;
     std::uint64_t version_ = 0;
@@ -84,8 +85,8 @@ private:
     bool may_shadow_object_ = false;
 };
 
-/// Returns the key of a namespace's path_entry. Schemas, roles and their privileges are part of the
-/// environment, so the entry holds as long as that is unchanged.
+/// Returns the cache key of a resolved search path. The key includes the version of the schemas,
+/// roles and their privileges, so the entry is valid until they change.
 entry_key path_key(const catalog_store& store, std::string_view namespace_key);
 
 }  // namespace pgtorii::routing

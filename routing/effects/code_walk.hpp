@@ -11,17 +11,18 @@ namespace pgtorii::routing {
 /// How a statement reaches an object.
 struct call_context {
     enum class origin : std::uint8_t { call, read, write };
-    origin from = origin::call;
-    bool is_in_text = true;  ///< The client's query names the object directly.
+    origin from = origin::call;  ///< What the client's query does that leads here.
+    bool is_in_text = true;      ///< The client's query names the object directly.
     /// Inside a function, volatility and row locks do not decide the route.
     bool is_in_function = false;
     bool is_in_immutable = false;  ///< The planner may turn the result into a constant.
     bool is_deferred = false;      ///< The code may run at COMMIT, under another search_path.
     /// The code only runs if a value is coerced to the domain of a column, as in "column = '{1}'".
     bool is_coercion = false;
-    std::uint16_t scope = 0;
+    std::uint16_t scope = 0;  ///< An index into code_walk::scopes_.
     friend auto operator<=>(const call_context&, const call_context&) = default;
 
+    /// Returns the context of the objects that this one refers to.
     call_context below(origin by) const
     {
         auto inner = *this;
@@ -47,7 +48,8 @@ struct object_visit {
     friend auto operator<=>(const object_visit&, const object_visit&) = default;
 };
 
-/// Implements resolve_text(). Visits each object once for each context.
+/// Collects the effects of all code that a query can reach. Visits each object once for each
+/// context.
 class code_walk {
 public:
     code_walk(catalog_store& store, revision min_revision, bool is_ddl)
@@ -84,7 +86,7 @@ private:
     void visit_type(const object_visit& visit);
     void finish();
 
-    // overloads.cpp
+    // Casts and overloads, defined in overloads.cpp.
     void add_casts(oid type, bool is_target, const call_context& context);
     void note_cast(oid function);
     void add_inbound_cast(const environment_entry::cast& cast, const call_context& context);
@@ -110,15 +112,17 @@ private:
     std::set<oid> value_types_;  ///< The types of which the statement may have values.
     // Each of these visits is due when its type is among value_types_.
     std::set<std::pair<oid, object_visit>> waiting_casts_;
-    std::set<std::pair<oid, object_visit>> waiting_overloads_;  ///< Also for temporary tables.
+    /// A temporary table, whose column types are unknown, makes all of these due.
+    std::set<std::pair<oid, object_visit>> waiting_overloads_;
     resolution result_;
     catalog_facts& facts_ = result_.facts;
     unsigned effects_ = 0;
-    bool code_writes_ = false;
+    bool code_writes_ = false;  // a function or rule writes a table
     bool code_creates_table_ = false;
+    // A new temporary table may have a default or constraint with effects.
     bool may_store_calls_ = false;
     bool has_type_with_code_ = false;  ///< A domain, or a type with a cast that may have effects.
-    bool may_have_scalar_field_ = false;
+    bool may_have_scalar_field_ = false;  // in some x.f, x may not be a row
     bool may_use_temporary_table_ = false;
     bool has_truncated_name_ = false;
     bool has_user_function_ = false;

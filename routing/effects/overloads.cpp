@@ -46,8 +46,9 @@ bool is_pure_comparison(name_resolver& names, const name_use& use, const functio
            });
 }
 
-/// An untyped constant could stand for the enum, but it takes the type of the other operand if that
-/// has the same operator, and two such constants are compared as text.
+/// Returns the enum that this comparison operator needs a value of, or zero. An untyped constant
+/// could stand for the enum, but it takes the type of the other operand if that has the same
+/// operator, and two such constants are compared as text.
 oid compared_enum(name_resolver& names, const name_use& use, const std::vector<oid>& operands)
 {
     if (!is_comparison(use) || operands.size() != 2) return 0;
@@ -100,7 +101,8 @@ bool may_take_row(name_resolver& names, const type_entry& domain)
 
 }  // namespace
 
-/// The column types of a temporary table are only known when it is created.
+/// Records a cast that may have effects, in case the statement creates a temporary table. The
+/// column types of such a table are known only at that time.
 void code_walk::note_cast(oid function)
 {
     const auto* const entry = names_.find<function_entry>({entry_kind::function, function});
@@ -158,15 +160,17 @@ void code_walk::add_domain_casts(const name_use& use, const call_context& contex
     }
 }
 
-/// A cast to a type waits for a value of its source type: any "=" may compare geometries, for
-/// example, but few statements have a topogeometry, whose cast runs dynamic SQL.
+/// A cast to a type counts only if the statement has a value of its source type: any "=" may
+/// compare geometries, for example, but few statements have a topogeometry, whose cast runs dynamic
+/// SQL.
 void code_walk::add_inbound_cast(const environment_entry::cast& cast, const call_context& context)
 {
     // Arrays and the rows of partitions occur without a visit to their types.
     const auto* const source = find_user_type(names_, cast.source);
     if (!source || source->name.empty() || source->is_inherited)
         return reach(entry_kind::function, cast.function, context);
-    // note_cast() lets IMMUTABLE code pass, so a temporary table may have its source type.
+    // A temporary table counts as plain despite an IMMUTABLE cast, so it may have a column of the
+    // source type.
     const auto* const entry = names_.find<function_entry>({entry_kind::function, cast.function});
     auto& waiting = entry && entry->is_immutable && entry->code.uses_objects() ? waiting_overloads_
                                                                                : waiting_casts_;
@@ -183,7 +187,8 @@ void code_walk::add_operand_casts(const function_entry& function, const call_con
     }
 }
 
-/// No text has to name a cast from a type. It may be applied wherever a value is used.
+/// Adds the casts of a type. A cast from the type may be applied wherever a value is used, even if
+/// the query does not name it.
 void code_walk::add_casts(oid type, bool is_target, const call_context& context)
 {
     value_types_.insert(type);

@@ -279,7 +279,8 @@ void code_walk::visit_function(const object_visit& visit)
     const auto* const function = names_.find<function_entry>({visit.kind, visit.object});
     if (!function) return;
     const auto& context = visit.context;
-    // In a view it only counts as volatile, which the function lists may override.
+    // In a view, pg_is_in_recovery() only counts as volatile, which the function lists may
+    // override.
     constexpr oid pg_is_in_recovery = 3810;
     auto declared = function->declared_effects;
     if (visit.object == pg_is_in_recovery && !context.is_in_function)
@@ -356,7 +357,7 @@ void code_walk::finish()
     facts_.computes_setting_name = has(computes_setting_name);
     facts_.computes_local_name = has(computes_local_name);
     facts_.code_may_read_setting = has(reads_setting | unknown | reads_unknown);
-    // No error would make pgtorii retry the statement on the primary.
+    // If the code catches a standby's read-only error, pgtorii cannot know to retry on the primary.
     facts_.calls_volatile_function |=
         has(catches_read_only_error) && has(is_volatile) &&
         (!facts_.code_is_read_only || has(advances_sequence | locks_rows | runs_ddl));
@@ -365,7 +366,7 @@ void code_walk::finish()
     facts_.version = names_.version();
     facts_.names = names_.names();
 
-    // A text may create the temporary table that it uses.
+    // A query may create the temporary table that it uses.
     facts_.numbers_rows |= std::erase_if(facts_.missing_relations, [this](const auto& each) {
                                return std::ranges::binary_search(facts_.temporary_tables, each);
                            }) > 0;
@@ -382,7 +383,8 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
 {
     environment_ = names_.find<environment_entry>({});
     const auto key = path_key(store_, namespace_key);
-    // While the environment is stale, the key may be about to change.
+    // While the entry of roles and schemas is stale, the search path's cache key may be about to
+    // change.
     const auto* const path =
         names_.is_complete() || store_.peek(key) ? names_.find<path_entry>(key) : nullptr;
     code_summary code;

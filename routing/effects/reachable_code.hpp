@@ -14,7 +14,7 @@ struct resolution {
     std::vector<entry_key> missing;
     catalog_facts facts;
     std::vector<std::string> custom_settings;  ///< Those that the reachable code names.
-    std::size_t signature = 0;                 ///< See catalog_namespace.
+    std::size_t signature = 0;  ///< A hash of the encoding, user, role and search_path.
     /// A name matches several objects, one of which may be newer than cached plans. Each such
     /// object is reported once, even if entries are missing.
     bool may_shadow_object = false;
@@ -23,8 +23,8 @@ struct resolution {
     bool is_provisional = false;
 };
 
-/// Resolves the names of a text in a namespace, and returns the union of the effects of all code
-/// that the text can reach. For `min_revision`, see catalog_store::use().
+/// Resolves the names of a query in a namespace, and returns the union of the effects of all code
+/// that the query can reach. Cache entries that were read since `min_revision` count as fresh.
 resolution resolve_text(catalog_store& store, revision min_revision, std::string_view namespace_key,
                         const query_facts& text);
 

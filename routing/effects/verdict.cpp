@@ -98,7 +98,7 @@ extent extent_of_writes(const catalog_facts& catalog)
     return catalog.writes_are_known ? extent::tables : extent::database;
 }
 
-/// Returns the verdict of the user code that the statement runs according to the catalog.
+/// Returns the effects of the user code that the statement runs according to the catalog.
 verdict verdict_of_code(const statement_facts& facts, const catalog_facts& catalog)
 {
     verdict found{.doubt = catalog.leaves_state ? doubt::function : doubt::code_of_table,
@@ -178,7 +178,8 @@ verdict verdict_of_query(const statement_facts& facts, const catalog_facts* cata
     return found;
 }
 
-/// Cached results outlive narrower changes, because their keys have the versions of their objects.
+/// Adds a catalog change. DDL on single objects need not invalidate cached results, because their
+/// cache keys include the versions of their objects.
 void add_ddl(const statement_facts& facts, verdict& found)
 {
     auto scope = facts.scope;
@@ -260,7 +261,7 @@ verdict verdict_by_kind(const statement_facts& facts, const catalog_facts* catal
     case statement_kind::ddl:
     case statement_kind::other: return verdict_of_unknown_utility(facts);
     case statement_kind::maintenance: return verdict_of_maintenance(facts, catalog);
-    // The code of the transaction has run elsewhere.
+    // The statements of the prepared transaction have run earlier, so they leave no state here.
     case statement_kind::commit_prepared: return {.state = 0, .doubt = doubt::none};
     // The statement that opened the cursor has accounted for the code in its query.
     case statement_kind::cursor:
@@ -309,7 +310,7 @@ verdict as_executed(verdict prepared)
     return prepared;
 }
 
-/// Returns the verdict of the prepared statements or the cursor that a statement refers to.
+/// Returns the effects of the prepared statements or the cursor that a statement refers to.
 verdict verdict_of_named(const statement_facts& facts, const verdict_by_name& by_name)
 {
     auto found = verdict::harmless();

@@ -13,14 +13,15 @@ namespace pgtorii::routing {
 /// Which tables a statement reads or writes.
 enum class extent : std::uint8_t {
     nothing,
-    tables,    ///< Those that the verdict lists.
+    tables,    ///< Only the listed tables.
     database,  ///< Unknown: any table of its database.
     cluster,   ///< Roles and privileges too, which all databases share.
 };
 
 enum class catalog_effect : std::uint8_t { none, unknown, changes };
 
-/// Why a verdict is unknown, from the least likely to have any effect to the most likely.
+/// Why a statement's effects are unknown, from the reason least likely to hide an effect to the
+/// most likely.
 enum class doubt : std::uint8_t {
     none,
     no_facts,         ///< Catalog facts are missing, or belong to another search_path or role.
@@ -66,7 +67,7 @@ struct verdict {
 
     extent reads = extent::database;
     extent writes = extent::database;
-    std::uint16_t state = anything;
+    std::uint16_t state = anything;  ///< Bits of state_part.
     catalog_effect catalog = catalog_effect::unknown;
     routing::doubt doubt = routing::doubt::hidden_text;
     /// The statement may write, lock rows or notify, so later reads of its session must not see
@@ -77,10 +78,12 @@ struct verdict {
     /// The statement does not write, notify, request a lock or open a cursor. It may change
     /// settings.
     bool only_reads = false;
-    bool may_write_unlogged = false;   ///< One of `written` is unlogged.
-    ddl_scope ddl = ddl_scope::none;   ///< The scope, if `catalog` is `changes`.
-    bool computes_local_name = false;  ///< See catalog_facts.
-    bool folds_settings = false;       ///< See catalog_facts.
+    bool may_write_unlogged = false;  ///< One of `written` is unlogged.
+    ddl_scope ddl = ddl_scope::none;  ///< The scope, if `catalog` is `changes`.
+    /// Code may set a transaction-local custom setting whose name it computes.
+    bool computes_local_name = false;
+    /// An IMMUTABLE function reads a setting or the role, which becomes a constant in cached plans.
+    bool folds_settings = false;
     /// The statement may create a temporary object other than a plain table.
     bool creates_temporary_code = false;
     name_mask changed_names = 0;        ///< The names that its DDL changes.
@@ -90,7 +93,7 @@ struct verdict {
     table_keys written_keys{};  ///< Hashes of the written tables, even if `written` is omitted.
     std::vector<std::string> temporary{};  ///< The temporary relations that it creates.
 
-    /// Returns the verdict of a statement without effects.
+    /// Returns the value for a statement without effects.
     static verdict harmless()
     {
         return {.reads = extent::nothing,
@@ -102,23 +105,24 @@ struct verdict {
                 .only_reads = true};
     }
 
+    /// Returns true if the statement may leave any of these kinds of session state.
     bool leaves(unsigned parts) const { return (state & parts) != 0; }
-    /// Merges the effects of another statement into this verdict.
+    /// Adds the effects of another statement.
     void add(const verdict& more);
 };
 
-/// Returns the verdict of one statement, without the table lists or the prepared statements that it
+/// Returns the effects of one statement, without the table lists or the prepared statements that it
 /// executes. `catalog` describes its names as they resolve when it runs, or is null if unknown.
 verdict verdict_of(const statement_facts& statement, const catalog_facts* catalog);
 
-/// Returns the verdict of the prepared statement or the cursor that a statement names.
+/// Returns the effects of the prepared statement or the cursor that a statement names.
 using verdict_by_name = std::function<verdict(statement_kind naming, const std::string& name)>;
 
-/// Returns the verdict of a whole query. Without `by_name`, the effects of EXECUTE are unknown.
+/// Returns the effects of a whole query. Without `by_name`, the effects of EXECUTE are unknown.
 verdict verdict_of(const query_facts& text, const catalog_facts* catalog,
                    const verdict_by_name& by_name = {});
 
-/// Returns true if catalog facts could narrow the verdict of a query.
+/// Returns true if catalog facts could narrow the possible effects of a query.
 bool needs_catalog(const query_facts& text);
 
 /// Returns the lines of EXPLAIN (ROUTE) for reads, writes, session state and the catalog.

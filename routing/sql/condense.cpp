@@ -78,8 +78,8 @@ public:
 
 private:
     struct list {
-        std::size_t item = 0;  // where the current item begins
-        std::size_t previous = 0;
+        std::size_t item = 0;      // where the current item begins
+        std::size_t previous = 0;  // where the last kept item begins
         std::size_t count = 0;
     };
 

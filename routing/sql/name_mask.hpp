@@ -7,7 +7,7 @@
 namespace pgtorii::routing {
 
 /// A Bloom filter of object names without their schemas: a name has one bit in each of two fields.
-/// DDL concerns a catalog entry, or a statement under way, only if their masks overlap().
+/// DDL affects a catalog entry, or a running statement, only if their masks overlap().
 using name_mask = std::uint64_t;
 
 inline constexpr unsigned name_field_bits = 30;

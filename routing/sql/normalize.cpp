@@ -66,11 +66,11 @@ private:
     }
 
     token last_;
-    bool may_set_ = false;  // only after SET or ALTER, not in an UPDATE
-    bool is_set_ = false;
+    bool may_set_ = false;          // only after SET or ALTER, not in an UPDATE
+    bool is_set_ = false;           // the keyword SET has been read
     bool is_in_set_value_ = false;  // SET takes names as values
     bool is_in_ordinals_ = false;   // ORDER BY 1, 2
-    bool follows_is_ = false;
+    bool follows_is_ = false;       // IS [NOT] TRUE has no literal
 };
 
 /// Returns true if `next` is a further part of a literal: 'a' 'b', 0x1F or 1_000.5.

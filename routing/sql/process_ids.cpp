@@ -166,7 +166,8 @@ std::optional<signal_call> take_signal_call(token_cursor& at)
     return call;
 }
 
-/// Takes one column of a select list. Returns true if it is one of the calls.
+/// Takes one column of a select list. Returns true if it calls pg_backend_pid(),
+/// pg_cancel_backend() or pg_terminate_backend().
 bool take_column(token_cursor& at, process_id_uses& uses)
 {
     auto ahead = at;

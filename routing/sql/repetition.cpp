@@ -201,7 +201,7 @@ private:
     std::vector<list> lists_;
     std::unordered_set<std::uint64_t> shapes_;
     std::uint64_t last_id_ = 0;
-    bool constants_matter_ = false;
+    bool constants_matter_ = false;  // set_config or current_setting has occurred
 };
 
 }  // namespace

@@ -25,6 +25,7 @@ constexpr std::uint32_t text_oid = 25;
 constexpr std::uint32_t unknown_oid = 705;
 constexpr std::uint32_t varchar_oid = 1043;
 
+/// Begins the statement for a setting whose value is a list, such as search_path.
 constexpr std::string_view list_call = "SELECT pg_catalog.set_config('";
 constexpr std::string_view local_end = ", true)";
 constexpr std::string_view lasting_end = ", false)";
@@ -96,7 +97,7 @@ std::string integer_text(const bound_value& value, std::string_view bytes)
     return is_whole ? std::to_string(number) : std::string{};
 }
 
-/// Returns true if SET can name this setting, and the session's record knows all its effects.
+/// Returns true if SET can name this setting, and recording the SET captures all its effects.
 bool is_assignable(std::string_view name)
 {
     constexpr std::size_t identifier_bytes_max = 63;

@@ -13,8 +13,8 @@
 
 namespace pgtorii::routing {
 
-/// The limit for one statement. The parser does not see every item of a longer list
-/// (repetition.hpp).
+/// The most calls in one statement that are translated. The parser does not see every item of a
+/// longer list (repetition.hpp).
 inline constexpr std::size_t assignment_count_max = 100;
 
 /// A parameter of a Bind message.
@@ -33,20 +33,22 @@ std::vector<assignment> assignments_of(std::span<const set_config_call> calls,
 
 struct computed_names {
     std::vector<std::string> names{};  ///< In lower case.
-    bool are_all = false;
+    bool are_all = false;              ///< False if only a server can compute further names.
 };
 /// Returns the custom settings that the calls may name other than by a constant.
 computed_names computed_custom_names(std::span<const set_config_call> calls,
                                      std::span<const bound_value> parameters = {});
 
-/// Returns a statement of `assignment::sql` or a SET LOCAL in the form that outlasts a transaction.
+/// Converts a SET LOCAL, or a local set_config() from assignments_of(), to the form that outlasts
+/// the transaction.
 std::string as_session_level(std::string_view set);
 
 /// Returns the call of set_config() for the `name` and `sql` of an assignment.
 std::string as_call(std::string_view name, std::string_view sql);
 
-/// Completes the facts of the text `sql`: statements that assign constants become settings, and a
-/// statement with parameters gets query_facts::if_assigned, if_local and if_named.
+/// Completes the facts of `sql`. A statement that assigns constants is treated like SET. One with
+/// parameters gets variants of its facts (if_assigned, if_local, if_named), among which each Bind
+/// chooses.
 void resolve_set_config(std::string_view sql, query_facts& facts);
 
 /// Returns true if the statement itself calls current_setting(), or runs a query from a string.

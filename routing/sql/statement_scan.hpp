@@ -47,21 +47,21 @@ private:
     char last_ = ' ';            // the previous byte of a word or comment
     std::size_t word_size_ = 0;  // the length of the current word
     char quote_ = '\'';
-    bool has_escapes_ = false;
-    bool is_escaped_ = false;
+    bool has_escapes_ = false;  // the string is E'...'
+    bool is_escaped_ = false;   // the previous byte was a backslash
     std::size_t comment_depth_ = 0;
-    std::string tag_;
-    std::size_t tag_matched_ = 0;
+    std::string tag_;              // the current $tag$
+    std::size_t tag_matched_ = 0;  // how many bytes of the closing tag have been read
 
     bool has_statement_ = false;
     bool is_after_first_ = false;  // after the semicolon that ends the first statement
-    bool is_multi_ = false;
+    bool is_multi_ = false;        // there may be several statements
     bool is_in_first_word_ = false;
     std::string first_word_;
     std::string command_;  // the first word of the current statement
     bool is_in_command_ = false;
     bool is_in_statement_ = false;
-    bool has_other_command_ = false;
+    bool has_other_command_ = false;  // a statement is neither DML nor transaction control
 };
 
 }  // namespace pgtorii::routing

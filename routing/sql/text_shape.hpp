@@ -7,8 +7,9 @@
 
 namespace pgtorii::routing {
 
-/// A key (literal_key.hpp), split at its placeholders. Comparing the parts between them shows
-/// whether a query has this key, and is faster than computing the query's own key.
+/// A query's key, which is its text with placeholders for literals (literal_key.hpp). Comparing the
+/// parts between the placeholders shows whether another query has this key, and is faster than
+/// computing that query's own key.
 class text_shape {
 public:
     text_shape() = default;

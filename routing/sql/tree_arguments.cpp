@@ -99,7 +99,8 @@ std::optional<name_part> column_of_function(const tree_object& item, std::string
     return std::nullopt;
 }
 
-/// The functions return false for an expression that only the server can evaluate.
+/// Splits the expression for a setting's name into parts. The functions return false for an
+/// expression that only the server can evaluate.
 class name_expression {
 public:
     explicit name_expression(const tree_object* query) : query_(query) {}

@@ -20,7 +20,8 @@ bool is_call_of(const tree_element& target, std::string_view function)
            is_builtin_name(name_in(call, "funcname"), function);
 }
 
-/// Drivers read the value that they are about to replace.
+/// Returns true for current_setting() of a built-in setting. Drivers read the value that they are
+/// about to replace.
 bool reads_builtin_setting(const tree_element& target)
 {
     tree_array arguments;

@@ -83,8 +83,8 @@ private:
         }
 
         executor home;
-        std::mutex mutex;  // protects `is_wanted`, which only the thread of `home` changes
-        bool is_wanted = true;
+        std::mutex mutex;       // protects `is_wanted`, which only the thread of `home` changes
+        bool is_wanted = true;  // false once the job is destroyed
         std::optional<Value> value;
         std::vector<std::shared_ptr<timer>> waiters;
     };

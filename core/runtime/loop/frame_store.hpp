@@ -42,7 +42,7 @@ private:
         free_frame* first;
         std::size_t count;
     };
-    static constexpr std::size_t step = 16;
+    static constexpr std::size_t step = 16;  // the width of a size class in bytes
     static constexpr std::size_t kept_bytes_max = 1024;
     static constexpr std::size_t kept_count_max = 32;
 
