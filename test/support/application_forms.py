@@ -47,7 +47,7 @@ class Statement:
 
 
 def claim(is_local: bool, rng: random.Random) -> Call:
-    """Sets a custom setting. A few of the calls differ in their scope."""
+    """Returns a call that sets a JWT claim, which is a custom setting. A few calls deviate from `is_local`."""
     name = rng.choice(CLAIMS)
     return Call(name.upper() if rng.random() < 0.1 else name,
                 rng.choice(("1", "2", "3", "", None, "it's", "a\\b", '{"a": "é, $1"}', "DEFAULT")),
@@ -73,7 +73,7 @@ def set_config(calls: list[Call], style: random.Random, rng: random.Random) -> S
     text_type = style.choice((0, 0, TEXT, VARCHAR))
     binary_share = style.choice((0, 0, 0.5, 1))
     is_quoted = style.random() < 0.4
-    # The calls do not run, or a cast changes the value.
+    # Rarely, a clause keeps the calls from running, or a cast truncates the value.
     ending, value_cast = style.choice([("", "")] * 25 + [(" WHERE false", ""), (" LIMIT 0", ""), ("", "::varchar(3)")])
     values, types = [], []
 
@@ -105,7 +105,7 @@ def in_list(start: str, candidates: tuple[str, ...], style: random.Random, rng: 
 
 
 def traced(statement: Statement, style: random.Random, rng: random.Random) -> Statement:
-    """Often adds a comment that differs from one request to the next."""
+    """Often adds a tracing comment, which differs from one request to the next."""
     form = style.choice(["{0}"] * 6 + ["{0} /*traceparent='00-{1}-01'*/", "/* request {1} */ {0}", "{0} -- it's {1}",
                                        "-- {1} /*\n{0}", "/* {1} /* '; */ RESET ALL; -- */ {0}"])
     return replace(statement, text=form.format(statement.text, f"{rng.getrandbits(32):x}"))

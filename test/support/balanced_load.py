@@ -9,7 +9,7 @@ import harness
 import wire
 
 SCHEMA = "CREATE TABLE entries (writer int, number int, PRIMARY KEY (writer, number))"
-ADDRESS = "127.0.2.1"  # of all clients
+ADDRESS = "127.0.2.1"  # the source address of all clients
 WRITERS, READERS = 3, 6
 DISCONNECTED = "disconnected"
 

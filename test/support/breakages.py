@@ -34,7 +34,7 @@ def rejected_own_role(primary: harness.Server, role: str = "pgtorii"):
 
 @contextlib.contextmanager
 def rejected_standby(primary: harness.Server, standby: harness.Server):
-    """The standby must stream with a password. The other standbys keep their connections."""
+    """Makes the primary reject a standby, which must stream with a password. Other standbys stay connected."""
     sender = f"FROM pg_stat_replication WHERE application_name = '{standby.name}'"
     with changed_password(primary, primary.one(f"SELECT usename {sender}")):
         primary.terminate(f"SELECT pid {sender}")
@@ -58,7 +58,7 @@ def inactive_slot(server: harness.Server, name: str = "forgotten"):
 
 
 def without_problems(log: str) -> str:
-    """Removes the entries of the problem list, which repeat causes that other entries have."""
+    """Removes the "problem" warnings from a log. They repeat the causes in other log entries."""
     return re.sub(r"WARNING:  problem .*\n.*DETAIL:  .*\n.*HINT:  .*", "", log)
 
 
@@ -74,7 +74,7 @@ def status(gate: Gate, *options: str) -> subprocess.CompletedProcess:
 
 
 def assert_alert(metrics: str, code: str | None) -> None:
-    """After this one scrape, the shipped rules fire for the code. With None, no rule fires."""
+    """Asserts that the packaged Prometheus rules fire for the problem `code`, or that none fires if it is None."""
     samples = re.findall(r"^(pgtorii_.*) (\S+)$", metrics, re.MULTILINE)
     selector = f', code="{code}"' if code else ""
     case = {"input_series": [{"series": name, "values": value} for name, value in samples], "interval": "1s",

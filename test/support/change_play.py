@@ -74,7 +74,7 @@ def _is_ready(answer: wire.Answer) -> bool:
 
 
 class Player:
-    """`port` belongs to a pgtorii in front of `cluster`. `counts` collects statistics on the scripts' steps."""
+    """Runs scripts. `port` belongs to a pgtorii in front of `cluster`. `counts` collects statistics on the steps."""
 
     def __init__(self, oracle: harness.Cluster, cluster: harness.Cluster, port: int, counts: collections.Counter):
         self._servers = (oracle.primary, cluster.primary)
@@ -135,7 +135,7 @@ class Player:
             raise Mismatch(f"  wanted parameter types and reported settings: {expected}\n  got: {actual}")
 
     def _exchange(self, client: str, shown: str, request: bytes) -> wire.Answer:
-        """Returns the oracle's answer."""
+        """Sends the request to pgtorii and to the reference server, compares the responses, and returns the latter."""
         session = self._session(client)
         got = _ask(session.tested, request)
         is_ended = session.may_end and got.kinds.endswith("E") and got.messages[-1].fields()["S"] == "FATAL"

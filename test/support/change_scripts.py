@@ -103,7 +103,7 @@ class Change(Step):
 
 
 class Generator:
-    """Each script uses only a few kinds of change, settings and statements, so that they meet often."""
+    """Generates a script. It uses only a few kinds of changes, settings and statements, so that they interact often."""
 
     def __init__(self, seed: int):
         self._random = random.Random(seed)

@@ -55,7 +55,7 @@ class ControlPlane:
         self._host.close()
 
     def use_new_namespace(self, name: str) -> None:
-        """It enforces the Pod Security level `restricted`."""
+        """Creates and selects a Kubernetes namespace that enforces the Pod Security level `restricted`."""
         self._namespace = name
         self.kubectl("create", "namespace", name)
         self.kubectl("label", "namespace", name, "pod-security.kubernetes.io/enforce=restricted")

@@ -255,8 +255,8 @@ class Gate:
 
 
 def keeps_link(first: wire.Wire, second: wire.Wire, asks_pid: str) -> bool:
-    """Whether one client of a shared pool keeps its link from the other. `asks_pid`: for the primary's backend."""
-    # An audit may be under way when the other one asks: a session that keeps its link does so each time.
+    """Whether one client of a shared pool is pinned to its server connection. `asks_pid` selects the backend PID."""
+    # A session state check may hold the connection briefly, so repeat: a pinned session keeps it each time.
     for _ in range(5):
         pid = first.query(asks_pid).one
         if pid == second.query(asks_pid).one or first.query(asks_pid).one != pid:

@@ -37,7 +37,7 @@ class Host:
 
     def __init__(self, name: str = "host"):
         self.name = name
-        self.address = ""  # on a Lan
+        self.address = ""  # the IPv4 address, once a Lan has connected the host
         original = _open_current_namespace()
         try:
             _call(_libc.unshare, _CLONE_NEWNET)
@@ -72,7 +72,7 @@ class Host:
 
     @property
     def path(self) -> str:
-        """The namespace, for `ip`."""
+        """The path of the network namespace, as an argument for `ip`."""
         return f"/proc/{os.getpid()}/fd/{self._namespace}"
 
     def run(self, *command: str | Path, text: str | None = None) -> str:
@@ -110,7 +110,7 @@ class Lan:
         self.switch = Host("switch")
         self.hosts: dict[str, Host] = {}
         self._slowed: dict[str, list[subprocess.Popen]] = {}  # the processes that delay each host's packets
-        self._input: tuple[int, ...] = ()  # both ends of a pipe
+        self._input: tuple[int, ...] = ()  # both ends of the pipe that is the vde programs' standard input
         try:
             self.switch.ip("link", "add", "name", "lan", "type", "bridge")
             self.switch.run("nft", "add table bridge cuts; "

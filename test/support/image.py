@@ -45,7 +45,7 @@ class Builder:
         self.call("commit", "--quiet", "--rm", container, "base")
 
     def make_image(self, compiles: bool = False) -> None:
-        """The image `pgtorii`, with the program under test unless it `compiles` the current commit."""
+        """Builds the image `pgtorii` from the program under test or, with `compiles`, from the current commit."""
         origin = [] if compiles else ["--from", Gate.program.parent]
         subprocess.run([BUILD, "--engine", "buildah", "--base", "localhost/base", *origin, "--", *self._storage,
                         "--isolation", "chroot"], check=True)
@@ -64,7 +64,7 @@ class Builder:
                       if harness.program_of(pid) == "pgtorii"]
             assert os.stat(f"/proc/{pid}").st_uid == 999
             yield name
-            # A runtime sends this to the first process; buildah would kill it instead.
+            # Send the image's stop signal, as a container runtime does. buildah would kill the process instead.
             stop = self.call("inspect", "--format", "{{.Docker.Config.StopSignal}}", name)
             os.kill(pid, signal.Signals[stop])
             assert harness.wait_for_end(process) == 0

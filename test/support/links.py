@@ -19,9 +19,9 @@ PARTIES_MAX = 16
 
 @dataclass
 class Party:
-    """Stands for one machine."""
+    """A simulated machine: the processes that run with one group ID."""
     group: int
-    ports: list[int]  # on which it listens
+    ports: list[int]  # the ports on which these processes listen
 
     def launcher(self, as_owner: bool) -> list[str]:
         """The prefix of a command, run as root, that makes it a program of this party."""

@@ -43,7 +43,7 @@ class _Client:
 
 
 class Burst:
-    """`results` counts the statement's values, the SQLSTATEs of errors, and "closed"."""
+    """Simultaneous logins. `results` counts the statement's values, the SQLSTATEs of errors, and "closed"."""
 
     def __init__(self, port: int, sql: str = "SELECT 'served'"):
         self._port = port
@@ -69,7 +69,7 @@ class Burst:
             self._selector.register(connection, selectors.EVENT_READ, _Client(password, self._sql))
 
     def advance(self, quiet_seconds: float = 0.3) -> None:
-        """Responds until all clients have left, or nothing has arrived for that long."""
+        """Runs the clients until all have disconnected, or until no data has arrived for `quiet_seconds`."""
         while self._selector.get_map() and (ready := self._selector.select(quiet_seconds)):
             for key, _ in ready:
                 try:

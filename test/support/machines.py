@@ -88,7 +88,7 @@ class Machine:
     def boot(self) -> None:
         self._group.mkdir()
         log = self.directory / "boot.log"
-        # The uptime after a reboot is lower than it was before.
+        # On a reboot, use a time namespace to reset the uptime.
         uptime = int(time.clock_gettime(time.CLOCK_BOOTTIME))
         clock = ["--time", f"--boottime={20 - uptime}"] if self._process and Path("/proc/self/ns/time").exists() else []
         with self.host.entered():
@@ -128,7 +128,7 @@ class Machine:
                 "--chdir=/root", PATH, "HOME=/root", "LANG=C.UTF-8", "bash", "-ec"]
 
     def call(self, script: str, typed: str = "") -> subprocess.CompletedProcess:
-        """stdout has both streams."""
+        """Runs a shell script on the machine. The result's stdout includes standard error."""
         return subprocess.run([*self.shell, script], input=typed, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               text=True, timeout=2 * harness.WAIT_LIMIT, start_new_session=True, check=False)
 

@@ -13,7 +13,7 @@ _CLONE_NEWNS = 0x20000
 
 @contextlib.contextmanager
 def mounted(target: Path | str, *source: Path | str) -> Iterator[None]:
-    """`source`: the other arguments of mount."""
+    """Mounts `target` for the duration of the block. `source` has the other arguments of mount(8)."""
     if ctypes.CDLL(None).unshare(_CLONE_NEWNS) != 0:
         raise Skip("no mount namespaces here")
     subprocess.run(["mount", "--make-rprivate", "/"], check=True)

@@ -65,6 +65,7 @@ class Pcp:
         return self
 
     def prove(self, user: str, password: str) -> tuple[str, list[str]]:
+        """Tries to authenticate, and returns the response."""
         self.send(packet("M"))
         salt = self._receive(9)[5:]
         return self.ask("R", user, digest(digest(digest(password) + user).encode() + salt))

@@ -48,7 +48,7 @@ class ClusterDns:
 
 
 class Pod:
-    """`objects` are those of chart.render. `secrets` has the keys and texts of each Secret."""
+    """A running pod. `objects` are the rendered Helm manifests. `secrets` has the keys and values of each Secret."""
 
     def __init__(self, host: Host, dns: ClusterDns, objects: dict[str, dict], secrets: dict[str, dict[str, str]]):
         self.host = host
@@ -144,7 +144,7 @@ class Pod:
 
     @staticmethod
     def _swap(directory: Path, files: dict[str, str], mode: int) -> None:
-        """Each file is a link through ..data, which is renamed to point at a new directory."""
+        """Replaces a volume's files atomically, as the kubelet does: by redirecting the symbolic link ..data."""
         old = list(directory.glob("..20*"))
         new = Path(tempfile.mkdtemp(prefix="..20", dir=directory))
         new.chmod(0o2755)

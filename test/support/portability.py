@@ -23,7 +23,7 @@ def is_allowed(version: str) -> bool:
 
 
 def violations(program: Path) -> list[str]:
-    """The libraries, symbol versions and search paths that the program has beyond those lists."""
+    """Returns the program's search paths, and the libraries and symbol versions that it needs but may not use."""
     text = subprocess.run(["env", "LC_ALL=C", "readelf", "--wide", "--dynamic", "--version-info", program],
                           check=True, capture_output=True, text=True).stdout
     libraries = re.findall(r"\((?:NEEDED|RPATH|RUNPATH)\).*\[(.*)\]", text)

@@ -154,7 +154,8 @@ class SampleScripts:
         return text
 
     def _install(self, name: str, text: str) -> None:
-        """The wrapper records the call. It rejects unknown data directories, since a script may remove one."""
+        """Installs a script with a wrapper that records each call. The wrapper rejects unknown data directories, since
+        the script may remove one."""
         (self._bin / f"{name}.sh").write_text(text)
         self._write_program(
             name, f"exec >>{self.log.path} 2>&1", "cd /",
@@ -186,7 +187,8 @@ class SampleScripts:
             server.start()
 
     def _start_servers(self) -> None:
-        """Never returns, because a process of the harness is killed when the thread that started it exits."""
+        """Serves the scripts' "pg_ctl start" requests. Never returns, because a process of the harness is killed when
+        the thread that started it exits."""
         servers = {str(each.directory): each for each in self.cluster.servers}
         with open(os.open(self._requests, os.O_RDWR)) as requests:
             for request in requests:

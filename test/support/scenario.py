@@ -14,12 +14,13 @@ DONE = ("d", ["CommandComplete"])
 
 
 def cut(standby: harness.Server) -> None:
-    """The standby stops receiving WAL."""
+    """Disconnects the standby from its upstream server, so that it receives no more WAL."""
     standby.set("primary_conninfo", "")
     harness.wait_until(lambda: sender_port(standby) is None, f"{standby.name} has no WAL receiver")
 
 
 def point(standby: harness.Server, port: int, host: str = "127.0.0.1") -> None:
+    """Makes the standby stream from the server at this address, and waits until it does."""
     standby.set("primary_conninfo", f"host={host} port={port} user=postgres application_name={standby.name}")
     wait_for_sender(standby, port)
 
@@ -53,10 +54,12 @@ class AdminGate(Gate):
         super().__init__(cluster, **{**defaults, **settings})
 
     def ask(self, letter: str, node: int) -> tuple[str, list[str]]:
+        """Sends the PCP request with this packet type, and returns the response."""
         with pcp.Pcp(self.pcp_port) as administrator:
             return administrator.log_in().ask(letter, str(node))
 
     def refusal(self, letter: str, node: int) -> str:
+        """Sends a PCP request that must fail, and returns the error text."""
         kind, texts = self.ask(letter, node)
         assert kind == "E", texts
         return " ".join(texts)
@@ -88,7 +91,7 @@ class AdminGate(Gate):
         self.until(lambda: self.is_down(node) == wanted, f"node {node} is {'down' if wanted else 'up'}")
 
     def until_blocked(self, words: str) -> dict:
-        """Returns the event that is blocked for this reason."""
+        """Waits for a blocked failover event whose detail contains `words`, and returns it."""
         return self.until(lambda: next((each for each in self.events()
                                         if each["outcome"] == "blocked" and words in each["detail"]), None),
                           f"an event is blocked by {words!r}")
@@ -102,7 +105,7 @@ class AdminGate(Gate):
         harness.kill_tree(self.process)
 
     def restart(self, how: str = "") -> None:
-        """`how`: "-D", "empty" for an empty work_dir, or nothing."""
+        """Kills and restarts pgtorii. If `how` is "-D", passes that option; if "empty", deletes the state files."""
         self.crash()
         if how == "empty":
             for name in ("pgtorii_ha", "pgpool_status"):
@@ -121,14 +124,14 @@ def prepared(cluster: harness.Cluster, synchronous: str = "") -> harness.Cluster
 
 @contextlib.contextmanager
 def scenario(standbys: int = 2, synchronous: str = "", **settings):
-    """Yields the servers and pgtorii."""
+    """Starts a cluster and a pgtorii, and yields the list of servers and the pgtorii."""
     with prepared(harness.Cluster(standbys), synchronous) as cluster, AdminGate(cluster, **settings) as gate:
         yield cluster.servers, gate
 
 
 @contextlib.contextmanager
 def blocked_replay(primary: harness.Server, standby: harness.Server):
-    """A query on the standby holds a table that the primary has altered."""
+    """Blocks WAL replay: a transaction on the standby locks a table that the primary then alters."""
     standby.set("max_standby_streaming_delay", "-1")
     primary.cluster.run("CREATE TABLE report (i int)")
     with standby.session() as reader:

@@ -9,7 +9,7 @@ import harness
 
 
 class SecretVolume:
-    """Each file is a link into `..data`, which is a link that an update replaces."""
+    """A Kubernetes Secret volume. Each file is a symbolic link into `..data`, which each update redirects."""
 
     def __init__(self, files: dict[str, str], mode: int = 0o600):
         self.directory = harness.make_directory()

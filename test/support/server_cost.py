@@ -36,7 +36,7 @@ class Cost:
 
 
 class Meter(Relay):
-    """A relay between a stage's pgtorii and the primary. Create it before the first client."""
+    """A relay that counts the traffic from a Stage's pgtorii to the primary. Create it before the first client."""
 
     def __init__(self, stage: stages.Stage):
         super().__init__(target=stage.cluster.primary.port)
@@ -68,7 +68,8 @@ class Meter(Relay):
             if each.database not in (MONITORED, "") and self._is_internal(each.text)]
 
     def steady_cost(self, work: Callable[[], object], times: int = 3) -> Cost:
-        """The cost of repeating warm work. It is the lower of two, because a background lookup can be late."""
+        """Returns the cost of repeating `work` after a warm-up. Takes the lower of two measurements, because a
+        background catalog lookup can be late."""
         for _ in range(2):
             work()
             self._wait_for_quiet()
@@ -83,7 +84,7 @@ class Meter(Relay):
         return min(costs, key=lambda each: (each.round_trips, each.connections))
 
     def _is_internal(self, text: str) -> bool:
-        """A standby that joins a transaction gets the client's statements in one text."""
+        """Whether pgtorii generated this text. It may also join several of the client's statements for a standby."""
         parts = {part.strip() for part in _REST_OF_NAME.sub("", text).split(";")}
         return text not in self._expected and not parts <= self._expected
 

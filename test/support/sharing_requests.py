@@ -20,7 +20,7 @@ class Requests:
     def __init__(self, rng: random.Random):
         self._rng = rng
         self._styles = [rng.getrandbits(32) for _ in range(2)]
-        self._names: dict[bytes, str] = {}  # of prepared statements
+        self._names: dict[bytes, str] = {}  # the names of prepared statements, by Parse message
 
     def _set_config(self, local_share: float) -> Statement:
         rng = self._rng

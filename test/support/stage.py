@@ -1,8 +1,8 @@
-"""Runs short multi-client scenarios ("stories") directly on a server, and through pgtorii in several configurations.
+"""Runs short multi-client scenarios directly on a server, and through pgtorii in several configurations ("modes").
 
-A story is a function that takes a `Stage` and the values of a case. Each run has an empty database and its own pgtorii.
-Standbys replay a transaction before its commit is acknowledged, so a stale row can only come from the cache. With
-PGTORII_ALL_MODES=1, the variants of a case also run in every configuration.
+A scenario is a function that takes a `Stage` and the values of a case. Each run has an empty database and its own
+pgtorii. Standbys replay a transaction before its commit is acknowledged, so a stale row can only come from the cache.
+With PGTORII_ALL_MODES=1, the variants of a case also run in every configuration.
 """
 
 import contextlib
@@ -33,7 +33,7 @@ PLAYS_ALL = bool(os.environ.get("PGTORII_ALL_MODES"))
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "
 TOO_DEEP = "+".join(["1"] * 600)  # PostgreSQL accepts this expression, but pgtorii does not parse it
 READS = 5  # enough repetitions to cache a cacheable result
-DETECTION_LIMIT = 10  # seconds to wait for a change that the periodic catalog check should detect within one
+DETECTION_LIMIT = 10  # seconds to wait for the periodic catalog check, which normally needs less than one second
 
 DROP_ALL = """
 DO $$ DECLARE name text; BEGIN
@@ -153,7 +153,7 @@ class Stage(contextlib.ExitStack):
         run(self._owner, sql)
 
     def oracle(self, request: Request) -> str:
-        """The outcome on a direct connection."""
+        """Returns the rows or the SQLSTATE that a direct connection to the primary gets."""
         return outcome(self._owner, request)
 
     def direct(self, **start_up) -> wire.Wire:
@@ -275,6 +275,7 @@ def state_is_private(stage: Stage, definitions: str, setup: Request, probe: str,
 
 
 def reset_holds(stage: Stage, resetting: str, definitions: str = "") -> None:
+    """After the statement `resetting`, an earlier SET must have no effect on any server."""
     stage.define(TENANTS + definitions)
     client = stage.client(user="app")
     for setting, probe, wanted in (("app.u = '33'", "SHOW app.u", ""), ("search_path = s1", READ, "public")):

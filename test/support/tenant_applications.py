@@ -16,13 +16,14 @@ APPLICATION_SHARE = 0.3
 
 
 def script_of(seed: int, version: int, has_standbys: bool) -> list[Step]:
-    """The seed also chooses the kind of script."""
+    """Returns the script for a seed, which also determines whether the clients behave like web frameworks."""
     is_application = random.Random(f"kind {seed}").random() < APPLICATION_SHARE
     return (ApplicationWriter if is_application else Writer)(seed, version, has_standbys).script()
 
 
 class ApplicationWriter(Writer):
-    """Clients call set_config() directly. In half of the scripts they also set claims, and read them unset."""
+    """Generates scripts whose clients call set_config() directly. Half of the scripts also set JWT claims, and read
+    them even where they are not set."""
 
     SET_CONFIG_SHARE = 0.9
     LOCAL_SHARE = 0.6

@@ -33,7 +33,7 @@ class Action:
     text: str
     value: str = ""
     needs: tuple[Definition, ...] = ()
-    needs_primary: bool = False  # it writes or takes a lock
+    needs_primary: bool = False  # the action writes or takes a lock
     resolves_late: bool = False  # a name in the text depends on search_path, or on the script's DDL
 
     @property

@@ -204,9 +204,9 @@ def unparsable(action: Action, version: int, rng: random.Random, may_be_several:
 
 
 class Writer:
-    """Writes one script."""
+    """Generates one script."""
 
-    SET_CONFIG_SHARE = 0.65  # of the habits that change a setting; the others use SET
+    SET_CONFIG_SHARE = 0.65  # the probability that a setting is changed by set_config() rather than by SET
     LOCAL_SHARE = 0.3
 
     def __init__(self, seed: int, version: int, has_standbys: bool):
@@ -496,7 +496,7 @@ class Writer:
             move(rng.choice(self._clients))
             if move not in (self._read, self._write):
                 self._pause()
-                if rng.random() < 0.6:  # shows what the move has done, and fills the cache
+                if rng.random() < 0.6:  # checks the effects of the last steps, and fills the cache
                     self._read_all(rng.choice(CLIENTS), rng.choice((1, 2, 2, 3)))
         self._probe_leaked_state()
         return self._steps

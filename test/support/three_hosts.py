@@ -84,7 +84,8 @@ class Site:
         return machine.run(f"cd /; runuser -u postgres -- {self.programs}/psql -XAtq -v ON_ERROR_STOP=1", sql).strip()
 
     def follow_the_manual(self) -> str:
-        """Returns the output of init. Shell functions stand in for scp and ssh."""
+        """Installs pgtorii with the manual's commands, and returns the output of `pgtorii init`. Shell functions
+        replace scp and ssh."""
         first, second = self.nodes[:2]
         harness.wait_until(lambda: self.sql(first, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'")
                            == "2", "the standbys stream")
@@ -179,7 +180,8 @@ class Site:
 
     @contextlib.contextmanager
     def under_load(self) -> Iterator[Writers]:
-        """Afterwards, no acknowledged write may be missing, and no two hosts may have shared the address."""
+        """Runs writing clients during the block. Then asserts that no acknowledged write is missing, and that no two
+        hosts held the virtual IP at once."""
         with (self.logs_on_failure(), AddressWatch(self.lan.switch, "lan", ADDRESS) as watch,
               Writers(self.lan["client"], ADDRESS, 9999, **self.login) as writers):
             try:

@@ -67,7 +67,7 @@ def foreign_key(action: str) -> str:
     return f"{KEYED}CREATE TABLE @B (i int DEFAULT 3 UNIQUE REFERENCES @a {action}); INSERT INTO @B VALUES (1);"
 
 
-# The ends of chains --------------------------------------------------------------------------------------------------
+# The innermost expressions and statements, which cause the effects ---------------------------------------------------
 
 END_EXPRESSIONS = {
     "nothing": ["abs(@x)", "(@x + 0)", "least(@x, length(current_setting('work_mem')))",
@@ -150,7 +150,7 @@ PLPGSQL_BLOCKS = (
     "RAISE DEBUG '/* --'; %s RAISE DEBUG '*/';", "-- it's\n%s /* END; ' */",
 )
 
-# Links ---------------------------------------------------------------------------------------------------------------
+# Links: objects that run the chain so far ----------------------------------------------------------------------------
 
 PLPGSQL = [FUNCTION + "@w @k LANGUAGE plpgsql AS $$DECLARE v int; BEGIN @p RETURN p; END$$; => @a(@x)"]
 NAMESAKES = (f"CREATE FUNCTION {DEFINER}.@n(p int) RETURNS int @v LANGUAGE sql AS $$SELECT {{p}}$$;"
@@ -302,6 +302,6 @@ STATEMENT_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
     "view": each("CREATE VIEW @A (i) AS @s;", READS[0], READS[2]),
 }
 
-# The statements that a link can contain, if not all.
+# The kinds of objects that can contain only some statements, with a pattern for those statements.
 ACCEPTED = {"BEGIN ATOMIC": "SELECT|INSERT|UPDATE|DELETE|WITH", "rule": "INSERT|UPDATE|DELETE", "view": "SELECT"}
 WEIGHTS = {"PL/pgSQL function": 5, "function": 3, "query": 8, "trigger": 3, "view": 2, "default": 2, "nothing": 2}

@@ -7,7 +7,7 @@ import psycopg2
 
 import harness
 
-# Users' permanent relations. A definition leaves out what TRUNCATE and REFRESH change.
+# Lists the permanent user relations. The last column is a definition that TRUNCATE and REFRESH do not change.
 RELATIONS = """
     SELECT c.oid, nspname || '.' || relname, c.oid::regclass::text, relkind IN ('r', 'm') AND relispopulated,
            relfilenode, CASE relkind WHEN 'S' THEN pg_sequence_last_value(c.oid) END,
@@ -42,7 +42,7 @@ class Relation:
 @dataclass
 class Write:
     table: str
-    family: list[str]  # with its parent and its or the parent's children, which pgtorii treats as one table
+    family: list[str]  # all tables of its partition or inheritance tree, which pgtorii treats as one table
     is_altered: bool
 
 
@@ -65,7 +65,7 @@ class Observer:
                       f"PREPARE relations AS {RELATIONS}; PREPARE functions AS {FUNCTIONS}")
 
     def observe(self, statements: list[str]) -> list[Observation]:
-        """Each statement starts without session state, and is committed."""
+        """Runs and commits each statement in a clean session, and returns its effects."""
         found = []
         before, catalog_before = self._snapshot()
         for statement in statements:

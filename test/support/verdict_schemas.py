@@ -9,7 +9,7 @@ from dataclasses import dataclass
 
 import verdict_forms as forms
 
-CHAINS = 4  # in a schema
+CHAINS = 4  # per schema
 NAMESPACES = (*forms.SCHEMAS, forms.DEFINER)
 PLACEHOLDER = re.compile(r"\{(.*?)\}|@('?[A-Za-z])(\(?)")
 
@@ -27,7 +27,7 @@ def literal(text: str) -> str:
 
 
 def script_of(chains: list[Chain]) -> str:
-    """Replaces the previous schema. Names recur, so stale knowledge of them gives wrong verdicts."""
+    """Returns SQL that replaces the previous schema. Names are reused, so that a stale catalog cache is noticed."""
     return "\n".join([f"DROP SCHEMA IF EXISTS {', '.join(NAMESPACES)} CASCADE;",
                       *(f"CREATE SCHEMA {name};" for name in NAMESPACES), "CREATE TYPE front.pair AS (i int, j int);",
                       *(definition for chain in chains for definition in chain.definitions)])

@@ -17,6 +17,7 @@ def effects_gate(cluster: harness.Cluster) -> Gate:
 
 @dataclass
 class Verdict:
+    """The effects that pgtorii predicts for a statement: the lines of EXPLAIN (ROUTE), by label."""
     lines: dict[str, str]
 
     def __str__(self):
@@ -26,6 +27,7 @@ class Verdict:
         return self.lines[line].startswith("unknown")
 
     def misses(self, seen: Observation) -> list[str]:
+        """Returns the observed effects that were not predicted."""
         missed = [f"write to {table}" for table in self._missed_tables(seen)]
         missed += [part for part in seen.state if not self._covers("Session state", part)]
         if seen.changes_catalog and self.lines["Catalog"] == "unchanged":

@@ -14,10 +14,11 @@ from wire import FLUSH, SYNC, Answer, Wire, ask, bind, cancel_request, describe_
 
 INSERT = "INSERT INTO t VALUES (1) RETURNING i"
 MARK = "pg_logical_emit_message(true"
-# The replies to a COMMIT or a Sync, and the row of the mark query, which returns the transaction ID and an LSN.
+# The replies to a COMMIT or a Sync.
 ACKNOWLEDGMENT = re.compile(rb"\A([123n]\0\0\0\x04|t\0\0\0\x06\0\0|C\0\0\0\x0bCOMMIT\0|S\0\0\0.TimeZone\0UTC.1\0)*"
                             rb"Z\0\0\0\x05I\Z")
 LOOKUP_START = b"C\0\0\0\x0aBEGIN\0C\0\0\0\x08SET\0"
+# The transaction ID and the LSN that pgtorii queries before a commit.
 MARK_ROW = re.compile(rb"D.{4}\0\x02.{4}\d+.{4}[0-9A-F]+/[0-9A-F]+C", re.DOTALL)
 
 
