@@ -14,7 +14,7 @@ import portability
 import psycopg2
 from auth_roles import Directory
 from gate import Gate
-from installation import ROOT, BareRoot, CleanRoot, call, make_package, serves, settings
+from installation import ROOT, BareRoot, CleanRoot, assert_serves, call, make_package, settings
 
 STANDBYS = 1
 TEST_LIMIT = 3600
@@ -69,7 +69,7 @@ def check_the_deb(cluster, suite: str) -> None:
     root.install(deb)
     conf = settings(cluster, port, "/tmp", "/var/lib/pgtorii")
     root.write(CONF, conf)
-    serves(cluster, port, *root.start())
+    assert_serves(cluster, port, *root.start())
 
     root.run("openssl", "req", "-x509", "-nodes", "-newkey", "rsa:2048", "-subj", "/CN=localhost",
              "-keyout", "/tmp/key", "-out", "/tmp/certificate", user="postgres")
@@ -167,7 +167,7 @@ def test_the_rpm_and_the_tarball_prepare_a_host_without_postgresql(cluster):
         shutil.copy(each, root.path / "tmp")
         root.run("rpm", "--upgrade", "--nodeps", f"/tmp/{each.name}")
         assert root.has("/usr/bin/pcp_node_count") and not root.has("/etc/pgtorii")
-        serves(cluster, port, *root.start())
+        assert_serves(cluster, port, *root.start())
     root.run("rpm", "--erase", "pgtorii")
     assert not root.has("/usr/bin/pcp_node_count") and not root.has("/usr/share/pgtorii")
 
@@ -179,7 +179,7 @@ def test_the_rpm_and_the_tarball_prepare_a_host_without_postgresql(cluster):
     assert root.run("cat", "/etc/pgtorii/pool_passwd") == "alice:TEXTright\n"
     root.run("sh", "-c", "chown postgres /etc/pgtorii/pool_passwd && chmod 600 /etc/pgtorii/pool_passwd")
     root.write(CONF, conf)
-    serves(cluster, port, *root.start())
+    assert_serves(cluster, port, *root.start())
 
 
 def test_the_rpm_with_glibc_2_34(cluster):
@@ -191,7 +191,7 @@ def test_the_rpm_with_glibc_2_34(cluster):
     assert "version 2.34" in root.run("/lib64/libc.so.6")
     root.write("/etc/pgpool-II/pgpool.conf", settings(cluster, port, "/tmp", "/tmp"))
     root.write("/etc/pgpool-II/pcp.conf", "")
-    serves(cluster, port, *root.start())
+    assert_serves(cluster, port, *root.start())
     # An invalid option is reported through an exception, which needs the unwinder.
     invalid = subprocess.run(root.command("pgtorii", "--invalid"), capture_output=True, text=True)
     assert invalid.returncode == 1 and "--invalid" in invalid.stderr

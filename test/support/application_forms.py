@@ -104,7 +104,7 @@ def in_list(start: str, candidates: tuple[str, ...], style: random.Random, rng: 
     return Statement(f"{start} IN ({', '.join(each if each.isdecimal() else literal(each) for each in values)})")
 
 
-def traced(statement: Statement, style: random.Random, rng: random.Random) -> Statement:
+def with_trace_comment(statement: Statement, style: random.Random, rng: random.Random) -> Statement:
     """Often adds a tracing comment, which differs from one request to the next."""
     form = style.choice(["{0}"] * 6 + ["{0} /*traceparent='00-{1}-01'*/", "/* request {1} */ {0}", "{0} -- it's {1}",
                                        "-- {1} /*\n{0}", "/* {1} /* '; */ RESET ALL; -- */ {0}"])

@@ -27,7 +27,7 @@ def changed_password(server: harness.Server, role: str):
 
 
 @contextlib.contextmanager
-def rejected_own_role(primary: harness.Server, role: str = "pgtorii"):
+def rejected_auth_user(primary: harness.Server, role: str = "pgtorii"):
     with changed_password(primary, role):
         yield "auth_user_login_failed", primary.cluster.servers.index(primary)
 

@@ -13,8 +13,8 @@ from change_scripts import (CLIENTS, DATABASE, FIRST_PASSWORD, RESTORE_ROWS, SUF
 from tenant_play import Outcome
 
 BINARY_FORMATS = {20: "!q", 21: "!h", 23: "!i", 700: "!f", 701: "!d"}  # by type OID; the only other type is text
-REPORTED = ("DateStyle", "TimeZone", "default_transaction_read_only")
-REFUSAL_LIMIT = 10  # seconds for which a revoked login may still work on an overloaded machine
+REPORTED_SETTINGS = ("DateStyle", "TimeZone", "default_transaction_read_only")
+REVOCATION_TIMEOUT = 10  # seconds for which a revoked login may still work on an overloaded machine
 SCRIPTS_PER_VACUUM = 25
 ADMINISTRATOR = {"user": "postgres", "database": DATABASE, "default_transaction_read_only": "off",
                  "default_transaction_isolation": "read committed"}
@@ -129,7 +129,7 @@ class Player:
         self._transcript.append(f"    {shown}    -- {expected}")
         if expected.parts != actual.parts:
             raise Mismatch(f"  wanted: {expected}\n  got:    {actual}")
-        expected, actual = ((_parameter_types(answer), [connection.parameters.get(name) for name in REPORTED])
+        expected, actual = ((_parameter_types(answer), [connection.parameters.get(name) for name in REPORTED_SETTINGS])
                             for answer, connection in ((wanted, session.oracle), (got, session.tested)))
         if expected != actual:
             raise Mismatch(f"  wanted parameter types and reported settings: {expected}\n  got: {actual}")
@@ -168,7 +168,7 @@ class Player:
             parameters["options"] = step.options
         session = self._sessions[step.client] = Session(*map(wire.Wire, self._ports))
         wanted, got = (each.prove(password, **parameters) for each in (session.oracle, session.tested))
-        deadline = time.monotonic() + REFUSAL_LIMIT
+        deadline = time.monotonic() + REVOCATION_TIMEOUT
         while _is_ready(got) and not _is_ready(wanted) and time.monotonic() < deadline:
             session.tested.abort()
             time.sleep(0.1)

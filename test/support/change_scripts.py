@@ -48,12 +48,12 @@ QUERIES = (
     f"SELECT {ALL_SETTINGS}",
     f"INSERT INTO items VALUES ('3') RETURNING place, current_user, (SELECT count(*) FROM notes), {ALL_SETTINGS}",
 )
-RETURNS_COLUMN = "SELECT v FROM items WHERE v <= $1 ORDER BY 1"
+READ_ALTERED_COLUMN = "SELECT v FROM items WHERE v <= $1 ORDER BY 1"
 STATEMENTS = (
     "INSERT INTO items VALUES ($1)",
     "INSERT INTO items VALUES ($1) RETURNING place, v::text",
     "SELECT min(place), count(*) FROM items WHERE v = $1",
-    RETURNS_COLUMN,
+    READ_ALTERED_COLUMN,
     "SELECT DISTINCT tenant, written FROM notes, items WHERE v >= $1 ORDER BY 1",
 )
 
@@ -149,7 +149,8 @@ class Generator:
     def _execute(self, client: str) -> Step:
         sql = self._pick(self._statements)
         # pgtorii reports a changed result type only to a client that has received the old description.
-        preparation = "Describe" if sql == RETURNS_COLUMN else self._pick(("Describe", "Describe", "Parse", "PREPARE"))
+        preparation = "Describe" if sql == READ_ALTERED_COLUMN else self._pick(("Describe", "Describe", "Parse",
+                                                                                "PREPARE"))
         return Execute(client, sql, preparation, self._pick((1, 2, 1999)), self._chance(0.8))
 
     def _session_command(self, client: str) -> Step:

@@ -31,25 +31,25 @@ OPTIONS = {
 @functools.cache
 def environment() -> dict[str, str]:
     """Returns an environment with Helm in PATH, and without the user's Kubernetes configuration."""
-    programs = conda_forge.home(f"helm-{HELM_VERSION}", f"kubernetes-helm={HELM_VERSION}") / "bin"
+    programs = conda_forge.install(f"helm-{HELM_VERSION}", f"kubernetes-helm={HELM_VERSION}") / "bin"
     return {"PATH": f"{programs}:{os.environ['PATH']}", "HOME": str(harness.make_directory())}
 
 
-class Refused(Exception):
+class CommandFailed(Exception):
     """A program has failed, with this error output."""
 
 
 def call(*command, given: dict | None = None) -> str:
     done = subprocess.run(command, input=json.dumps(given or {}), env=environment(), capture_output=True, text=True)
     if done.returncode:
-        raise Refused(done.stdout + done.stderr)
+        raise CommandFailed(done.stdout + done.stderr)
     return done.stdout
 
 
-def refusal(function, *arguments, **named) -> str:
+def error_of(function, *arguments, **named) -> str:
     try:
         function(*arguments, **named)
-    except Refused as error:
+    except CommandFailed as error:
         return str(error)
     raise AssertionError(f"accepted: {arguments} {named}")
 

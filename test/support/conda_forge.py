@@ -8,19 +8,19 @@ from pathlib import Path
 import harness
 from harness import Skip
 
-FETCH_LIMIT = 300  # seconds, for 150 MB
+FETCH_TIMEOUT = 300  # seconds, for 150 MB
 
 
-def home(name: str, *packages: str) -> Path:
+def install(name: str, *packages: str) -> Path:
     """Returns the packages' installation prefix. Fetches them once per build, and skips the test if that fails."""
-    kept = (harness.template_home or harness.make_directory()) / name
-    kept.mkdir(exist_ok=True)
-    with (kept / "lock").open("w") as lock:  # other tests may fetch the same packages concurrently
+    directory = (harness.template_home or harness.make_directory()) / name
+    directory.mkdir(exist_ok=True)
+    with (directory / "lock").open("w") as lock:  # other tests may fetch the same packages concurrently
         fcntl.flock(lock, fcntl.LOCK_EX)
-        if not (kept / "is_complete").exists():
-            _fetch(packages, kept / "programs")
-            (kept / "is_complete").touch()
-    return kept / "programs"
+        if not (directory / "is_complete").exists():
+            _fetch(packages, directory / "programs")
+            (directory / "is_complete").touch()
+    return directory / "programs"
 
 
 def _fetch(packages: tuple[str, ...], to: Path) -> None:
@@ -32,7 +32,7 @@ def _fetch(packages: tuple[str, ...], to: Path) -> None:
                                "--channel", "conda-forge", "--root-prefix", to.with_name("packages"), "--prefix", to,
                                *packages],
                               stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False,
-                              timeout=FETCH_LIMIT)
+                              timeout=FETCH_TIMEOUT)
     except subprocess.TimeoutExpired:
         raise Skip("conda-forge does not answer") from None
     if done.returncode:

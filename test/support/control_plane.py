@@ -16,8 +16,8 @@ VERSION = "1.34.3"
 
 class ControlPlane:
     def __init__(self):
-        self._programs = conda_forge.home(f"kubernetes-{VERSION}", f"kubernetes-server={VERSION}",
-                                          f"kubernetes-client={VERSION}") / "bin"
+        self._programs = conda_forge.install(f"kubernetes-{VERSION}", f"kubernetes-server={VERSION}",
+                                             f"kubernetes-client={VERSION}") / "bin"
         chart.environment()  # fetches Helm while the network is reachable
         self._host = Host()
         self._processes = []
@@ -80,6 +80,6 @@ class ControlPlane:
 
     def _wait_for(self, what: str) -> None:
         def exists():
-            with contextlib.suppress(chart.Refused):
+            with contextlib.suppress(chart.CommandFailed):
                 return self.kubectl("get", what)
         harness.wait_until(exists, f"the API server has {what}", alive=self._processes[-1])

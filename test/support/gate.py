@@ -254,7 +254,7 @@ class Gate:
         return len(os.listdir(f"/proc/{self.process.pid}/fd"))
 
 
-def keeps_link(first: wire.Wire, second: wire.Wire, asks_pid: str) -> bool:
+def is_pinned(first: wire.Wire, second: wire.Wire, asks_pid: str) -> bool:
     """Whether one client of a shared pool is pinned to its server connection. `asks_pid` selects the backend PID."""
     # A session state check may hold the connection briefly, so repeat: a pinned session keeps it each time.
     for _ in range(5):

@@ -10,7 +10,7 @@ from pathlib import Path
 import harness
 from gate import Gate
 
-PAGE = Path(__file__).resolve().parents[2] / "docs/load-balancers.md"
+MANUAL_PAGE = Path(__file__).resolve().parents[2] / "docs/load-balancers.md"
 SOURCE = "127.0.0.100"  # HAProxy connects from here: the value for proxy_protocol_networks
 
 
@@ -23,7 +23,7 @@ class HAProxy:
             raise harness.Skip("HAProxy is not installed")
         self.port = harness.hold_port()
         self.directory = harness.make_directory()
-        printed = textwrap.dedent(re.search(r"^    listen .*\n(?: {8}.*\n)+", PAGE.read_text(), re.MULTILINE)[0])
+        printed = textwrap.dedent(re.search(r"^    listen .*\n(?: {8}.*\n)+", MANUAL_PAGE.read_text(), re.MULTILINE)[0])
         text = re.sub(r"(?m)^ +server .*\n", "", printed).replace("bind :5432", f"bind 127.0.0.1:{self.port}")
         if version == 1:
             text = text.replace("send-proxy-v2", "send-proxy")

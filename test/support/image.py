@@ -13,7 +13,7 @@ import harness
 from gate import Gate
 
 BUILDS_IMAGE = os.environ.get("PGTORII_IMAGE") == "1"
-BUILD = Path(__file__).parents[2] / "packaging/container/build"
+BUILD_SCRIPT = Path(__file__).parents[2] / "packaging/container/build"
 
 
 class Builder:
@@ -37,17 +37,17 @@ class Builder:
 
     def make_base(self) -> None:
         """Builds the image `base`, a minimal Debian like the official image."""
-        made = self.directory / "base.tar"
+        archive = self.directory / "base.tar"
         suite = platform.freedesktop_os_release()["VERSION_CODENAME"]
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", suite, made], check=True)
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=minbase", suite, archive], check=True)
         container = self.call("from", "scratch")
-        self.call("add", "--quiet", container, made, "/")
+        self.call("add", "--quiet", container, archive, "/")
         self.call("commit", "--quiet", "--rm", container, "base")
 
     def make_image(self, compiles: bool = False) -> None:
         """Builds the image `pgtorii` from the program under test or, with `compiles`, from the current commit."""
         origin = [] if compiles else ["--from", Gate.program.parent]
-        subprocess.run([BUILD, "--engine", "buildah", "--base", "localhost/base", *origin, "--", *self._storage,
+        subprocess.run([BUILD_SCRIPT, "--engine", "buildah", "--base", "localhost/base", *origin, "--", *self._storage,
                         "--isolation", "chroot"], check=True)
 
     @contextlib.contextmanager
@@ -55,8 +55,9 @@ class Builder:
         """Runs the entry point in a new container, and yields the container's name."""
         name = self.call("from", "localhost/pgtorii")
         log = harness.LogFile(self.directory / f"{name}.log")
-        given = [f"--env={key}={value}" for key, value in variables.items()]
-        process = harness.start_process([*self._program, "run", "--isolation", "chroot", *options, *given, name, "--",
+        env_options = [f"--env={key}={value}" for key, value in variables.items()]
+        process = harness.start_process([*self._program, "run", "--isolation", "chroot", *options, *env_options, name,
+                                         "--",
                                          "/usr/local/bin/entrypoint"], log.path, as_owner=False)
         try:
             log.wait_for(r"primary node is \d", alive=process)

@@ -36,10 +36,10 @@ def make_package(version: str = "", generator: str = "DEB", build: Path | None =
     build = build or Gate.program.parent
     if not (build / "CPackConfig.cmake").exists():
         raise Skip("the program does not stand in its build tree")
-    made = harness.make_directory()
-    call("cpack", "--config", build / "CPackConfig.cmake", "-B", made, "-G", generator,
+    output = harness.make_directory()
+    call("cpack", "--config", build / "CPackConfig.cmake", "-B", output, "-G", generator,
          *(["-D", f"CPACK_PACKAGE_VERSION={version}"] if version else []))
-    return next(made.glob("pgtorii*"))
+    return next(output.glob("pgtorii*"))
 
 
 def unpack(package: Path) -> Path:
@@ -141,7 +141,7 @@ def settings(cluster, port: int, run: str, state: str) -> str:
             f"pid_file_name = '{run}/pgtorii.pid'\nsr_check_user = 'postgres'\nnum_init_children = 20\n{nodes}")
 
 
-def serves(cluster, port: int, process: subprocess.Popen, log: Path) -> None:
+def assert_serves(cluster, port: int, process: subprocess.Popen, log: Path) -> None:
     """Checks that a write goes to the primary and a read to the standby, then stops pgtorii as systemd would."""
     def ask(sql: str) -> str:
         with psycopg2.connect(host="127.0.0.1", port=port, user="postgres", dbname="postgres") as session:

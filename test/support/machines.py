@@ -19,7 +19,7 @@ from hosts import Host, Lan
 PACKAGING = Path(__file__).resolve().parents[2] / "packaging"
 UNITS = Path("/lib/systemd/system")
 PATH = "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-BOOT = f"""set -e
+BOOT_SCRIPT = f"""set -e
 cd "$1"
 hostname "$2"
 mount -t overlay overlay -o lowerdir=/etc,upperdir=etc,workdir=work /etc
@@ -44,7 +44,7 @@ install -d -o postgres -g postgres /run/postgresql /var/lib/postgresql /var/log/
 exec setpriv --bounding-set=-sys_module,-sys_time,-sys_boot env -i {PATH} container=test \\
     SYSTEMD_GENERATOR_PATH=/nonexistent /lib/systemd/systemd --unit=multi-user.target --log-target=null
 """
-OUTPUT = "[Service]\nStandardOutput=append:/var/log/services\nStandardError=inherit\n"
+LOGGING_DROP_IN = "[Service]\nStandardOutput=append:/var/log/services\nStandardError=inherit\n"
 
 
 def _own_control_group() -> Path:
@@ -73,7 +73,7 @@ class Machine:
             shutil.copy(each, units)
         for each in ("sysinit", "basic", "multi-user", "network-online"):
             (units / f"{each}.target").write_text("[Unit]\nAllowIsolate=yes\n")
-        (units / "service.d/output.conf").write_text(OUTPUT)
+        (units / "service.d/output.conf").write_text(LOGGING_DROP_IN)
         shutil.copy(Gate.program, programs / "pgtorii")
         for each in Gate.program.parent.glob("p*_*"):
             if each.is_symlink():
@@ -94,7 +94,8 @@ class Machine:
         with self.host.entered():
             self._process = harness.start_process(
                 ["sh", "-ec", 'echo 0 >"$0/cgroup.procs"; exec "$@"', self._group, "unshare", "--cgroup", "--pid",
-                 "--uts", "--ipc", "--mount-proc", "--kill-child", *clock, "sh", "-c", BOOT, "sh", self.directory,
+                 "--uts", "--ipc", "--mount-proc", "--kill-child", *clock, "sh", "-c", BOOT_SCRIPT, "sh",
+                 self.directory,
                  self.name], log, as_owner=False)
 
         def has_booted() -> bool:
@@ -127,12 +128,12 @@ class Machine:
         return ["nsenter", "--all", f"--target={harness.descendants_of(self._process.pid)[0]}", "env", "-i",
                 "--chdir=/root", PATH, "HOME=/root", "LANG=C.UTF-8", "bash", "-ec"]
 
-    def call(self, script: str, typed: str = "") -> subprocess.CompletedProcess:
+    def call(self, script: str, stdin: str = "") -> subprocess.CompletedProcess:
         """Runs a shell script on the machine. The result's stdout includes standard error."""
-        return subprocess.run([*self.shell, script], input=typed, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+        return subprocess.run([*self.shell, script], input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                               text=True, timeout=2 * harness.WAIT_LIMIT, start_new_session=True, check=False)
 
-    def run(self, script: str, typed: str = "") -> str:
-        done = self.call(script, typed)
+    def run(self, script: str, stdin: str = "") -> str:
+        done = self.call(script, stdin)
         assert done.returncode == 0, f"{self.name}: {script}: {done.stdout}"
         return done.stdout

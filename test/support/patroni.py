@@ -18,14 +18,14 @@ class Member:
     """A Patroni and its PostgreSQL."""
     address = "127.0.0.1"
 
-    def __init__(self, team: "PatroniCluster", name: str):
+    def __init__(self, cluster: "PatroniCluster", name: str):
         self.name = name
         self.port, self.api_port = harness.hold_port(), harness.hold_port()
-        self.directory = team.directory / name
+        self.directory = cluster.directory / name
         self.file = self.directory / "patroni.yml"
-        self.log = harness.LogFile(team.directory / f"{name}.log")
+        self.log = harness.LogFile(cluster.directory / f"{name}.log")
         self.process = None
-        self._tls = team.authority and ssl.create_default_context(cafile=team.authority.root)
+        self._tls = cluster.authority and ssl.create_default_context(cafile=cluster.authority.root)
 
     def ask(self, path: str, changes: dict | None = None) -> dict:
         request = urllib.request.Request(f"{'https' if self._tls else 'http'}://127.0.0.1:{self.api_port}{path}",

@@ -19,7 +19,7 @@ VERSIONS = {13: "13.23", 18: "18.4"}
 
 def home(major: int) -> Path:
     """Where `bin` and `lib` are. Fetched once for a build; skips the test where that can't be done."""
-    return conda_forge.home(f"postgres-{VERSIONS[major]}", f"postgresql={VERSIONS[major]}")
+    return conda_forge.install(f"postgres-{VERSIONS[major]}", f"postgresql={VERSIONS[major]}")
 
 
 def cluster(major: int, standbys: int) -> harness.Cluster:

@@ -17,7 +17,7 @@ from pathlib import Path
 import harness
 from gate import Gate
 from relay import Relay
-from scenario import point
+from scenario import stream_from
 
 STANDBYS = 1
 ROOT = Path(__file__).resolve().parents[2]
@@ -139,11 +139,11 @@ def initialized(machine: Machine):
     machine.run(f"ip address replace {address} dev lo")
     cluster.primary.write_hba("host all all 127.0.0.1/32 trust", f"host replication all {address}/32 trust")
     with Relay(address, 5432, standby.port), Relay(target=cluster.primary.port, source=address) as to_primary:
-        point(standby, to_primary.port)
+        stream_from(standby, to_primary.port)
         try:
             yield
         finally:
-            point(standby, cluster.primary.port)
+            stream_from(standby, cluster.primary.port)
     cluster.run("DROP OWNED BY pgtorii; DROP SCHEMA pgtorii CASCADE; DROP ROLE pgtorii")
 
 

@@ -45,17 +45,17 @@ class Relay:
     def _accept(self) -> None:
         with contextlib.suppress(OSError):
             while True:
-                near = self._listener.accept()[0]
-                self._sockets.append(near)
+                client = self._listener.accept()[0]
+                self._sockets.append(client)
                 if self._is_cut.is_set():
                     continue
                 try:
-                    far = socket.create_connection(("127.0.0.1", self.target), source_address=(self._source, 0))
+                    server = socket.create_connection(("127.0.0.1", self.target), source_address=(self._source, 0))
                 except ConnectionRefusedError:
-                    near.close()
+                    client.close()
                     continue
-                self._sockets.append(far)
-                for one, other, observer in ((near, far, self.make_observer()), (far, near, None)):
+                self._sockets.append(server)
+                for one, other, observer in ((client, server, self.make_observer()), (server, client, None)):
                     one.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                     threading.Thread(target=self._forward, args=(one, other, observer), daemon=True).start()
 

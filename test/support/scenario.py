@@ -8,18 +8,18 @@ import pcp
 from gate import Gate
 from web import Web
 
-PROMOTES = "test %d != %P -o %m = -1 || psql -qAt -h %H -p %r -U postgres -d postgres -c 'SELECT pg_promote()'"
-PORT = "SELECT inet_server_port()"
-DONE = ("d", ["CommandComplete"])
+PROMOTE_COMMAND = "test %d != %P -o %m = -1 || psql -qAt -h %H -p %r -U postgres -d postgres -c 'SELECT pg_promote()'"
+PORT_QUERY = "SELECT inet_server_port()"
+PCP_DONE = ("d", ["CommandComplete"])
 
 
-def cut(standby: harness.Server) -> None:
+def stop_streaming(standby: harness.Server) -> None:
     """Disconnects the standby from its upstream server, so that it receives no more WAL."""
     standby.set("primary_conninfo", "")
     harness.wait_until(lambda: sender_port(standby) is None, f"{standby.name} has no WAL receiver")
 
 
-def point(standby: harness.Server, port: int, host: str = "127.0.0.1") -> None:
+def stream_from(standby: harness.Server, port: int, host: str = "127.0.0.1") -> None:
     """Makes the standby stream from the server at this address, and waits until it does."""
     standby.set("primary_conninfo", f"host={host} port={port} user=postgres application_name={standby.name}")
     wait_for_sender(standby, port)
@@ -70,7 +70,7 @@ class AdminGate(Gate):
             return [client.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") for _ in range(count)][-1]
 
     def read_ports(self) -> set[int]:
-        return {self.one(PORT) for _ in range(20)}
+        return {self.one(PORT_QUERY) for _ in range(20)}
 
     def primary(self) -> int | None:
         return Web(self).get("/api/servers").json["primary"]

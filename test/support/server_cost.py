@@ -12,12 +12,12 @@ import stage as stages
 import wire
 from relay import Relay
 
-MONITORED = "template1"  # health and replication checks use this database, and are not counted
-LOOKUP = 6  # the most round trips of one catalog lookup
-QUIET = 0.05  # seconds without a request, after which background work counts as finished
+CHECK_DATABASE = "template1"  # health and replication checks use this database, and are not counted
+LOOKUP_ROUND_TRIPS = 6  # the most round trips of one catalog lookup
+QUIET_SECONDS = 0.05  # seconds without a request, after which background work counts as finished
 
 _CANCEL = wire.cancel_request(0, b"")[4:8]
-_FREE = {"", "BEGIN", "COMMIT", "ROLLBACK", "DISCARD SEQUENCES"}
+_UNCOUNTED = {"", "BEGIN", "COMMIT", "ROLLBACK", "DISCARD SEQUENCES"}
 _REST_OF_NAME = re.compile(r"^[\w /:]*: ")  # server_log leaves it before the text if a statement's name has a colon
 
 
@@ -41,13 +41,13 @@ class Meter(Relay):
     def __init__(self, stage: stages.Stage):
         super().__init__(target=stage.cluster.primary.port)
         self._logs = [server.log for server in stage.cluster.servers]
-        self._expected = set(_FREE)
+        self._expected = set(_UNCOUNTED)
         self._cost = Cost()
         self._last_request = 0.0
         stage.enter_context(self)
         stage.settings = stages.NO_CATALOG_CHECKS | {
-            "worker_threads": 1, "backend_port0": self.port, "health_check_database": MONITORED,
-            "sr_check_database": MONITORED, "limits": {"slow_commit": 60_000}} | stage.settings
+            "worker_threads": 1, "backend_port0": self.port, "health_check_database": CHECK_DATABASE,
+            "sr_check_database": CHECK_DATABASE, "limits": {"slow_commit": 60_000}} | stage.settings
 
     def run(self, client: wire.Wire, *requests: str | tuple) -> None:
         """Runs statements, which do not count as internal."""
@@ -65,7 +65,7 @@ class Meter(Relay):
         self._cost = Cost()
         cost.statements = [
             each.text for log, mark in zip(self._logs, marks) for each in server_log.entries(log.since(mark))
-            if each.database not in (MONITORED, "") and self._is_internal(each.text)]
+            if each.database not in (CHECK_DATABASE, "") and self._is_internal(each.text)]
 
     def steady_cost(self, work: Callable[[], object], times: int = 3) -> Cost:
         """Returns the cost of repeating `work` after a warm-up. Takes the lower of two measurements, because a
@@ -89,7 +89,8 @@ class Meter(Relay):
         return text not in self._expected and not parts <= self._expected
 
     def _wait_for_quiet(self) -> None:
-        harness.wait_until(lambda: time.monotonic() - self._last_request > QUIET, "pgtorii sends no more requests")
+        harness.wait_until(lambda: time.monotonic() - self._last_request > QUIET_SECONDS,
+                           "pgtorii sends no more requests")
 
     def make_observer(self) -> Callable[[bytes], None]:
         unread = bytearray()
@@ -110,7 +111,7 @@ class Meter(Relay):
                 if packet[4:8] == _CANCEL:
                     self._cost.cancels += 1
                 elif packet != wire.SSL_REQUEST:
-                    is_counted = wire.cstr(MONITORED) not in packet
+                    is_counted = wire.cstr(CHECK_DATABASE) not in packet
                     self._cost.connections += is_counted
             if is_counted:
                 self._last_request = time.monotonic()

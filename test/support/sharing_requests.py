@@ -52,7 +52,7 @@ class Requests:
         if variant < 0.52:  # the portal keeps its parameters while other statements run
             return [statement.parse() + statement.bind(portal="later") + wire.SYNC, *self._send(self._read()),
                     wire.execute("later") + wire.close_portal("later") + wire.SYNC]
-        statement = forms.traced(statement, rng, rng)
+        statement = forms.with_trace_comment(statement, rng, rng)
         if variant < 0.7 and not statement.values:
             return [wire.query(statement.text)]
         return [statement.unnamed(rng) + wire.SYNC]

@@ -29,10 +29,10 @@ UNCACHED = SESSIONS | TRANSACTIONS
 # statement that overlaps one may invalidate results.
 NO_CATALOG_CHECKS = {"catalog_check_interval": "1h"}
 
-PLAYS_ALL = bool(os.environ.get("PGTORII_ALL_MODES"))
+RUNS_ALL_MODES = bool(os.environ.get("PGTORII_ALL_MODES"))
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "
 TOO_DEEP = "+".join(["1"] * 600)  # PostgreSQL accepts this expression, but pgtorii does not parse it
-READS = 5  # enough repetitions to cache a cacheable result
+READ_COUNT = 5  # enough repetitions to cache a cacheable result
 DETECTION_LIMIT = 10  # seconds to wait for the periodic catalog check, which normally needs less than one second
 
 DROP_ALL = """
@@ -99,7 +99,7 @@ def expect(client: wire.Wire, request: Request, wanted: str, who: str = "a clien
 
 def reads(client: wire.Wire, request: Request, wanted: str, who: str = "a client") -> None:
     """Repeats a read often enough to cache it. The pauses let pgtorii see that the standby has caught up."""
-    for _ in range(READS):
+    for _ in range(READ_COUNT):
         expect(client, request, wanted, who)
         time.sleep(0.004)
 
@@ -195,24 +195,24 @@ class Stage(contextlib.ExitStack):
     def warm_up(self, client: wire.Wire, request: Request) -> None:
         """Repeats a read until it is a cache hit. Does nothing if the cache is off."""
         if self.settings and "memory_cache_enabled" in self.settings:
-            harness.wait_until(lambda: any(self.is_hit(client, request) for _ in range(READS)),
+            harness.wait_until(lambda: any(self.is_hit(client, request) for _ in range(READ_COUNT)),
                                f"{shown(request)} is cached", seconds=2 * DETECTION_LIMIT)
 
 
-def play(cluster: harness.Cluster, story: Callable, modes: dict, cases: dict[str, tuple] | None = None, *,
+def play(cluster: harness.Cluster, scenario: Callable, modes: dict, cases: dict[str, tuple] | None = None, *,
          variants: dict[str, tuple] | None = None, **settings) -> None:
     """Runs each case in every mode, and each variant in one mode, round-robin. Reports all failed runs together at the
     end."""
-    cases = cases or ({} if variants else {story.__name__: ()})
+    cases = cases or ({} if variants else {scenario.__name__: ()})
     plays = [(name, values, mode) for name, values in cases.items() for mode in modes]
     next_modes = itertools.cycle(mode for mode in modes if mode not in DIRECT)
     for name, values in (variants or {}).items():
-        plays += [(name, values, mode) for mode in (modes if PLAYS_ALL else [next(next_modes)])]
+        plays += [(name, values, mode) for mode in (modes if RUNS_ALL_MODES else [next(next_modes)])]
     failures = []
     for name, values, mode in plays:
         try:
             with Stage(cluster, None if mode in DIRECT else modes[mode] | settings) as stage:
-                story(stage, *values)
+                scenario(stage, *values)
         except AssertionError as failure:
             failures.append(f"{name}; {mode}: {str(failure) or traceback.format_exc(-1)}")
     assert not failures, f"{len(failures)} of {len(plays)} plays failed:\n  " + "\n  ".join(failures)
@@ -225,7 +225,7 @@ CREATE TABLE t AS SELECT text 'public' AS v;
 CREATE SCHEMA s1; CREATE TABLE s1.t AS SELECT text 's1' AS v;
 CREATE SCHEMA s2; CREATE TABLE s2.t AS SELECT text 's2' AS v;
 """
-COUNTER = "CREATE TABLE t AS SELECT 1 AS v;"
+COUNTER_TABLE = "CREATE TABLE t AS SELECT 1 AS v;"
 READ = "SELECT v FROM t"
 
 
@@ -234,9 +234,9 @@ def tenant_function(volatility: str, is_local: bool = False) -> str:
             f"$$ BEGIN RETURN set_config('search_path', s, {is_local}); END $$;")
 
 
-def of_tenant(request: Request, tenant: str) -> Request:
+def for_tenant(request: Request, tenant: str) -> Request:
     if isinstance(request, tuple):
-        return tuple(of_tenant(each, tenant) for each in request)
+        return tuple(for_tenant(each, tenant) for each in request)
     return request.replace("TENANT", tenant) if isinstance(request, str) else request
 
 
@@ -246,7 +246,7 @@ def tenants_are_isolated(stage: Stage, definitions: str, *set_tenant: Request) -
     clients = {"s1": stage.client(user="app"), "s2": stage.client(user="app"), "public": stage.client(user="app")}
     for tenant, client in clients.items():
         if tenant != "public":
-            run(client, *(of_tenant(each, tenant) for each in set_tenant))
+            run(client, *(for_tenant(each, tenant) for each in set_tenant))
         reads(client, READ, tenant, f"the client of {tenant}")
     for request in (READ, (READ,), f"{READ} FOR UPDATE"):
         for tenant, client in clients.items():
@@ -274,7 +274,7 @@ def state_is_private(stage: Stage, definitions: str, setup: Request, probe: str,
     run(client, "DISCARD ALL")  # its locks would outlive its connection for a moment
 
 
-def reset_holds(stage: Stage, resetting: str, definitions: str = "") -> None:
+def reset_applies(stage: Stage, resetting: str, definitions: str = "") -> None:
     """After the statement `resetting`, an earlier SET must have no effect on any server."""
     stage.define(TENANTS + definitions)
     client = stage.client(user="app")
@@ -284,8 +284,8 @@ def reset_holds(stage: Stage, resetting: str, definitions: str = "") -> None:
             expect(client, where + probe, wanted)
 
 
-def follow_writes(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Request, writing: list,
-                  is_cached: bool = True, before: tuple = ()) -> None:
+def check_freshness(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Request, writing: list,
+                    is_cached: bool = True, before: tuple = ()) -> None:
     """After each write, the reader must get the same rows as a direct connection. `before` precedes each round."""
     for attempt in range(1, 4):  # the first execution of a write often invalidates the whole cache
         run(writer, *before)
@@ -304,19 +304,19 @@ def follow_writes(stage: Stage, reader: wire.Wire, writer: wire.Wire, read: Requ
 
 def write_is_seen(stage: Stage, definitions: str, *writing: Request) -> None:
     """Any form of write to t must invalidate its cached result."""
-    stage.define(COUNTER + definitions)
-    follow_writes(stage, stage.client(), stage.client(user="app"), READ, list(writing))
+    stage.define(COUNTER_TABLE + definitions)
+    check_freshness(stage, stage.client(), stage.client(user="app"), READ, list(writing))
 
 
 def read_is_fresh(stage: Stage, definitions: str, read: Request) -> None:
     """Any form of read of t, cached or not, must see a plain UPDATE."""
-    stage.define(COUNTER + definitions)
-    follow_writes(stage, stage.client(), stage.client(), read, ["UPDATE t SET v = v + 1"], is_cached=False)
+    stage.define(COUNTER_TABLE + definitions)
+    check_freshness(stage, stage.client(), stage.client(), read, ["UPDATE t SET v = v + 1"], is_cached=False)
 
 
 def revoke_is_seen(stage: Stage, definitions: str, *revoking: Request, by: str = "the same pgtorii") -> None:
     """app reads t as a member of readers, until a session in another database revokes that privilege."""
-    stage.define(COUNTER + "REVOKE ALL ON t FROM PUBLIC; GRANT SELECT ON t TO readers;"
+    stage.define(COUNTER_TABLE + "REVOKE ALL ON t FROM PUBLIC; GRANT SELECT ON t TO readers;"
                  "ALTER ROLE app INHERIT; REVOKE readers FROM app; GRANT readers TO app")
     run(stage.direct(database="other"), DROP_ALL + definitions)
     gate = stage.share_results(stage.enter_context(Memcached())) if by == "another pgtorii" else None
@@ -326,7 +326,7 @@ def revoke_is_seen(stage: Stage, definitions: str, *revoking: Request, by: str =
     run(administrator, *revoking)
     if by == "a server":
         # Until pgtorii detects the change, a cache miss is refused, but the next read may be a hit again.
-        harness.wait_until(lambda: all(outcome(reader, READ) == "42501" for _ in range(10 * READS)),
+        harness.wait_until(lambda: all(outcome(reader, READ) == "42501" for _ in range(10 * READ_COUNT)),
                            "the read is refused", seconds=DETECTION_LIMIT)
     else:
         expect(reader, READ, "42501")

@@ -8,7 +8,7 @@ import application_forms as forms
 import wire
 from application_forms import Call, Statement
 from tenant_roads import PARAM, Action, Form
-from tenant_scripts import Pattern, Purpose, Step, Subject, Writer, subjects
+from tenant_scripts import Generator, Pattern, Purpose, Step, Subject, subjects
 
 SET_CONFIG = re.compile(rf"set_config\('([\w.]+)', {PARAM}, (true|false)\)")
 RANGE_CONDITION = f" >= {PARAM}::int"
@@ -18,10 +18,10 @@ APPLICATION_SHARE = 0.3
 def script_of(seed: int, version: int, has_standbys: bool) -> list[Step]:
     """Returns the script for a seed, which also determines whether the clients behave like web frameworks."""
     is_application = random.Random(f"kind {seed}").random() < APPLICATION_SHARE
-    return (ApplicationWriter if is_application else Writer)(seed, version, has_standbys).script()
+    return (ApplicationGenerator if is_application else Generator)(seed, version, has_standbys).script()
 
 
-class ApplicationWriter(Writer):
+class ApplicationGenerator(Generator):
     """Generates scripts whose clients call set_config() directly. Half of the scripts also set JWT claims, and read
     them even where they are not set."""
 
@@ -75,9 +75,10 @@ class ApplicationWriter(Writer):
                 self._send(client, Purpose.CONTROL, statement.parse(name) + wire.SYNC)
             self._send(client, pattern.purpose, statement.bind(name) + wire.execute() + wire.SYNC)
         elif variant < 0.5 and not statement.values:
-            self._query(client, forms.traced(statement, style, self._rng).text, pattern.purpose)
+            self._query(client, forms.with_trace_comment(statement, style, self._rng).text, pattern.purpose)
         else:
-            self._send(client, pattern.purpose, forms.traced(statement, style, self._rng).unnamed(style) + wire.SYNC)
+            self._send(client, pattern.purpose,
+                       forms.with_trace_comment(statement, style, self._rng).unnamed(style) + wire.SYNC)
 
     def _do_together(self, client: str, patterns: list[Pattern]) -> None:
         purpose = max((pattern.purpose for pattern in patterns), key=lambda each: each.value)

@@ -89,8 +89,8 @@ class Wrappers:
         if action.needs_primary:
             stem = f"writing_{stem}"
         name = self._names.setdefault(create, f"{stem}_{len(self._names) + 1}")
-        made = Definition(create.replace("<name>", name), f"DROP {dropped} CASCADE".replace("<name>", name))
-        return replace(action, form=form, text=use.replace("<name>", name), needs=(*action.needs, made),
+        definition = Definition(create.replace("<name>", name), f"DROP {dropped} CASCADE".replace("<name>", name))
+        return replace(action, form=form, text=use.replace("<name>", name), needs=(*action.needs, definition),
                        resolves_late=False)
 
     def _volatility(self, action: Action, rng: random.Random) -> str:

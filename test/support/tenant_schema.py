@@ -17,7 +17,7 @@ CREATE ROLE south;
 CREATE ROLE app LOGIN IN ROLE north, south;
 """
 
-TENANT = """
+TENANT_SCHEMA = """
 CREATE SCHEMA {tenant};
 GRANT USAGE ON SCHEMA {tenant} TO PUBLIC;
 CREATE TABLE {tenant}.item (id int, v text);
@@ -29,7 +29,7 @@ CREATE FUNCTION {tenant}.label() RETURNS text LANGUAGE sql IMMUTABLE AS $$SELECT
 SCHEMA = f"""
 GRANT ALL ON SCHEMA public TO PUBLIC;
 SET ROLE app;
-{"".join(TENANT.format(tenant=tenant) for tenant in TENANTS)}
+{"".join(TENANT_SCHEMA.format(tenant=tenant) for tenant in TENANTS)}
 CREATE TABLE secret (id int, v text);
 GRANT SELECT ON secret TO readers;
 ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO PUBLIC;

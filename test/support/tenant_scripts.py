@@ -21,14 +21,14 @@ from tenant_schema import DATABASE, MADE_BY_SCRIPTS, TENANTS
 
 CLIENTS = ("A", "B", "C")
 ADMINISTRATOR = "administrator"
-OUTSIDER = "outsider"  # an administrator in another database
+OTHER_DB_ADMIN = "outsider"  # an administrator in another database
 LOGINS = {**{client: {"user": "app", "database": DATABASE} for client in CLIENTS},
           ADMINISTRATOR: {"user": "postgres", "database": DATABASE},
-          OUTSIDER: {"user": "postgres", "database": "postgres"}}
+          OTHER_DB_ADMIN: {"user": "postgres", "database": "postgres"}}
 
 # Placeholders for SQL that pgtorii does not parse. Scripts are printed with the placeholders.
 DEEP, LONG = "<1+1+... of 600 terms>", "<a comment of 70 kB>"
-IN_FULL = {DEEP: "+".join("1" * 600), LONG: f"/*{'.' * 70_000}*/"}
+EXPANSIONS = {DEEP: "+".join("1" * 600), LONG: f"/*{'.' * 70_000}*/"}
 NEWER_EXPRESSIONS = {16: ["'1' IS JSON", "1_000", "json_object('t': 7 RETURNING jsonb)"],
                      17: ["json_value(jsonb '1', '$' RETURNING int)"]}
 
@@ -64,8 +64,8 @@ def definitions_of(script: list[Step]) -> list[Definition]:
     return list(dict.fromkeys(each for step in script for each in step.needs))
 
 
-def in_full(text: str) -> str:
-    for short, full in IN_FULL.items():
+def expanded(text: str) -> str:
+    for short, full in EXPANSIONS.items():
         text = text.replace(short, full)
     return text
 
@@ -124,7 +124,7 @@ def subjects(version: int) -> list[Subject]:
     ]
 
 
-VALUES = {  # for each setting, pairs with one value per tenant
+SETTING_VALUES = {  # for each setting, pairs with one value per tenant
     "search_path": [("north, public", "south, public")] * 3 + [TENANTS],
     "role": [TENANTS],
     "app.tenant": [TENANTS],
@@ -134,7 +134,7 @@ VALUES = {  # for each setting, pairs with one value per tenant
 
 
 def setting(name: str, tenant: int, is_local: bool, set_config_share: float, rng: random.Random) -> Action:
-    value = rng.choice(VALUES[name])[tenant]
+    value = rng.choice(SETTING_VALUES[name])[tenant]
     if rng.random() < set_config_share:
         return Action(Form.EXPRESSION, f"set_config('{name}', {PARAM}, {str(is_local).lower()})", value)
     target = "ROLE" if name == "role" else f"{name} ="
@@ -203,7 +203,7 @@ def unparsable(action: Action, version: int, rng: random.Random, may_be_several:
     return replace(action, text=rng.choice(forms))
 
 
-class Writer:
+class Generator:
     """Generates one script."""
 
     SET_CONFIG_SHARE = 0.65  # the probability that a setting is changed by set_config() rather than by SET
@@ -239,7 +239,7 @@ class Writer:
 
         for state in some(subject.states * 2):
             self._states.append(state)
-            is_local = state in VALUES and rng.random() < self.LOCAL_SHARE
+            is_local = state in SETTING_VALUES and rng.random() < self.LOCAL_SHARE
             self._add(Purpose.STATE, lambda client, seeded, state=state, is_local=is_local:
                       self._state(state, client, is_local, subject.hides_names, seeded), is_local)
         for what in rng.sample(subject.read, min(len(subject.read), 2)):
@@ -279,7 +279,7 @@ class Writer:
             # so the answer would depend on the age of the plan.
             depth = 1
             mode = SendMode.EXTENDED if mode in (SendMode.NAMED, SendMode.PREPARE) else mode
-        if client == OUTSIDER:
+        if client == OTHER_DB_ADMIN:
             return Wrappers.block(action, seeded) if depth else action, mode, is_unparsed
         for _ in range(depth):
             action = self._wrappers.around(action, seeded, only_reads=only_reads)
@@ -288,14 +288,14 @@ class Writer:
         return action, mode, is_unparsed
 
     def _query(self, client: str, text: str, purpose: Purpose = Purpose.CONTROL, **more) -> None:
-        self._steps.append(Step(client, purpose, text, wire.query(in_full(text)), **more))
+        self._steps.append(Step(client, purpose, text, wire.query(expanded(text)), **more))
 
     def _send_extended(self, client: str, purpose: Purpose, actions: list[Action]) -> None:
         shown, request = [], b""
         for action in actions:
             values = (action.value,) * action.has_param
             shown.append(f"Parse, Bind{list(values) or ''}, Execute {action.filled('$1')}")
-            request += wire.parse(in_full(action.filled("$1"))) + wire.bind(*values) + wire.execute()
+            request += wire.parse(expanded(action.filled("$1"))) + wire.bind(*values) + wire.execute()
         self._steps.append(Step(client, purpose, "; ".join(shown), request + wire.SYNC,
                                 tuple(each for action in actions for each in action.needs)))
 
@@ -312,7 +312,7 @@ class Writer:
             return
         if is_new:
             self._steps.append(Step(client, Purpose.CONTROL, f"Parse {name}: {text}",
-                                    wire.parse(in_full(text), name) + wire.SYNC, action.needs))
+                                    wire.parse(expanded(text), name) + wire.SYNC, action.needs))
         self._steps.append(Step(client, purpose, f"Bind{list(values) or ''}, Execute {name}",
                                 wire.bind(*values, statement=name) + wire.describe_portal() + wire.execute()
                                 + wire.SYNC))
@@ -369,8 +369,9 @@ class Writer:
         pattern = self._pattern(Purpose.DDL)
         text = pattern.act("", random.Random(pattern.seed)).text
         is_role_change = text.startswith(("GRANT", "REVOKE")) and " ON " not in text
-        client = self._rng.choice((ADMINISTRATOR, OUTSIDER) if is_role_change else (ADMINISTRATOR, *self._clients))
-        own_work = [] if client in (ADMINISTRATOR, OUTSIDER) else [self._pattern(Purpose.READ, Purpose.WRITE)]
+        client = self._rng.choice((ADMINISTRATOR, OTHER_DB_ADMIN)
+                                  if is_role_change else (ADMINISTRATOR, *self._clients))
+        own_work = [] if client in (ADMINISTRATOR, OTHER_DB_ADMIN) else [self._pattern(Purpose.READ, Purpose.WRITE)]
         variant = self._rng.random()
         if variant < 0.55:
             self._do(client, pattern)
@@ -400,19 +401,19 @@ class Writer:
             self._do(client, first)
         for _ in range(rng.randint(1, 4)):
             other = rng.choice([each for each in self._clients if each != client])
-            move = rng.choice(["read"] * 3 + ["write"] * 3 + ["state", "savepoint", "other reads", "other acts"])
-            if move == "read":
+            operation = rng.choice(["read"] * 3 + ["write"] * 3 + ["state", "savepoint", "other reads", "other acts"])
+            if operation == "read":
                 self._read(client)
-            elif move == "write":
+            elif operation == "write":
                 has_written = True
                 self._do(client, self._pattern(Purpose.WRITE))
-            elif move == "state":
+            elif operation == "state":
                 self._do(client, self._pattern(Purpose.STATE))
-            elif move == "savepoint" and not has_savepoint:
+            elif operation == "savepoint" and not has_savepoint:
                 has_savepoint = True
                 self._query(client, "SAVEPOINT here")
                 self._do(client, self._pattern(Purpose.STATE))
-            elif move == "other reads":
+            elif operation == "other reads":
                 self._read(other)
             else:
                 self._do(other, self._pattern(Purpose.STATE) if has_written else self._pattern(Purpose.WRITE))
@@ -480,21 +481,21 @@ class Writer:
 
     def script(self) -> list[Step]:
         rng = self._rng
-        moves = [(self._read, 2), (self._transaction, 1), (self._reset_session, 0.7)]
+        operations = [(self._read, 2), (self._transaction, 1), (self._reset_session, 0.7)]
         if self._states:
-            moves += [(self._change_state, 3), (self._undo, 0.7)]
+            operations += [(self._change_state, 3), (self._undo, 0.7)]
             for client in self._clients:
                 if rng.random() < 0.6:
                     self._change_state(client)
         if self._patterns[Purpose.WRITE]:
-            moves.append((self._write, 6))
+            operations.append((self._write, 6))
         if self._patterns[Purpose.DDL]:
-            moves.append((lambda _: self._change_catalog(), 3))
+            operations.append((lambda _: self._change_catalog(), 3))
         length = rng.randint(25, 45)
         while len(self._steps) < length:
-            (move,) = rng.choices(*zip(*moves, strict=True))
-            move(rng.choice(self._clients))
-            if move not in (self._read, self._write):
+            (operation,) = rng.choices(*zip(*operations, strict=True))
+            operation(rng.choice(self._clients))
+            if operation not in (self._read, self._write):
                 self._pause()
                 if rng.random() < 0.6:  # checks the effects of the last steps, and fills the cache
                     self._read_all(rng.choice(CLIENTS), rng.choice((1, 2, 2, 3)))

@@ -31,7 +31,7 @@ ssl_key_file = '/etc/ssl/db.pem'
 """
 
 
-def printed(beginning: str) -> str:
+def manual_block(beginning: str) -> str:
     """Returns the manual's code block with this beginning, adapted to the addresses of the test's network."""
     (block,) = (each for each in blocks_of(ROOT / "docs/three-hosts.md") if each.startswith(beginning))
     return block.replace("10.0.0.", f"{NETWORK}.")
@@ -69,7 +69,7 @@ class Site:
         machine.run("install -m 600 -o postgres <(cat) /etc/ssl/db.pem",
                     issued.certificate.read_text() + issued.key.read_text())
         machine.run(f"cd /; pg_createcluster {self.major} main; cat >{etc}/conf.d/site.conf", SETTINGS)
-        machine.run(f"cat >>{etc}/pg_hba.conf", printed("hostssl") + "\n")
+        machine.run(f"cat >>{etc}/pg_hba.conf", manual_block("hostssl") + "\n")
         if primary:
             machine.run(f"cd /; rm -r {data}; runuser -u postgres -- pg_basebackup -c fast -R -D {data}"
                         f" -d 'host={primary} user=replicator password=streams {TLS}'")
@@ -89,10 +89,10 @@ class Site:
         first, second = self.nodes[:2]
         harness.wait_until(lambda: self.sql(first, "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'")
                            == "2", "the standbys stream")
-        output = second.run(printed("pgtorii init"), "boss\n")
+        output = second.run(manual_block("pgtorii init"), "boss\n")
         remote = "".join(f'root@{each.name}() {{ {shlex.join(each.shell)} "$*"; }}\n' for each in self.nodes)
         remote += 'ssh() { "$@"; }\nscp() { tar -cC "${2%/*}" "${2##*/}" | "${3%:}" tar -x; }\n'
-        done = subprocess.run(["bash", "-ec", remote + printed("for host")], cwd=second.disk / "root", text=True,
+        done = subprocess.run(["bash", "-ec", remote + manual_block("for host")], cwd=second.disk / "root", text=True,
                               capture_output=True, check=False)
         assert done.returncode == 0, done
         early = self.nodes[2].call("pgtorii status")

@@ -16,23 +16,24 @@ PATH = f'"$user", {", ".join(SCHEMAS)}'
 OTHER_PATH = f"{DEFINER}, {', '.join(reversed(SCHEMAS))}"
 CUSTOM_SETTING = "app.tenant"
 
-NAMES = ("set-tenant", "log it", "a.b", 'say "hi"', "it's", "größe", "表", "Mixed", "select", "end", "table", "begin",
-         "into", "execute", "--", "/*", "f(", "a, b", "a;b", "a$b", "1st", "back\\slash", "%s", "lower", "length")
-GAPS = (" ", " /* c */ ", "/* ' /* ( */ */", " -- it's\n", "\n\t")
+ODD_NAMES = ("set-tenant", "log it", "a.b", 'say "hi"', "it's", "größe", "表", "Mixed", "select", "end", "table",
+             "begin",
+             "into", "execute", "--", "/*", "f(", "a, b", "a;b", "a$b", "1st", "back\\slash", "%s", "lower", "length")
+SPACING = (" ", " /* c */ ", "/* ' /* ( */ */", " -- it's\n", "\n\t")
 CLAUSES = ("SECURITY DEFINER", "SET work_mem = '3MB'", "SET search_path FROM CURRENT",
            f"SECURITY DEFINER SET search_path = {OTHER_PATH}, pg_temp")
 
 TABLE = "CREATE TABLE @A (i int, j int); INSERT INTO @A VALUES (1, 1);"
-KEYED = "CREATE TABLE @A (i int PRIMARY KEY, j int); INSERT INTO @A VALUES (1, 1), (3, 3);"
+PK_TABLE = "CREATE TABLE @A (i int PRIMARY KEY, j int); INSERT INTO @A VALUES (1, 1), (3, 3);"
 VIEW = TABLE + "CREATE VIEW @B AS SELECT * FROM @a;"
 PARTITIONS = ("CREATE TABLE @A (i int, j int) PARTITION BY LIST (i); CREATE TABLE @B PARTITION OF @a DEFAULT;"
               "CREATE TABLE @D PARTITION OF @a FOR VALUES IN (1); INSERT INTO @A VALUES (1, 1);")
 CHILD = "CREATE TABLE @A (i int, j int); CREATE TABLE @B () INHERITS (@a); INSERT INTO @B VALUES (1, 1);"
-SECURED = TABLE + "ALTER TABLE @a ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;"
+RLS_TABLE = TABLE + "ALTER TABLE @a ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;"
 DOMAIN = "CREATE DOMAIN @D AS int CHECK ({VALUE} > 0);"
 FUNCTION = "CREATE FUNCTION @A(p int) RETURNS int "
 IMMUTABLE = "CREATE FUNCTION @C(p int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS $$BEGIN RETURN {p}; END$$;"
-BINARY = "CREATE FUNCTION @C(o int, p int) RETURNS int @v LANGUAGE sql AS $$SELECT {p}$$;"
+BINARY_FUNCTION = "CREATE FUNCTION @C(o int, p int) RETURNS int @v LANGUAGE sql AS $$SELECT {p}$$;"
 PAIR = "CREATE TYPE @B AS (i int, j int);"
 FROM_PAIR = PAIR + "CREATE FUNCTION @C(p @b) RETURNS int @v LANGUAGE sql AS $$SELECT {(p).i}$$;"
 PAIRS = "CREATE TABLE @A (k @b, j int); INSERT INTO @A VALUES ((1, 1));"
@@ -40,7 +41,7 @@ ENUMS = "CREATE TYPE @B AS ENUM ('a'); CREATE TABLE @A (k @b); INSERT INTO @A VA
 COMPARISON = PAIR + PAIRS + ("CREATE FUNCTION @C(o @b, p int) RETURNS bool @v LANGUAGE sql AS $$SELECT {p} > 0$$;"
                              "CREATE OPERATOR front.%s (LEFTARG = @b, RIGHTARG = int, FUNCTION = @c);")
 TRIGGER = "CREATE FUNCTION @C() RETURNS trigger @w @k LANGUAGE plpgsql AS $$DECLARE p int := 1; v int; BEGIN %s END$$;"
-FIRES = TRIGGER % "@p RETURN coalesce(NEW, OLD);"
+TRIGGER_FUNCTION = TRIGGER % "@p RETURN coalesce(NEW, OLD);"
 MERGE = "MERGE INTO @a AS t USING (VALUES (%d)) AS s (n) ON t.i = s.n WHEN "
 
 INSERTS = ("INSERT INTO @a (i) VALUES (2)", "INSERT INTO @a VALUES (2, DEFAULT)", "INSERT INTO @a (i) SELECT 2",
@@ -60,11 +61,11 @@ def each(definitions: str, *uses: str) -> list[str]:
 
 
 def trigger(event: str, table: str = "@a", rest: str = "FOR EACH ROW") -> str:
-    return f"{FIRES}CREATE TRIGGER @n {event} ON {table} {rest} EXECUTE FUNCTION @c();"
+    return f"{TRIGGER_FUNCTION}CREATE TRIGGER @n {event} ON {table} {rest} EXECUTE FUNCTION @c();"
 
 
 def foreign_key(action: str) -> str:
-    return f"{KEYED}CREATE TABLE @B (i int DEFAULT 3 UNIQUE REFERENCES @a {action}); INSERT INTO @B VALUES (1);"
+    return f"{PK_TABLE}CREATE TABLE @B (i int DEFAULT 3 UNIQUE REFERENCES @a {action}); INSERT INTO @B VALUES (1);"
 
 
 # The innermost expressions and statements, which cause the effects ---------------------------------------------------
@@ -153,8 +154,8 @@ PLPGSQL_BLOCKS = (
 # Links: objects that run the chain so far ----------------------------------------------------------------------------
 
 PLPGSQL = [FUNCTION + "@w @k LANGUAGE plpgsql AS $$DECLARE v int; BEGIN @p RETURN p; END$$; => @a(@x)"]
-NAMESAKES = (f"CREATE FUNCTION {DEFINER}.@n(p int) RETURNS int @v LANGUAGE sql AS $$SELECT {{p}}$$;"
-             "CREATE FUNCTION front.@n(p int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT p';")
+SAME_NAME_FUNCTIONS = (f"CREATE FUNCTION {DEFINER}.@n(p int) RETURNS int @v LANGUAGE sql AS $$SELECT {{p}}$$;"
+                       "CREATE FUNCTION front.@n(p int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT p';")
 OWNED_BY_DEFINER = f"ALTER FUNCTION @A(int) OWNER TO {DEFINER};"
 
 EXPRESSION_IN_EXPRESSION = {
@@ -167,18 +168,18 @@ EXPRESSION_IN_EXPRESSION = {
         "CREATE FUNCTION @A(VARIADIC p anyarray) RETURNS int @v LANGUAGE sql AS $$SELECT {p[1]}$$; => @a(@x, 2)"],
     "argument default": ["CREATE FUNCTION @A(p int, o int DEFAULT {1}) RETURNS int @v RETURN o; => @a(@x)"],
     "same name": [
-        NAMESAKES + f" => {DEFINER}.@n(@x)",
-        *(f"{NAMESAKES}{FUNCTION}{rest} => @a(@x)" for rest in (
+        SAME_NAME_FUNCTIONS + f" => {DEFINER}.@n(@x)",
+        *(f"{SAME_NAME_FUNCTIONS}{FUNCTION}{rest} => @a(@x)" for rest in (
             f"@v SET search_path = {OTHER_PATH} LANGUAGE sql AS $$SELECT @n(p)$$;",
             "@v SECURITY DEFINER LANGUAGE sql AS $$SELECT @n(p)$$;" + OWNED_BY_DEFINER,
             f"LANGUAGE plpgsql AS $$BEGIN SET LOCAL search_path = {OTHER_PATH}; RETURN @n(p); END$$;",
             f"@v LANGUAGE plpgsql AS $$BEGIN PERFORM set_config('search_path', '{OTHER_PATH}', true);"
             " RETURN @n(p); END$$;")),
-        NAMESAKES + "CREATE FUNCTION @B(p int) RETURNS int @v LANGUAGE sql AS $$SELECT @n(p)$$;"
+        SAME_NAME_FUNCTIONS + "CREATE FUNCTION @B(p int) RETURNS int @v LANGUAGE sql AS $$SELECT @n(p)$$;"
         f"{FUNCTION}@v SET search_path = {OTHER_PATH} RETURN @b(p); => least(@b(@x), @a(@x))",
         "CREATE FUNCTION front.@n(p date) RETURNS int IMMUTABLE RETURN 1;"
         f"CREATE FUNCTION {SCHEMAS[1]}.@n(p int) RETURNS int @v RETURN {{p}}; => @n(@x)"],
-    "operator": [BINARY + "CREATE OPERATOR @O (LEFTARG = int, RIGHTARG = int, FUNCTION = @c); => (1 @o @x)",
+    "operator": [BINARY_FUNCTION + "CREATE OPERATOR @O (LEFTARG = int, RIGHTARG = int, FUNCTION = @c); => (1 @o @x)",
                  IMMUTABLE + "CREATE OPERATOR @O (RIGHTARG = int, FUNCTION = @c); => (@o @x)"],
     "cast": [FROM_PAIR + "CREATE CAST (@b AS int) WITH FUNCTION @c(@b); => ROW(@x, 1)::@b::int",
              PAIR + "CREATE FUNCTION @C(p int) RETURNS @b @v LANGUAGE sql AS $$SELECT {p}, 1$$;"
@@ -202,8 +203,8 @@ ANYTHING_IN_STATEMENT = {
     "trigger": [
         *(form for event, uses in EVENTS.items() for time in ("BEFORE", "AFTER") for level in ("ROW", "STATEMENT")
           for form in each(TABLE + trigger(f"{time} {event}", rest=f"FOR EACH {level}"), *uses)),
-        KEYED + trigger("AFTER UPDATE OF i") + f" => {UPSERT}"],
-    "deferred trigger": each(TABLE + FIRES + "CREATE CONSTRAINT TRIGGER @n AFTER INSERT OR DELETE ON @a"
+        PK_TABLE + trigger("AFTER UPDATE OF i") + f" => {UPSERT}"],
+    "deferred trigger": each(TABLE + TRIGGER_FUNCTION + "CREATE CONSTRAINT TRIGGER @n AFTER INSERT OR DELETE ON @a"
                              " INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION @c();", *INSERTS, *DELETES),
     "TRUNCATE trigger": [TABLE + trigger("BEFORE TRUNCATE", rest="") + " => TRUNCATE @a",
                          *(tables + trigger("AFTER TRUNCATE", "@b", "") + " => TRUNCATE @a CASCADE"
@@ -229,7 +230,7 @@ EXPRESSION_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
                      "WITH w AS (DELETE FROM @a RETURNING {i}) SELECT * FROM w", "SELECT i FROM @a ORDER BY {i}",
                      MERGE % 1 + "MATCHED AND {n} > 0 THEN DELETE", "COPY @a (i) FROM STDIN WHERE {1} > 0",
                      "SELECT i FROM @a TABLESAMPLE SYSTEM ({1})"),
-               f"{KEYED} => {UPSERT}, j = {{1}}", "COPY (SELECT {1}) TO STDOUT",
+               f"{PK_TABLE} => {UPSERT}, j = {{1}}", "COPY (SELECT {1}) TO STDOUT",
                "CREATE PROCEDURE @A(p int) BEGIN ATOMIC END; => CALL @a({1})",
                "CREATE PROCEDURE @A(p int DEFAULT {1}) BEGIN ATOMIC END; => CALL @a()"],
     "CREATE TABLE AS": ["CREATE TABLE IF NOT EXISTS @A AS SELECT {1} AS i",
@@ -277,13 +278,14 @@ EXPRESSION_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
         COMPARISON % "~~" + " => SELECT k LIKE 1 FROM @a",
         TABLE + "CREATE FUNCTION front.@n(@a) RETURNS int @v RETURN {1}; => SELECT t.@n FROM @a AS t"],
     "aggregate": [
-        *each(BINARY + "CREATE AGGREGATE @A(int) (SFUNC = @c, STYPE = int);", "SELECT @a(1)", "SELECT @a(1) OVER ()"),
+        *each(BINARY_FUNCTION + "CREATE AGGREGATE @A(int) (SFUNC = @c, STYPE = int);", "SELECT @a(1)",
+              "SELECT @a(1) OVER ()"),
         IMMUTABLE + "CREATE AGGREGATE @A(int) (SFUNC = int4pl, STYPE = int, FINALFUNC = @c); => SELECT @a(1)",
         IMMUTABLE + "CREATE AGGREGATE @A(int) (SFUNC = int4pl, STYPE = int, MSFUNC = int4pl, MINVFUNC = int4mi,"
         " MSTYPE = int, MFINALFUNC = @c); => SELECT @a(1) OVER (ROWS 1 PRECEDING)"],
-    "policy": [*each(SECURED + "CREATE POLICY @n ON @a USING ({i} > 0);", *READS, *DELETES, "COPY @a TO STDOUT"),
-               *each(SECURED + "CREATE POLICY @n ON @a USING (true) WITH CHECK ({i} > 0);", INSERTS[0], *UPDATES),
-               *each(SECURED + "CREATE VIEW @B AS SELECT {1}; CREATE POLICY @n ON @a USING (i IN (TABLE @b));",
+    "policy": [*each(RLS_TABLE + "CREATE POLICY @n ON @a USING ({i} > 0);", *READS, *DELETES, "COPY @a TO STDOUT"),
+               *each(RLS_TABLE + "CREATE POLICY @n ON @a USING (true) WITH CHECK ({i} > 0);", INSERTS[0], *UPDATES),
+               *each(RLS_TABLE + "CREATE VIEW @B AS SELECT {1}; CREATE POLICY @n ON @a USING (i IN (TABLE @b));",
                      *READS)],
     "trigger or rule expression": [
         *(f"{TABLE}{TRIGGER % body}CREATE TRIGGER @n BEFORE INSERT ON @a FOR EACH ROW {when} EXECUTE FUNCTION @c();"
@@ -303,5 +305,6 @@ STATEMENT_IN_STATEMENT = ANYTHING_IN_STATEMENT | {
 }
 
 # The kinds of objects that can contain only some statements, with a pattern for those statements.
-ACCEPTED = {"BEGIN ATOMIC": "SELECT|INSERT|UPDATE|DELETE|WITH", "rule": "INSERT|UPDATE|DELETE", "view": "SELECT"}
+ALLOWED_STATEMENTS = {"BEGIN ATOMIC": "SELECT|INSERT|UPDATE|DELETE|WITH", "rule": "INSERT|UPDATE|DELETE",
+                      "view": "SELECT"}
 WEIGHTS = {"PL/pgSQL function": 5, "function": 3, "query": 8, "trigger": 3, "view": 2, "default": 2, "nothing": 2}

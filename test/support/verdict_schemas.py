@@ -36,7 +36,7 @@ def script_of(chains: list[Chain]) -> str:
 class Generator:
     def __init__(self, seed: int):
         self._random = random.Random(seed)
-        self._odd_names = self._random.sample(forms.NAMES, len(forms.NAMES))
+        self._odd_names = self._random.sample(forms.ODD_NAMES, len(forms.ODD_NAMES))
         self._count = 0
 
     def chains(self) -> list[Chain]:
@@ -58,7 +58,8 @@ class Generator:
             links = forms.EXPRESSION_IN_EXPRESSION if is_expression else forms.EXPRESSION_IN_STATEMENT
         else:
             links = forms.STATEMENT_IN_EXPRESSION if is_expression else forms.STATEMENT_IN_STATEMENT
-        fitting = [link for link in links if inner.is_expression or re.match(forms.ACCEPTED.get(link, ""), inner.use)]
+        fitting = [link for link in links if inner.is_expression
+                   or re.match(forms.ALLOWED_STATEMENTS.get(link, ""), inner.use)]
         link, = self._random.choices(fitting, [forms.WEIGHTS.get(each, 1) for each in fitting])
         form = self._random.choice([each for each in links[link] if is_last or "COPY" not in each])
         names = {}
@@ -70,7 +71,7 @@ class Generator:
             argument, key, parenthesis = found.groups()
             if argument:
                 return inner.use.replace("@x", argument)
-            gap = self._random.choice(forms.GAPS) if parenthesis and key.islower() and self._chance(0.25) else ""
+            gap = self._random.choice(forms.SPACING) if parenthesis and key.islower() and self._chance(0.25) else ""
             return self._value(key, inner, names) + gap + parenthesis
         return PLACEHOLDER.sub(replacement, re.sub(r";(?=[A-Z])", ";\n", form))
 

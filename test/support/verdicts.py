@@ -7,7 +7,7 @@ import harness
 from gate import Gate
 from verdict_observer import Observation
 
-LINES = ("Writes", "Session state", "Catalog")
+LABELS = ("Writes", "Session state", "Catalog")
 
 
 def effects_gate(cluster: harness.Cluster) -> Gate:
@@ -21,7 +21,7 @@ class Verdict:
     lines: dict[str, str]
 
     def __str__(self):
-        return "; ".join(f"{name}: {self.lines[name]}" for name in LINES)
+        return "; ".join(f"{name}: {self.lines[name]}" for name in LABELS)
 
     def is_unknown(self, line: str) -> bool:
         return self.lines[line].startswith("unknown")
@@ -49,11 +49,11 @@ class Verdict:
 def verdict_of(client: harness.Session, statement: str) -> Verdict:
     rows = client.rows(f"EXPLAIN (ROUTE) {statement}")
     lines = dict(line.strip().split(": ", 1) for line, in rows if ": " in line)
-    assert all(name in lines for name in LINES), f"{statement}: no verdict in {rows}"
+    assert all(name in lines for name in LABELS), f"{statement}: no verdict in {rows}"
     return Verdict(lines)
 
 
 def unknown_shares(verdicts: list[Verdict]) -> str:
     def share(*lines: str) -> str:
         return f"{sum(any(map(each.is_unknown, lines)) for each in verdicts) / max(len(verdicts), 1):.1%}"
-    return f"{share(*LINES)} of {len(verdicts)} unknown ({', '.join(f'{line} {share(line)}' for line in LINES)})"
+    return f"{share(*LABELS)} of {len(verdicts)} unknown ({', '.join(f'{line} {share(line)}' for line in LABELS)})"

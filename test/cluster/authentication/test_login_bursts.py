@@ -10,7 +10,7 @@ from login_burst import Burst
 
 STANDBYS = 0
 POOL_SIZE = 5
-LOOKUPS = 2  # connections beyond the pool
+LOOKUP_CONNECTIONS = 2  # connections beyond the pool
 FILES = {"pool_hba.conf": "host all postgres,trusted,limited all trust\nhost all typed all password\n"
                           "host all all all scram-sha-256\n",
          "pool_passwd": "stored:TEXTright\n"}
@@ -57,7 +57,7 @@ def check_burst(cluster, gate, user: str, count: int) -> None:
             burst.advance()
         assert burst.finish() == {"served": count}, burst.results
     opened = server_logins(cluster, mark, user)
-    assert 0 < opened <= POOL_SIZE + LOOKUPS, (user, opened)
+    assert 0 < opened <= POOL_SIZE + LOOKUP_CONNECTIONS, (user, opened)
 
 
 def test_a_burst_opens_no_more_connections_than_the_pool_holds(cluster):
@@ -122,7 +122,7 @@ def test_another_login_takes_over_when_the_first_leaves_or_times_out(cluster):
                 burst.connect(50, "trusted")
                 assert "timeout" in first.answer().error["M"]
         assert burst.finish() == {"served": 50}
-        assert server_logins(cluster, mark, "trusted") <= POOL_SIZE + LOOKUPS + 2
+        assert server_logins(cluster, mark, "trusted") <= POOL_SIZE + LOOKUP_CONNECTIONS + 2
 
 
 def test_a_cancel_request_bypasses_logins_that_wait_for_a_server(cluster):

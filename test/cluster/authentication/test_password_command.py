@@ -18,10 +18,10 @@ from certificates import Authority
 from gate import Gate
 
 STANDBYS = 1
-MARK = "s3same"  # in every server password
+SECRET_MARKER = "s3same"  # in every server password
 ODD_USER = "o'dd $(exit 1); \"x"
 USERS = ("app", "monitor", "hashed", "token", ODD_USER)
-PORT = "SELECT inet_server_port()"
+PORT_QUERY = "SELECT inet_server_port()"
 WRITE = "INSERT INTO t VALUES (1)"
 APP = {"user": "app", "password": "own"}
 SCRIPT = """cd "$(dirname "$0")"
@@ -75,7 +75,7 @@ class Store:
                           f"ALTER ROLE {quoted(user)} PASSWORD '{password}'")
 
     def rotate(self, padding: int = 0) -> None:
-        password = f"{MARK}{next(numbers)}" + "x" * padding
+        password = f"{SECRET_MARKER}{next(numbers)}" + "x" * padding
         self.alter(password)
         self.cluster.wait_for_replay()
         self.publish(password)
@@ -89,28 +89,28 @@ class Store:
         return Gate(self.cluster, **{
             **web.ACCESS, "files": files, "enable_pool_hba": "on", "sr_check_user": "monitor",
             "health_check_user": "monitor", "log_min_messages": "debug5",
-            "server_password_command": f"sh -x {self.directory}/script # {MARK}", **settings})
+            "server_password_command": f"sh -x {self.directory}/script # {SECRET_MARKER}", **settings})
 
 
 def login_error(gate: Gate, **login) -> str:
     try:
         gate.session(**APP | login).close()
     except psycopg2.OperationalError as error:
-        assert MARK not in str(error)
+        assert SECRET_MARKER not in str(error)
         return str(error)
     return ""
 
 
 def problems(gate: Gate) -> set[str]:
     found = web.Web(gate).get("/api/problems").json["problems"]
-    assert MARK not in str(found)
+    assert SECRET_MARKER not in str(found)
     return {each["code"] for each in found}
 
 
 def check(gate: Gate, status: int) -> str:
     done = subprocess.run([Gate.program, "check", "-f", gate.conf, *gate.arguments], stdout=subprocess.PIPE,
                           stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_LIMIT, check=False)
-    assert done.returncode == status and MARK not in done.stdout, done.stdout
+    assert done.returncode == status and SECRET_MARKER not in done.stdout, done.stdout
     return done.stdout
 
 
@@ -123,7 +123,7 @@ def test_no_client_fails_while_the_password_changes_every_five_seconds(cluster):
 
     def work(gate: Gate, session: harness.Session, kind: str):
         backends[gate, kind].add(session.one(WRITE + " RETURNING pg_backend_pid()"))
-        assert session.one(PORT) == standby.port
+        assert session.one(PORT_QUERY) == standby.port
 
     def stay(gate: Gate):
         with gate.session(**APP) as session:
@@ -144,7 +144,7 @@ def test_no_client_fails_while_the_password_changes_every_five_seconds(cluster):
         try:
             for first, second in ((store.alter, store.publish), (store.publish, store.alter),
                                   (change_primary, lambda _: standby.run("SELECT pg_wal_replay_resume()"))):
-                password = f"{MARK}{next(numbers)}"
+                password = f"{SECRET_MARKER}{next(numbers)}"
                 time.sleep(1)
                 first(password)
                 time.sleep(1.5)
@@ -164,11 +164,11 @@ def test_no_client_fails_while_the_password_changes_every_five_seconds(cluster):
             with gate.session(**APP) as session:
                 shown = [session.rows("SHOW POOL_STATUS"), session.rows("PGPOOL SHOW ALL")]
             shown += [web.Web(gate).get(f"/api/{path}").json for path in ("parameters", "events", "pools")]
-            assert MARK not in str(shown) + gate.log.since()
+            assert SECRET_MARKER not in str(shown) + gate.log.since()
             assert "authentication failed" not in gate.log.since()
     for server, mark in zip(cluster.servers, marks, strict=True):
         assert 'authentication failed for user "app"' in server.log.since(mark)
-        assert MARK not in server.log.since(mark)
+        assert SECRET_MARKER not in server.log.since(mark)
 
 
 def test_a_new_password_keeps_the_pool_and_its_connections(cluster):
@@ -201,7 +201,7 @@ def test_internal_connections_use_the_command(cluster):
         with gate.session(user="person", password="own") as session:
             assert session.one("SELECT current_user") == "app"
             session.run(WRITE)
-            assert session.one(PORT + " FROM t LIMIT 1") == standby.port  # needs the sampler and the catalog
+            assert session.one(PORT_QUERY + " FROM t LIMIT 1") == standby.port  # needs the sampler and the catalog
             harness.wait_until(lambda: standby.count_backends("usename = 'app'") >= 3, "min_pool_size is reached")
             store.rotate()
             session.run("LISTEN news")
@@ -220,7 +220,7 @@ def test_discovery_and_discovered_standbys_use_the_command(cluster):
     unset = {f"backend_{name}1": None for name in ("hostname", "port", "weight", "application_name")}
     with store.gate(cluster_manager="none", backend_flag0="ALWAYS_PRIMARY", backend_discovery="query", waits=False,
                     backend_discovery_query=f"SELECT '127.0.0.1' AS host, {port} AS port", **unset) as gate:
-        harness.wait_until(lambda: gate.one(PORT, **APP) == port, "the standby gets reads")
+        harness.wait_until(lambda: gate.one(PORT_QUERY, **APP) == port, "the standby gets reads")
 
 
 def test_only_clients_that_pgtorii_has_authenticated_use_the_command(cluster):
@@ -243,7 +243,7 @@ def test_only_clients_that_pgtorii_has_authenticated_use_the_command(cluster):
         gate.reload(server_user_list="*:app")
         with gate.session(**APP) as session:
             gate.reload(server_password_user_list="monitor")
-            assert session.one(PORT) == cluster.primary.port  # it has no connection to the standby yet
+            assert session.one(PORT_QUERY) == cluster.primary.port  # it has no connection to the standby yet
             gate.log.wait_for("no longer set for this user")
         assert "password authentication failed" in login_error(gate)
 
@@ -263,10 +263,10 @@ def test_long_tokens_work_and_clear_text_needs_tls(cluster):
         gate.reload(backend_ssl_mode="require")
         for _ in range(2):
             for user in ("app", "hashed", "token"):
-                assert gate.one(PORT, user=user, password="own") == cluster.standbys[0].port
+                assert gate.one(PORT_QUERY, user=user, password="own") == cluster.standbys[0].port
             check(gate, 0)
             store.rotate()
-        assert MARK not in gate.log.since()
+        assert SECRET_MARKER not in gate.log.since()
 
 
 def test_clear_text_is_sent_over_a_unix_socket(cluster):
@@ -319,15 +319,15 @@ def test_a_cached_login_outlasts_neither_its_entry_nor_its_role(cluster):
 def test_excessive_output_is_reported_and_shutdown_kills_the_command(cluster):
     store = Store(cluster)
     with store.gate(server_password_lifetime=1) as gate:
-        store.write("ending", f"yes {MARK} | head -c 1000000")
+        store.write("ending", f"yes {SECRET_MARKER} | head -c 1000000")
         gate.log.wait_for("its output exceeds 32768 bytes")
-        gate.reload(server_password_command=f"exec sleep 600 # {MARK}")
+        gate.reload(server_password_command=f"exec sleep 600 # {SECRET_MARKER}")
 
         def sleeping() -> list[int]:
             return [pid for pid in harness.descendants_of(gate.process.pid) if "sleep" in harness.program_of(pid)]
         commands = harness.wait_until(sleeping, "the new command runs")
     assert not any(harness.state_of(pid) for pid in commands)
-    assert MARK not in gate.log.since()
+    assert SECRET_MARKER not in gate.log.since()
 
 
 def test_a_wrong_password_or_a_locked_role_causes_few_retries(cluster):
@@ -404,4 +404,4 @@ def test_a_failing_command_causes_no_failover_and_a_failover_uses_the_command():
             cluster.primary.stop(signal.SIGQUIT)
             gate.log.wait_for("primary node is 1")
             assert gate.one(WRITE + " RETURNING inet_server_port()", **APP) == cluster.standbys[0].port
-            assert MARK not in gate.log.since()
+            assert SECRET_MARKER not in gate.log.since()

@@ -9,7 +9,7 @@ import wire
 from gate import Gate
 
 STANDBYS = 1
-PORT = "SELECT inet_server_port()"
+PORT_QUERY = "SELECT inet_server_port()"
 WRITE = "INSERT INTO t VALUES (1)"
 AUTH_QUERY = ("SELECT rolname, CASE WHEN rolvaliduntil < now() THEN NULL ELSE rolpassword END"
               " FROM pg_authid WHERE rolname = $1 AND rolcanlogin")
@@ -56,7 +56,7 @@ def close_backends(cluster, user: str) -> None:
 
 
 def assert_works(client: wire.Wire) -> None:
-    for sql in (PORT, WRITE):
+    for sql in (PORT_QUERY, WRITE):
         answer = client.query(sql)
         assert answer.tags and not answer.error, answer.error
 
@@ -98,7 +98,7 @@ def test_sessions_follow_pool_passwd_in_either_order(cluster):
                 assert refusal(gate, user, "one") == "28P01"
                 for client in clients:
                     assert_works(client)
-                    assert int(client.query(PORT).one) == cluster.standbys[0].port
+                    assert int(client.query(PORT_QUERY).one) == cluster.standbys[0].port
             gate.write_files({"pool_passwd": entries.format("three")})
             gate.reload()
             for on_server in ("two", "three"):
@@ -211,7 +211,7 @@ def lock_out_in_every_way(cluster, prefix: str, is_direct: bool, **settings) -> 
         assert all(refusal(gate, user, "one", "private") for user in lockouts)
         gate.log.wait_for(f'Role "{prefix}1" is not permitted to log in')
         assert_works(elsewhere)
-        assert successor.query(PORT).rows
+        assert successor.query(PORT_QUERY).rows
         # The shared listening connection, if there is one, was opened as the dropped role.
         other.query("LISTEN more")
         harness.wait_until(lambda: not cluster.primary.count_backends(SLEEPING), "the statement is canceled")

@@ -13,12 +13,12 @@ import replies
 import wire
 from gate import Gate
 from test_causal import paused
-from test_console import USERS, Console
+from test_console import CONSOLE_SETTINGS, Console
 from wire import SYNC, bind, close_statement, describe_portal, describe_statement, execute, parse, query
 
 STANDBYS = 1
-COUNT = int(os.environ.get("PGTORII_SCRIPTS", 20))
-TEST_LIMIT = 180 + 2 * COUNT  # seconds
+SCRIPT_COUNT = int(os.environ.get("PGTORII_SCRIPTS", 20))
+TEST_LIMIT = 180 + 2 * SCRIPT_COUNT  # seconds
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 CACHED = {"memory_cache_enabled": "on", "causal_reads": "global", "rest_open_metrics": "on"}
 
@@ -302,7 +302,7 @@ def test_a_write_invalidates_results_after_its_client_has_disconnected(cluster):
         harness.wait_until(lambda: cluster.primary.one("SELECT count(*) FROM pg_stat_activity WHERE query LIKE "
                                                        "'UPDATE parted_low%' AND state = 'active'"), "the write runs")
 
-    with Gate(cluster, **CACHED, **USERS) as gate, client_of(gate) as writer:
+    with Gate(cluster, **CACHED, **CONSOLE_SETTINGS) as gate, client_of(gate) as writer:
         console = Console(gate)
         begin(writer, "after KILL")
         console.ask("KILL own")
@@ -474,7 +474,7 @@ def test_cached_results_follow_new_defaults_after_reconnect(cluster):
     read = "SELECT name FROM item WHERE id = 1"
     for mode in ("session", "transaction"):
         # With room in the pool, a client may get a new connection while another worker keeps the old one idle.
-        with Gate(cluster, **CACHED, **USERS | {"pool_mode": mode}, num_init_children=1) as gate:
+        with Gate(cluster, **CACHED, **CONSOLE_SETTINGS | {"pool_mode": mode}, num_init_children=1) as gate:
             with client_of(gate, user="bob") as client:
                 before = warm(client, read).one
             with other_search_path(cluster):
@@ -491,7 +491,7 @@ def test_cached_results_respect_hidden_session_state(cluster):
     dated = parse("SELECT '02/03/2020'::date - day FROM moments", "s")
     run = bind(statement="s") + execute() + SYNC
     european = query("SET DateStyle = 'ISO, DMY'")
-    typed = [parse("SELECT $1 FROM item", types=(kind,)) + BINARY + execute() + SYNC for kind in (23, 25)]
+    typed = [parse("SELECT $1 FROM item", types=(kind,)) + BINARY_BIND + execute() + SYNC for kind in (23, 25)]
     scripts = [
         [(0, query(ITEMS)), (1, query("SELECT set_config('search_path', 'sh' || 'op', false)")), (1, query(ITEMS))],
         [(0, query(ITEMS)), (1, query("DO $$ BEGIN SET search_path = shop; END $$")), (1, query(ITEMS))],
@@ -512,29 +512,29 @@ def test_cached_results_respect_hidden_session_state(cluster):
 
 # The protocol --------------------------------------------------------------------------------------------------------
 
-BINARY = wire.message(b"B", b"\0\0" + b"\0\0" + b"\0\1\0\0\0\x014" + b"\0\1\0\1")  # '4', answered in binary
+BINARY_BIND = wire.message(b"B", b"\0\0" + b"\0\0" + b"\0\1\0\0\0\x014" + b"\0\1\0\1")  # '4', answered in binary
 
 
-TEXT = "SELECT id, qty FROM item WHERE id < $1 ORDER BY id"
+ITEMS_BELOW = "SELECT id, qty FROM item WHERE id < $1 ORDER BY id"
 
 
 def requests() -> list[bytes]:
     """Returns different requests for the same read, and similar requests that must not get its cached result."""
-    return [query(ITEMS), parse(TEXT) + bind("4") + describe_portal() + execute() + SYNC,
-            parse(TEXT) + bind("4") + execute() + SYNC,
-            parse(TEXT, types=(20,)) + bind("4") + describe_portal() + execute() + SYNC,
-            parse(TEXT) + BINARY + describe_portal() + execute() + SYNC,
-            parse(TEXT, types=(23,)) + BINARY + execute() + SYNC,
-            parse(TEXT) + describe_statement() + SYNC,
+    return [query(ITEMS), parse(ITEMS_BELOW) + bind("4") + describe_portal() + execute() + SYNC,
+            parse(ITEMS_BELOW) + bind("4") + execute() + SYNC,
+            parse(ITEMS_BELOW, types=(20,)) + bind("4") + describe_portal() + execute() + SYNC,
+            parse(ITEMS_BELOW) + BINARY_BIND + describe_portal() + execute() + SYNC,
+            parse(ITEMS_BELOW, types=(23,)) + BINARY_BIND + execute() + SYNC,
+            parse(ITEMS_BELOW) + describe_statement() + SYNC,
             bind("3") + describe_portal() + execute() + SYNC,
-            parse(TEXT) + bind("4") + execute(rows=2) + SYNC,
-            parse(TEXT) + bind("4") + execute(rows=2) + execute() + SYNC,
-            parse(TEXT) + bind("4") + execute() + execute() + SYNC,
-            parse(TEXT) + bind("4") + execute() + bind("3") + execute() + SYNC,
-            parse(TEXT) + bind("3") + bind("4", portal="q") + execute() + SYNC,
-            parse("SELECT nothing FROM item", "t") + parse(TEXT) + bind("4") + execute() + SYNC,
-            parse(TEXT) + bind("x") + execute() + SYNC,
-            close_statement("s") + parse(TEXT, "s") + SYNC, bind("4", statement="s") + execute() + SYNC,
+            parse(ITEMS_BELOW) + bind("4") + execute(rows=2) + SYNC,
+            parse(ITEMS_BELOW) + bind("4") + execute(rows=2) + execute() + SYNC,
+            parse(ITEMS_BELOW) + bind("4") + execute() + execute() + SYNC,
+            parse(ITEMS_BELOW) + bind("4") + execute() + bind("3") + execute() + SYNC,
+            parse(ITEMS_BELOW) + bind("3") + bind("4", portal="q") + execute() + SYNC,
+            parse("SELECT nothing FROM item", "t") + parse(ITEMS_BELOW) + bind("4") + execute() + SYNC,
+            parse(ITEMS_BELOW) + bind("x") + execute() + SYNC,
+            close_statement("s") + parse(ITEMS_BELOW, "s") + SYNC, bind("4", statement="s") + execute() + SYNC,
             bind("4", statement="s") + describe_portal() + execute() + SYNC,
             bind("4", statement="s", portal="p") + execute("p") + SYNC, execute("p") + SYNC,
             bind("4", statement="s", portal="p") + execute("q") + SYNC,
@@ -546,7 +546,7 @@ def requests() -> list[bytes]:
 
 def test_cached_replies_are_identical_to_those_of_a_server(cluster):
     """Before each request outside a transaction, a read that it could be mistaken for is put into the cache."""
-    known = parse(TEXT) + bind("4") + describe_portal() + execute() + SYNC
+    known = parse(ITEMS_BELOW) + bind("4") + describe_portal() + execute() + SYNC
     with Gate(cluster, **CACHED) as gate, client_of(gate) as through, \
             wire.Wire(cluster.primary.port).log_in(user="postgres", database="own") as direct:
         warm(through, ITEMS)
@@ -693,11 +693,11 @@ def test_random_sessions_match_a_direct_connection(cluster):
         with contextlib.ExitStack() as stack:
             settings = stack.enter_context(memcached())[0] if pool_mode == "memcached" else {"pool_mode": pool_mode}
             gate = stack.enter_context(Gate(cluster, **CACHED, **settings, causal_reads_poll=1))
-            for seed in range(FIRST_SEED, FIRST_SEED + COUNT // (4 if Gate.sanitizer else 1)):
+            for seed in range(FIRST_SEED, FIRST_SEED + SCRIPT_COUNT // (4 if Gate.sanitizer else 1)):
                 check_script(gate, cluster, seed)
             found = gate.session().rows("SHOW POOL_CACHE")[0]
             print(f"{pool_mode}: {found[0]} hits, other reads: {misses(gate)}")
-            assert int(found[0]) > COUNT / 4
+            assert int(found[0]) > SCRIPT_COUNT / 4
 
 
 def test_concurrent_readers_get_no_stale_rows(cluster):

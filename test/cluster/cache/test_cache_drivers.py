@@ -2,7 +2,7 @@
 
 import wire
 from gate import Gate
-from test_cache import BINARY, count_hits, hits, memcached, misses
+from test_cache import BINARY_BIND, count_hits, hits, memcached, misses
 from test_causal import paused
 from wire import FLUSH, SYNC, bind, close_portal, describe_portal, describe_statement, execute, parse, query
 
@@ -11,7 +11,7 @@ STANDBYS = 1
 CACHED = {"memory_cache_enabled": "on", "rest_open_metrics": "on", "catalog_check_interval": "60s",
           "causal_reads_timeout": "10s"}
 POOLED = {**CACHED, "pool_mode": "transaction", "num_init_children": 8, "causal_reads": "global"}
-ON_PRIMARY = {**CACHED, "weights": (1, 0)}
+PRIMARY_ONLY = {**CACHED, "weights": (1, 0)}
 
 SCHEMA = """
 CREATE EXTENSION "uuid-ossp";
@@ -56,8 +56,8 @@ CREATE TRIGGER revoking AFTER TRUNCATE ON revoking EXECUTE FUNCTION revoking();
 """
 ITEMS = "SELECT id, name FROM item ORDER BY id"
 SOME_ITEMS = "SELECT id, name FROM item WHERE id < $1 ORDER BY id"
-COUNTER = "SELECT n FROM counter"
-RUN = execute() + SYNC
+READ_COUNTER = "SELECT n FROM counter"
+EXECUTE_SYNC = execute() + SYNC
 
 
 def prepare(cluster):
@@ -73,7 +73,7 @@ def direct(cluster) -> wire.Wire:
 
 def describe_first(sql: str, *values: str) -> list[bytes]:
     """postgres.js waits for the parameter types of an unnamed statement before it sends the values."""
-    return [parse(sql) + describe_statement() + FLUSH, bind(*values) + RUN]
+    return [parse(sql) + describe_statement() + FLUSH, bind(*values) + EXECUTE_SYNC]
 
 
 def play(client: wire.Wire, steps: list[bytes]) -> list[wire.Message]:
@@ -92,17 +92,17 @@ def warm(gate: Gate, client: wire.Wire, steps: list[bytes]) -> None:
 READS = [
     describe_first(SOME_ITEMS, "3"),
     describe_first(SOME_ITEMS, "2"),
-    [parse(SOME_ITEMS) + describe_statement() + bind("3") + RUN],  # postgres.js, if it knows the types
-    [parse(SOME_ITEMS) + bind("3") + describe_portal() + RUN],  # libpq
-    [parse(SOME_ITEMS) + describe_statement() + BINARY + RUN],
-    [parse(SOME_ITEMS) + BINARY + describe_portal() + RUN],
+    [parse(SOME_ITEMS) + describe_statement() + bind("3") + EXECUTE_SYNC],  # postgres.js, if it knows the types
+    [parse(SOME_ITEMS) + bind("3") + describe_portal() + EXECUTE_SYNC],  # libpq
+    [parse(SOME_ITEMS) + describe_statement() + BINARY_BIND + EXECUTE_SYNC],
+    [parse(SOME_ITEMS) + BINARY_BIND + describe_portal() + EXECUTE_SYNC],
     [query(ITEMS)],
 ]
 
 
 def check_reads(cluster, reads: list, before: list[bytes], after: list[bytes]) -> None:
     with memcached() as (shared, _), direct(cluster) as server:
-        for settings in (POOLED, ON_PRIMARY, {**POOLED, **shared}):
+        for settings in (POOLED, PRIMARY_ONLY, {**POOLED, **shared}):
             with Gate(cluster, **settings) as gate, gate.wire() as client:
                 for read in reads:
                     steps = before + read + after
@@ -120,11 +120,12 @@ def test_the_reads_of_drivers_are_hits_in_a_transaction(cluster):
 
 def test_a_portal_is_open_after_a_hit(cluster):
     suspended = parse(ITEMS) + bind() + execute(rows=1) + SYNC
-    follow_ups = [[RUN, RUN], [describe_portal() + SYNC], [parse(COUNTER) + describe_portal() + RUN],
-                  [close_portal("") + RUN], [query("SHOW work_mem"), RUN],
+    follow_ups = [[EXECUTE_SYNC, EXECUTE_SYNC], [describe_portal() + SYNC],
+                  [parse(READ_COUNTER) + describe_portal() + EXECUTE_SYNC],
+                  [close_portal("") + EXECUTE_SYNC], [query("SHOW work_mem"), EXECUTE_SYNC],
                   [query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE")],
                   [bind("3", portal="p") + execute("p") + SYNC, execute("p") + SYNC, bind("3", portal="p") + SYNC]]
-    for settings in (POOLED, ON_PRIMARY):
+    for settings in (POOLED, PRIMARY_ONLY):
         with Gate(cluster, **settings) as gate, gate.wire() as client, direct(cluster) as server:
             for read in (READS[0], READS[4]):
                 for follow_up in follow_ups:
@@ -137,9 +138,9 @@ def test_a_portal_is_open_after_a_hit(cluster):
 
 
 def test_a_write_after_describe_invalidates_only_its_table(cluster):
-    read = describe_first(COUNTER)
+    read = describe_first(READ_COUNTER)
     write = describe_first("UPDATE counter SET n = n + $1", "1")
-    with memcached() as (shared, _), Gate(cluster, **ON_PRIMARY, **shared) as one, \
+    with memcached() as (shared, _), Gate(cluster, **PRIMARY_ONLY, **shared) as one, \
             Gate(cluster, **POOLED, **shared) as two, one.wire() as reader, two.wire() as writer, \
             direct(cluster) as server:
         play(writer, write)
@@ -155,8 +156,8 @@ def test_a_write_after_describe_invalidates_only_its_table(cluster):
 
 
 def test_a_transaction_sees_its_own_writes_and_its_snapshot(cluster):
-    read = describe_first(COUNTER)
-    with Gate(cluster, **ON_PRIMARY) as gate, gate.wire() as client, direct(cluster) as server:
+    read = describe_first(READ_COUNTER)
+    with Gate(cluster, **PRIMARY_ONLY) as gate, gate.wire() as client, direct(cluster) as server:
         warm(gate, client, read)
         steps = [query("BEGIN"), query("UPDATE counter SET n = -1"), *read, query("ROLLBACK")]
         assert play(client, steps) == play(server, steps)
@@ -166,20 +167,20 @@ def test_a_transaction_sees_its_own_writes_and_its_snapshot(cluster):
                 old.query(setup)
                 new.query(setup)
                 for start in ([read[0]], [query("BEGIN"), *read]):
-                    before = server.query(COUNTER).one
+                    before = server.query(READ_COUNTER).one
                     play(old, start)
                     after = client.query("UPDATE counter SET n = n + 1 RETURNING n").one
-                    warm(gate, new, [parse(COUNTER) + read[1]])
+                    warm(gate, new, [parse(READ_COUNTER) + read[1]])
                     assert (old.ask(read[1]).one, new.ask(read[1]).one) == (before, after)
 
 
 def test_a_transaction_caches_no_result_of_a_revoked_privilege(cluster):
-    with Gate(cluster, **ON_PRIMARY) as gate, gate.wire() as owner, gate.wire(user="ann") as ann:
+    with Gate(cluster, **PRIMARY_ONLY) as gate, gate.wire() as owner, gate.wire(user="ann") as ann:
         owner.query("GRANT readers TO ann")
-        play(ann, [query("BEGIN"), parse(ITEMS) + bind() + RUN])
+        play(ann, [query("BEGIN"), parse(ITEMS) + bind() + EXECUTE_SYNC])
         owner.query("REVOKE readers FROM ann")
-        play(ann, [bind() + RUN] * 3 + [query("ROLLBACK")])
-        assert ann.ask(parse(ITEMS) + bind() + RUN).error["C"] == "42501"
+        play(ann, [bind() + EXECUTE_SYNC] * 3 + [query("ROLLBACK")])
+        assert ann.ask(parse(ITEMS) + bind() + EXECUTE_SYNC).error["C"] == "42501"
 
 
 def test_a_transaction_on_a_lagging_standby_caches_no_result_of_a_revoked_privilege(cluster):
@@ -189,14 +190,14 @@ def test_a_transaction_on_a_lagging_standby_caches_no_result_of_a_revoked_privil
             gate.wire(user="ann") as ann:
         with paused(*cluster.standbys):
             owner.query("REVOKE readers FROM ann")
-            play(ann, [query("SELECT now() FROM item"), query("BEGIN"), parse(ITEMS) + bind() + RUN])
+            play(ann, [query("SELECT now() FROM item"), query("BEGIN"), parse(ITEMS) + bind() + EXECUTE_SYNC])
         cluster.wait_for_replay()
-        play(ann, [bind() + RUN] * 3 + [query("ROLLBACK")])
-        assert ann.ask(parse(ITEMS) + bind() + RUN).error["C"] == "42501"
+        play(ann, [bind() + EXECUTE_SYNC] * 3 + [query("ROLLBACK")])
+        assert ann.ask(parse(ITEMS) + bind() + EXECUTE_SYNC).error["C"] == "42501"
 
 
 def test_the_second_read_is_a_hit(cluster):
-    for settings in (CACHED, POOLED, ON_PRIMARY):
+    for settings in (CACHED, POOLED, PRIMARY_ONLY):
         for steps in ([query(ITEMS)], [query("/*FORCE QUERY CACHE*/ SELECT now()")], READS[0]):
             with Gate(cluster, **settings) as gate, gate.wire() as client:
                 assert count_hits(gate, lambda: play(client, steps * 2)) == 1, (settings, steps, misses(gate))
@@ -204,11 +205,11 @@ def test_the_second_read_is_a_hit(cluster):
 
 def test_the_second_read_is_a_hit_in_another_session(cluster):
     with Gate(cluster, **CACHED, num_init_children=1) as gate:
-        assert count_hits(gate, lambda: [gate.one(COUNTER) for _ in range(2)]) == 1, misses(gate)
+        assert count_hits(gate, lambda: [gate.one(READ_COUNTER) for _ in range(2)]) == 1, misses(gate)
 
 
 def test_the_literal_now_prevents_caching_only_as_a_whole_word(cluster):
-    with Gate(cluster, **ON_PRIMARY) as gate, gate.wire() as client:
+    with Gate(cluster, **PRIMARY_ONLY) as gate, gate.wire() as client:
         warm(gate, client, [query("SELECT id FROM item WHERE name <> 'unknown'")])
         warm(gate, client, [wire.ask("SELECT id FROM item WHERE name <> $1", "snow")])
         # The length field before the parameter ends with the ASCII code of a letter.
@@ -229,7 +230,7 @@ def test_hits_resume_after_unknown_code(cluster):
                 client.query(f"EXPLAIN (ROUTE) {ITEMS}").rows
 
 
-UNRELATED = [
+NON_INVALIDATING = [
     ["CLOSE ALL"], ["NOTIFY channel"], ["SELECT pg_notify('channel', '')"],
     ["BEGIN", "DECLARE c CURSOR FOR SELECT * FROM author", "FETCH c", "MOVE c", "CLOSE c", "COMMIT"],
     ["DECLARE c CURSOR WITH HOLD FOR SELECT * FROM author", "FETCH c", "CLOSE c"],
@@ -248,7 +249,7 @@ def succeed(client: wire.Wire, requests: list[bytes]) -> None:
 
 
 def test_unrelated_statements_keep_results(cluster):
-    cases = [[form(sql) for sql in case] for case in UNRELATED for form in (query, wire.ask)]
+    cases = [[form(sql) for sql in case] for case in NON_INVALIDATING for form in (query, wire.ask)]
     with Gate(cluster, **POOLED) as gate, gate.wire() as client:
         invalidating = []
         client.query("SELECT 1 FROM item FOR SHARE")  # a first use of the primary's connection is never a hit
@@ -260,16 +261,16 @@ def test_unrelated_statements_keep_results(cluster):
         assert not invalidating, "\n".join(map(str, invalidating))
 
 
-FIRST_AUTHOR = "DELETE FROM author WHERE id = (SELECT min(id) FROM author)"
-RELATED = [
-    (COUNTER, ["BEGIN", "DECLARE c CURSOR FOR SELECT bump()", "FETCH c", "COMMIT"]),
-    (COUNTER, ["DECLARE c CURSOR WITH HOLD FOR SELECT bump()", "CLOSE ALL"]),
-    (COUNTER, ["BEGIN", parse("SELECT bump()") + bind(portal="p") + SYNC, "FETCH p", "COMMIT"]),
-    (COUNTER, ["ANALYZE indexed"]),
-    (COUNTER, ["INSERT INTO counted_token DEFAULT VALUES"]),
-    (COUNTER, ["INSERT INTO numbered DEFAULT VALUES"]),
-    ("SELECT count(*) FROM page", [FIRST_AUTHOR]),
-    ("SELECT count(*) FROM page", [f"WITH gone AS ({FIRST_AUTHOR}) INSERT INTO author (name) VALUES ('e')"]),
+DELETE_AUTHOR = "DELETE FROM author WHERE id = (SELECT min(id) FROM author)"
+INVALIDATING = [
+    (READ_COUNTER, ["BEGIN", "DECLARE c CURSOR FOR SELECT bump()", "FETCH c", "COMMIT"]),
+    (READ_COUNTER, ["DECLARE c CURSOR WITH HOLD FOR SELECT bump()", "CLOSE ALL"]),
+    (READ_COUNTER, ["BEGIN", parse("SELECT bump()") + bind(portal="p") + SYNC, "FETCH p", "COMMIT"]),
+    (READ_COUNTER, ["ANALYZE indexed"]),
+    (READ_COUNTER, ["INSERT INTO counted_token DEFAULT VALUES"]),
+    (READ_COUNTER, ["INSERT INTO numbered DEFAULT VALUES"]),
+    ("SELECT count(*) FROM page", [DELETE_AUTHOR]),
+    ("SELECT count(*) FROM page", [f"WITH gone AS ({DELETE_AUTHOR}) INSERT INTO author (name) VALUES ('e')"]),
     ("TABLE city", ["UPDATE country SET id = id + 1 WHERE name = 'a'"]),
     ("TABLE city", ["INSERT INTO country (name) VALUES ('a') ON CONFLICT (name) DO UPDATE SET id = country.id + 1"]),
 ]
@@ -277,7 +278,7 @@ RELATED = [
 
 def test_similar_statements_that_write_invalidate_results(cluster):
     with Gate(cluster, **POOLED) as gate, gate.wire() as reader, gate.wire() as writer, direct(cluster) as server:
-        for read, case in RELATED * 2:  # the second time, the functions have been analyzed
+        for read, case in INVALIDATING * 2:  # the second time, the functions have been analyzed
             warm(gate, reader, [query(read)])
             before = reader.query(read).rows
             succeed(writer, [query(each) if isinstance(each, str) else each for each in case])

@@ -6,7 +6,7 @@ import time
 
 import harness
 import stage as stages
-from stage import CACHED, CACHED_SESSIONS, COUNTER, READ, Memcached, Stage, expect, play, reads, run
+from stage import CACHED, CACHED_SESSIONS, COUNTER_TABLE, READ, Memcached, Stage, expect, play, reads, run
 from test_doctor import Doctor
 
 STANDBYS = 1
@@ -25,7 +25,7 @@ def idle_kicks(memcached: Memcached) -> int:
 
 def test_the_first_write_after_a_restart_of_memcached_invalidates_results(cluster):
     def run_case(stage: Stage, *writing):
-        stage.define(COUNTER)
+        stage.define(COUNTER_TABLE)
         memcached = stage.enter_context(Memcached())
         idle_gate = stage.share_results(memcached)
         reader, writer = stage.client(), stage.client(idle_gate)
@@ -43,7 +43,7 @@ def test_the_first_write_after_a_restart_of_memcached_invalidates_results(cluste
 
 def test_the_first_write_after_an_idle_timeout_invalidates_results(cluster):
     def run_case(stage: Stage):
-        stage.define(COUNTER)
+        stage.define(COUNTER_TABLE)
         memcached = stage.enter_context(Memcached("-o", "idle_timeout=1"))
         idle_gate = stage.share_results(memcached)
         reader, writer = stage.client(), stage.client(idle_gate)
@@ -65,7 +65,7 @@ def test_the_first_write_after_an_idle_timeout_invalidates_results(cluster):
 def test_open_writes_expire_for_a_killed_instance_but_not_for_a_running_one(cluster):
     def run_case(stage: Stage):
         slow = "SELECT v FROM slow"
-        stage.define(COUNTER + "CREATE TABLE slow AS SELECT 1 AS v")
+        stage.define(COUNTER_TABLE + "CREATE TABLE slow AS SELECT 1 AS v")
         living = stage.share_results(stage.enter_context(Memcached()))
         killed = stage.start_gate()
         reader, survivor, victim = stage.client(), stage.client(living), stage.client(killed)
@@ -84,7 +84,7 @@ def test_open_writes_expire_for_a_killed_instance_but_not_for_a_running_one(clus
         reads(reader, slow, "1")
         run(survivor, "COMMIT")
         expect(reader, slow, "2", "after a long transaction")
-        stages.follow_writes(stage, reader, survivor, READ, [UPDATE])
+        stages.check_freshness(stage, reader, survivor, READ, [UPDATE])
 
     play(cluster, run_case, CACHED_SESSIONS)
 
@@ -93,7 +93,7 @@ def test_a_memcached_that_is_down_at_startup_is_logged(cluster):
     memcached = Memcached()
 
     def run_case(stage: Stage):
-        stage.define(COUNTER)
+        stage.define(COUNTER_TABLE)
         gate = stage.gate
         harness.wait_until(lambda: "could not connect to memcached" in gate.log.since(), "the failure is logged",
                            seconds=stages.DETECTION_LIMIT)

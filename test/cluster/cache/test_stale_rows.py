@@ -3,8 +3,8 @@
 import harness
 import stage as stages
 import wire
-from stage import (CACHED, COUNTER, DIRECT, READ, READS, DETECTION_LIMIT, TOO_DEEP, UNCACHED, Memcached, Stage,
-                   expect, follow_writes, outcome, play, read_is_fresh, revoke_is_seen, run, tenant_function,
+from stage import (CACHED, COUNTER_TABLE, DETECTION_LIMIT, DIRECT, READ, READ_COUNT, TOO_DEEP, UNCACHED, Memcached,
+                   Stage, check_freshness, expect, outcome, play, read_is_fresh, revoke_is_seen, run, tenant_function,
                    write_is_seen)
 from test_causal import paused
 
@@ -12,7 +12,7 @@ STANDBYS = 1
 prepare = stages.prepare
 
 UPDATE = "UPDATE t SET v = v + 1"
-ENTRY = "CREATE TABLE entry (n int);"
+ENTRY_TABLE = "CREATE TABLE entry (n int);"
 INSERT = "INSERT INTO entry VALUES (1)"
 
 
@@ -22,12 +22,12 @@ def write_under_a_path(stage: Stage, definitions: str, before: tuple, *writing) 
     stage.define("CREATE SCHEMA b; CREATE TABLE b.t AS SELECT 1 AS v;" + definitions)
     reader = stage.client()
     for _ in range(2):  # for the second writer, pgtorii has already looked up the names
-        follow_writes(stage, reader, stage.client(), "SELECT v FROM b.t", list(writing), before=before)
+        check_freshness(stage, reader, stage.client(), "SELECT v FROM b.t", list(writing), before=before)
 
 
-LOCAL_PATH = ("SELECT set_config('search_path', $1, true)", "b")
-UNDER_A_PATH = {
-    "set_config() with a parameter": ("", (), "BEGIN", LOCAL_PATH, UPDATE, "COMMIT"),
+SET_LOCAL_PATH = ("SELECT set_config('search_path', $1, true)", "b")
+SEARCH_PATH_CASES = {
+    "set_config() with a parameter": ("", (), "BEGIN", SET_LOCAL_PATH, UPDATE, "COMMIT"),
     "two set_config()": ("", (), "BEGIN", "SELECT set_config('search_path', 'b', true), "
                          "set_config('work_mem', '8MB', true)", UPDATE, "COMMIT"),
     "a function": (tenant_function("VOLATILE"), ("SELECT public.tenant('b')",), UPDATE),
@@ -37,12 +37,13 @@ UNDER_A_PATH = {
 
 
 def test_a_write_under_another_search_path_invalidates_results(cluster):
-    play(cluster, write_under_a_path, CACHED, UNDER_A_PATH)
+    play(cluster, write_under_a_path, CACHED, SEARCH_PATH_CASES)
 
 
 def test_a_write_under_another_search_path_is_not_mistaken_for_the_default_table(cluster):
     play(cluster, write_under_a_path, CACHED,
-         variants={name: (COUNTER + definitions, *rest) for name, (definitions, *rest) in UNDER_A_PATH.items()})
+         variants={name: (COUNTER_TABLE + definitions, *rest) for name,
+                   (definitions, *rest) in SEARCH_PATH_CASES.items()})
 
 
 def test_a_write_after_an_indirect_change_of_search_path_invalidates_results(cluster):
@@ -51,30 +52,33 @@ def test_a_write_after_an_indirect_change_of_search_path_invalidates_results(clu
 
     prepared = wire.close_statement("s") + wire.parse(UPDATE, "s") + wire.SYNC
     play(cluster, write_under_a_path, CACHED, variants={
-        "in one pipeline": ("", (), unsynced(*LOCAL_PATH) + unsynced(UPDATE) + wire.SYNC),
-        "prepared under the usual path": (COUNTER, (prepared,), "BEGIN", LOCAL_PATH,
+        "in one pipeline": ("", (), unsynced(*SET_LOCAL_PATH) + unsynced(UPDATE) + wire.SYNC),
+        "prepared under the usual path": (COUNTER_TABLE, (prepared,), "BEGIN", SET_LOCAL_PATH,
                                           wire.bind(statement="s") + wire.execute() + wire.SYNC, "COMMIT"),
-        "by PREPARE under the usual path": (COUNTER, ("DEALLOCATE ALL", f"PREPARE p AS {UPDATE}"), "BEGIN", LOCAL_PATH,
+        "by PREPARE under the usual path": (COUNTER_TABLE, ("DEALLOCATE ALL", f"PREPARE p AS {UPDATE}"), "BEGIN",
+                                            SET_LOCAL_PATH,
                                             "EXECUTE p", "COMMIT"),
-        "a stable function": (COUNTER + tenant_function("STABLE", is_local=True), (), "BEGIN", "SELECT tenant('b')",
+        "a stable function": (COUNTER_TABLE + tenant_function("STABLE", is_local=True), (), "BEGIN",
+                              "SELECT tenant('b')",
                               UPDATE, "COMMIT"),
         "a procedure": ("CREATE PROCEDURE enter() LANGUAGE sql AS 'SET search_path = b'", ("CALL public.enter()",),
                         UPDATE),
-        "a trigger": (ENTRY + "CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN SET search_path = b; "
+        "a trigger": (ENTRY_TABLE + "CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS "
+                      "'BEGIN SET search_path = b; "
                       "RETURN NEW; END'; CREATE TRIGGER enter AFTER INSERT ON entry EXECUTE FUNCTION enter()",
                       ("INSERT INTO public.entry VALUES (1)",), UPDATE),
         "a text that is not parsed": ("", (f"SELECT set_config('search_path', 'b', false), {TOO_DEEP}",), UPDATE),
-        "a rollback to a savepoint": (COUNTER, ("SET search_path = b",), "BEGIN", "SAVEPOINT a",
+        "a rollback to a savepoint": (COUNTER_TABLE, ("SET search_path = b",), "BEGIN", "SAVEPOINT a",
                                       "SET search_path = public", f"ROLLBACK TO a; {UPDATE}", "COMMIT"),
     })
 
 
 def test_a_write_to_the_user_schema_of_another_role_invalidates_results(cluster):
     def by_role(stage: Stage):
-        stage.define(COUNTER + "CREATE SCHEMA seller; CREATE TABLE seller.t AS SELECT 1 AS v")
+        stage.define(COUNTER_TABLE + "CREATE SCHEMA seller; CREATE TABLE seller.t AS SELECT 1 AS v")
         for _ in range(2):
-            follow_writes(stage, stage.client(), stage.client(), "SELECT v FROM seller.t",
-                          ["BEGIN", ("SELECT set_config('role', $1, true)", "seller"), UPDATE, "COMMIT"])
+            check_freshness(stage, stage.client(), stage.client(), "SELECT v FROM seller.t",
+                            ["BEGIN", ("SELECT set_config('role', $1, true)", "seller"), UPDATE, "COMMIT"])
 
     play(cluster, by_role, CACHED)
 
@@ -89,16 +93,17 @@ def reading_function(head: str) -> str:
     return f"CREATE FUNCTION {head} RETURNS int LANGUAGE sql STABLE AS '{READ}';"
 
 
-BUMP = writing_function("bump(int)")
-LOG = writing_function("log(text)")
-VIEW = BUMP + "CREATE VIEW w AS SELECT bump(1);"
-ONE = "CREATE TABLE one AS SELECT 1 AS n;"
-FIRE = "CREATE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM bump(1); RETURN NEW; END';"
+BUMP_FUNCTION = writing_function("bump(int)")
+LOG_FUNCTION = writing_function("log(text)")
+VIEW = BUMP_FUNCTION + "CREATE VIEW w AS SELECT bump(1);"
+ONE_ROW_TABLE = "CREATE TABLE one AS SELECT 1 AS n;"
+TRIGGER_FUNCTION = ("CREATE FUNCTION fire() RETURNS trigger LANGUAGE plpgsql AS "
+                    "'BEGIN PERFORM bump(1); RETURN NEW; END';")
 
 
 def test_a_read_depends_on_what_its_hidden_functions_read(cluster):
-    column = ONE + reading_function("n_orders(one)")
-    cast = ONE + reading_function("number(one)") + "CREATE CAST (one AS int) WITH FUNCTION number"
+    column = ONE_ROW_TABLE + reading_function("n_orders(one)")
+    cast = ONE_ROW_TABLE + reading_function("number(one)") + "CREATE CAST (one AS int) WITH FUNCTION number"
     play(cluster, read_is_fresh, CACHED, {
         "a computed column": (column, "SELECT one.n_orders FROM one"),
     }, variants={
@@ -109,7 +114,7 @@ def test_a_read_depends_on_what_its_hidden_functions_read(cluster):
                         "RIGHTARG = int)", "SELECT text 'a' + 1"),
         "a cast to a built-in type": (cast, "SELECT one::int FROM one"),
         "an implicit cast": (f"{cast} AS IMPLICIT", "SELECT int4abs(one) FROM one"),
-        "an aggregate": (ONE + reading_function("step(int, int)")
+        "an aggregate": (ONE_ROW_TABLE + reading_function("step(int, int)")
                          + "CREATE AGGREGATE latest(int) (SFUNC = step, STYPE = int)", "SELECT latest(n) FROM one"),
     })
 
@@ -119,14 +124,15 @@ def test_an_immutable_function_that_reads_a_table_returns_no_stale_rows(cluster)
         return f"CREATE FUNCTION {signature} RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT {body}';"
 
     inner = immutable("f()", "v FROM t")
-    of_row = ONE + immutable("f(int)", "v FROM t")  # PostgreSQL 18 keeps a call with constants in its caller's plan
+    of_row = ONE_ROW_TABLE + immutable("f(int)",
+                                       "v FROM t")  # PostgreSQL 18 keeps a call with constants in its caller's plan
     play(cluster, read_is_fresh, DIRECT | CACHED, variants={
         "itself": (inner, "SELECT f()"),
         "in a view": (inner + "CREATE VIEW w AS SELECT f()", "SELECT * FROM w"),
         "by another one": (of_row + immutable("g(int)", "f($1)"), "SELECT g(n) FROM one"),
         "by two others": (of_row + immutable("g(int)", "f($1)") + immutable("h(int)", "g($1)"), "SELECT h(n) FROM one"),
         "by a stable one": (reading_function("f(int)") + immutable("g()", "f(1)"), "SELECT g()"),
-        "as a computed column": (ONE + immutable("total(one)", "v FROM t"), "SELECT one.total FROM one"),
+        "as a computed column": (ONE_ROW_TABLE + immutable("total(one)", "v FROM t"), "SELECT one.total FROM one"),
         "behind a computed column": (of_row + immutable("total(one)", "f($1.n)"), "SELECT one.total FROM one"),
         "behind an operator": (of_row + immutable("g(one)", "f($1.n)")
                                + "CREATE OPERATOR + (FUNCTION = g, RIGHTARG = one)", "SELECT + one FROM one"),
@@ -135,18 +141,18 @@ def test_an_immutable_function_that_reads_a_table_returns_no_stale_rows(cluster)
 
 def test_a_writing_function_named_like_a_built_in_one_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, {
-        "in a SELECT": (LOG, "SELECT log('x'::text)"),
+        "in a SELECT": (LOG_FUNCTION, "SELECT log('x'::text)"),
     }, variants={
-        "by the extended protocol": (LOG, ("SELECT log($1::text)", "x")),
-        "by a prepared statement": (LOG, "PREPARE p AS SELECT log('x'::text)", "EXECUTE p", "DEALLOCATE p"),
-        "in a write of another table": (LOG + ENTRY, "INSERT INTO entry VALUES (log('x'::text))"),
+        "by the extended protocol": (LOG_FUNCTION, ("SELECT log($1::text)", "x")),
+        "by a prepared statement": (LOG_FUNCTION, "PREPARE p AS SELECT log('x'::text)", "EXECUTE p", "DEALLOCATE p"),
+        "in a write of another table": (LOG_FUNCTION + ENTRY_TABLE, "INSERT INTO entry VALUES (log('x'::text))"),
     })
 
 
 def test_a_view_that_writes_invalidates_results(cluster):
     play(cluster, write_is_seen, CACHED, {
         "in a SELECT": (VIEW, "SELECT * FROM w"),
-        "in a write of another table": (VIEW + ENTRY, "INSERT INTO entry SELECT * FROM w"),
+        "in a write of another table": (VIEW + ENTRY_TABLE, "INSERT INTO entry SELECT * FROM w"),
     }, variants={
         "by the extended protocol": (VIEW, ("SELECT * FROM w",)),
         "below another": (VIEW + "CREATE VIEW above AS SELECT * FROM w", "SELECT * FROM above"),
@@ -157,41 +163,42 @@ def test_a_view_that_writes_invalidates_results(cluster):
 
 def test_a_writing_cast_of_a_temporary_column_invalidates_results(cluster):
     def run_case(stage, source, target, request):
-        stage.define(COUNTER + f"""CREATE TYPE mood AS ENUM ('1'); CREATE TYPE grade AS ENUM ('1');
+        stage.define(COUNTER_TABLE + f"""CREATE TYPE mood AS ENUM ('1'); CREATE TYPE grade AS ENUM ('1');
             CREATE FUNCTION counted({source}) RETURNS {target} LANGUAGE sql AS $${UPDATE} RETURNING '1'::{target}$$;
             CREATE CAST ({source} AS {target}) WITH FUNCTION counted AS ASSIGNMENT""")
         writer = stage.client()
         run(writer, "CREATE TEMP TABLE staged (m mood)", "INSERT INTO staged VALUES ('1')")
-        follow_writes(stage, stage.client(), writer, READ, [request])
+        check_freshness(stage, stage.client(), writer, READ, [request])
 
     play(cluster, run_case, CACHED, {"to its type": ("int", "mood", "INSERT INTO staged VALUES (1)"),
                                      "from its type": ("mood", "grade", "SELECT m::grade FROM staged")})
 
 
 def test_implicitly_called_functions_that_write_invalidate_results(cluster):
-    domain = BUMP + "CREATE DOMAIN counted AS int CHECK (bump(VALUE) = 1);"
+    domain = BUMP_FUNCTION + "CREATE DOMAIN counted AS int CHECK (bump(VALUE) = 1);"
     play(cluster, write_is_seen, CACHED, variants={
-        "a computed column": (ONE + writing_function("bumped(one)"), "SELECT one.bumped FROM one"),
-        "an operator": (BUMP + "CREATE OPERATOR ### (FUNCTION = bump, RIGHTARG = int)", "SELECT ### 1"),
-        "a cast": (ONE + writing_function("number(one)") + "CREATE CAST (one AS int) WITH FUNCTION number",
+        "a computed column": (ONE_ROW_TABLE + writing_function("bumped(one)"), "SELECT one.bumped FROM one"),
+        "an operator": (BUMP_FUNCTION + "CREATE OPERATOR ### (FUNCTION = bump, RIGHTARG = int)", "SELECT ### 1"),
+        "a cast": (ONE_ROW_TABLE + writing_function("number(one)") + "CREATE CAST (one AS int) WITH FUNCTION number",
                    "SELECT one::int FROM one"),
         "a domain's check": (domain, "SELECT 1::counted"),
         "a column's domain": (domain + "CREATE TABLE entry (n counted)", INSERT),
         "a column's domain in a read": (domain + "CREATE TABLE entry (n counted[])", "SELECT n = '{1}' FROM entry"),
-        "a column's default": (BUMP + "CREATE TABLE entry (n int, m int DEFAULT bump(1))", INSERT),
-        "a row security policy": (BUMP + ONE + "ALTER TABLE one ENABLE ROW LEVEL SECURITY;"
+        "a column's default": (BUMP_FUNCTION + "CREATE TABLE entry (n int, m int DEFAULT bump(1))", INSERT),
+        "a row security policy": (BUMP_FUNCTION + ONE_ROW_TABLE + "ALTER TABLE one ENABLE ROW LEVEL SECURITY;"
                                   "CREATE POLICY counted ON one USING (bump(n) = 1)", "SELECT * FROM one"),
-        "a rule": (ENTRY + f"CREATE RULE counted AS ON INSERT TO entry DO ALSO {UPDATE}", INSERT),
-        "a deferred trigger": (BUMP + ENTRY + FIRE + "CREATE CONSTRAINT TRIGGER fire AFTER INSERT ON entry INITIALLY "
+        "a rule": (ENTRY_TABLE + f"CREATE RULE counted AS ON INSERT TO entry DO ALSO {UPDATE}", INSERT),
+        "a deferred trigger": (BUMP_FUNCTION + ENTRY_TABLE + TRIGGER_FUNCTION
+                               + "CREATE CONSTRAINT TRIGGER fire AFTER INSERT ON entry INITIALLY "
                                "DEFERRED FOR EACH ROW EXECUTE FUNCTION fire()", "BEGIN", INSERT, "COMMIT"),
-        "below a stable function": (BUMP + "CREATE FUNCTION calm() RETURNS int LANGUAGE plpgsql STABLE AS "
+        "below a stable function": (BUMP_FUNCTION + "CREATE FUNCTION calm() RETURNS int LANGUAGE plpgsql STABLE AS "
                                     "'BEGIN RETURN bump(1); END'", "SELECT calm()"),
     })
 
 
 def test_causal_reads_wait_for_hidden_writes(cluster):
     def run_case(stage: Stage, definitions: str, write: str):
-        stage.define(COUNTER + definitions)
+        stage.define(COUNTER_TABLE + definitions)
         client = stage.client(options="-c synchronous_commit=local")
         run(client, write, READ)
         for _ in range(2):
@@ -205,19 +212,19 @@ def test_causal_reads_wait_for_hidden_writes(cluster):
     modes = {f"{mode}, causal_reads = {scope}": settings | {"causal_reads": scope}
              for (mode, settings), scope in zip(UNCACHED.items(), ("session", "global"), strict=True)}
     play(cluster, run_case, modes, {
-        "named like a built-in function": (LOG, "SELECT log('x'::text)"),
+        "named like a built-in function": (LOG_FUNCTION, "SELECT log('x'::text)"),
     }, variants={
         "a view": (VIEW, "SELECT * FROM w"),
-        "a computed column": (ONE + writing_function("bumped(one)"), "SELECT one.bumped FROM one"),
+        "a computed column": (ONE_ROW_TABLE + writing_function("bumped(one)"), "SELECT one.bumped FROM one"),
     }, causal_reads_timeout=0)
 
 
 def test_views_of_the_time_or_of_system_catalogs_are_not_cached(cluster):
     def run_case(stage: Stage, definitions: str):
-        stage.define(COUNTER + definitions)
+        stage.define(COUNTER_TABLE + definitions)
         client = stage.client()
         stage.warm_up(client, READ)
-        hits = sum(stage.is_hit(client, "SELECT * FROM w") for _ in range(2 * READS))
+        hits = sum(stage.is_hit(client, "SELECT * FROM w") for _ in range(2 * READ_COUNT))
         assert hits == 0, f"{hits} hits"
 
     play(cluster, run_case, CACHED, {
@@ -233,25 +240,26 @@ def test_views_of_the_time_or_of_system_catalogs_are_not_cached(cluster):
 
 # Changes of the catalog ----------------------------------------------------------------------------------------------
 
-PARTED = "CREATE TABLE p (id int, v int) PARTITION BY LIST (id); CREATE TABLE p0 PARTITION OF p DEFAULT;"
+PARTITIONED = "CREATE TABLE p (id int, v int) PARTITION BY LIST (id); CREATE TABLE p0 PARTITION OF p DEFAULT;"
 TRIGGER = "CREATE TRIGGER fire AFTER INSERT ON entry FOR EACH ROW EXECUTE FUNCTION fire()"
 # Each entry has the initial schema, the DDL, a read, and a write that changes the read's result after the DDL.
 CHANGES = {
-    "a partition": (PARTED, "DELETE FROM p; CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)",
+    "a partition": (PARTITIONED, "DELETE FROM p; CREATE TABLE p1 PARTITION OF p FOR VALUES IN (1)",
                     "SELECT count(*) FROM p1", "INSERT INTO p VALUES (1, 1)"),
-    "a trigger": (COUNTER + BUMP + ENTRY + FIRE, TRIGGER, READ, INSERT),
-    "a table whose name was asked for": ("", COUNTER, READ, UPDATE),
+    "a trigger": (COUNTER_TABLE + BUMP_FUNCTION + ENTRY_TABLE + TRIGGER_FUNCTION, TRIGGER, READ, INSERT),
+    "a table whose name was asked for": ("", COUNTER_TABLE, READ, UPDATE),
 }
 RARER_CHANGES = {
-    "a parent": (COUNTER + "CREATE TABLE child AS SELECT 1 AS v;", "ALTER TABLE child INHERIT t",
+    "a parent": (COUNTER_TABLE + "CREATE TABLE child AS SELECT 1 AS v;", "ALTER TABLE child INHERIT t",
                  "SELECT sum(v) FROM t", "UPDATE child SET v = v + 1"),
-    "a foreign key": ("CREATE TABLE boss (id int PRIMARY KEY); INSERT INTO boss VALUES (1);" + COUNTER,
+    "a foreign key": ("CREATE TABLE boss (id int PRIMARY KEY); INSERT INTO boss VALUES (1);" + COUNTER_TABLE,
                       "UPDATE t SET v = (SELECT id FROM boss);"
                       "ALTER TABLE t ADD FOREIGN KEY (v) REFERENCES boss ON UPDATE CASCADE",
                       READ, "UPDATE boss SET id = id + 1"),
-    "a view of another table": (COUNTER + ONE + "CREATE VIEW w AS SELECT n AS v FROM one;",
+    "a view of another table": (COUNTER_TABLE + ONE_ROW_TABLE + "CREATE VIEW w AS SELECT n AS v FROM one;",
                                 f"CREATE OR REPLACE VIEW w AS {READ}", "SELECT v FROM w", UPDATE),
-    "a function that now writes": (COUNTER + "CREATE FUNCTION f() RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 1';",
+    "a function that now writes": (COUNTER_TABLE
+                                   + "CREATE FUNCTION f() RETURNS int LANGUAGE sql IMMUTABLE AS 'SELECT 1';",
                                    writing_function("f()").replace("CREATE", "CREATE OR REPLACE"), READ,
                                    "SELECT f()"),
 }
@@ -277,7 +285,7 @@ def catalog_changes(stage: Stage, definitions: str, ddl: str, read: str, write: 
             return outcome(reading, read) == stage.oracle(read)
 
         harness.wait_until(follows, "a write invalidates the result", seconds=DETECTION_LIMIT)
-    follow_writes(stage, reading, writing, read, [write])
+    check_freshness(stage, reading, writing, read, [write])
 
 
 def with_args(changes: dict, *args) -> dict:
@@ -321,7 +329,7 @@ def test_ddl_on_a_direct_connection_is_noticed_soon(cluster):
 
 def test_results_are_invalidated_soon_after_ddl_on_a_direct_connection(cluster):
     def run_case(stage: Stage, ddl: str, wanted: str):
-        stage.define(COUNTER + "CREATE VIEW w AS SELECT v FROM t; ALTER VIEW w OWNER TO app")
+        stage.define(COUNTER_TABLE + "CREATE VIEW w AS SELECT v FROM t; ALTER VIEW w OWNER TO app")
         client = stage.client(user="app")
         stage.warm_up(client, "SELECT v FROM w")
         stage.define(ddl)
@@ -338,12 +346,12 @@ def test_results_are_invalidated_soon_after_ddl_on_a_direct_connection(cluster):
 # Role changes affect all databases -----------------------------------------------------------------------------------
 
 REVOKE = "REVOKE readers FROM app"
-REVOKING = f"CREATE FUNCTION dismiss() RETURNS void LANGUAGE plpgsql AS 'BEGIN {REVOKE}; END';"
+REVOKE_FUNCTION = f"CREATE FUNCTION dismiss() RETURNS void LANGUAGE plpgsql AS 'BEGIN {REVOKE}; END';"
 
 
 def test_a_revoke_in_another_database_invalidates_results(cluster):
     play(cluster, revoke_is_seen, DIRECT | CACHED, variants={
-        "by a function": (REVOKING, "SELECT dismiss()"),
+        "by a function": (REVOKE_FUNCTION, "SELECT dismiss()"),
         "by a procedure": (f"CREATE PROCEDURE dismiss() LANGUAGE sql AS '{REVOKE}'", "CALL dismiss()"),
         "by DO": ("", f"DO 'BEGIN {REVOKE}; END'"),
         "in a text that is not parsed": ("", f"SELECT {TOO_DEEP}; {REVOKE}"),
@@ -352,7 +360,7 @@ def test_a_revoke_in_another_database_invalidates_results(cluster):
 
 def test_a_revoke_that_bypasses_this_instance_invalidates_results(cluster):
     def run_case(stage: Stage, by: str):
-        revoke_is_seen(stage, REVOKING, "SELECT dismiss()", by=by)
+        revoke_is_seen(stage, REVOKE_FUNCTION, "SELECT dismiss()", by=by)
 
     play(cluster, run_case, CACHED, variants={by: (by,) for by in ("another pgtorii", "a server")})
 
@@ -373,7 +381,7 @@ def test_checks_of_the_catalog_need_no_set_config(cluster):
     """Sites with row security often revoke set_config(). Results must then be neither stale nor invalidated by every
     write."""
     def run_case(stage: Stage):
-        stage.define(COUNTER + "CREATE TABLE other (v int)")
+        stage.define(COUNTER_TABLE + "CREATE TABLE other (v int)")
         stage.define("REVOKE EXECUTE ON FUNCTION set_config FROM PUBLIC")
         stage.callback(stage.define, "GRANT EXECUTE ON FUNCTION set_config TO PUBLIC")
         client = stage.client(user="app")
@@ -387,7 +395,7 @@ def test_checks_of_the_catalog_need_no_set_config(cluster):
 
 def test_a_new_instance_ignores_results_in_memcached_from_before_ddl(cluster):
     def run_case(stage: Stage):
-        stage.define(COUNTER + "CREATE VIEW w AS SELECT v FROM t")
+        stage.define(COUNTER_TABLE + "CREATE VIEW w AS SELECT v FROM t")
         other = stage.share_results(stage.enter_context(Memcached()))
         stage.warm_up(stage.client(), "TABLE w")
         stage.define("CREATE OR REPLACE VIEW w AS SELECT v + 1 AS v FROM t")

@@ -11,12 +11,12 @@ from certificates import Authority
 from gate import Gate
 from hosts import HostedCluster, Lan
 from mounts import mounted
-from scenario import cut, kill, point, scenario, wait_for_sender
+from scenario import kill, scenario, stop_streaming, stream_from, wait_for_sender
 from test_doctor import Doctor
 
 STANDBYS = 2
 TEST_LIMIT = 180  # seconds
-ANY = "ANY 1 (primary, standby1, standby2)"
+SYNC_ANY = "ANY 1 (primary, standby1, standby2)"
 
 
 def prepare(cluster):
@@ -56,27 +56,27 @@ def test_check_warns_if_one_failure_would_block_commits(cluster):
         expect(servers, '^node 0 .*commits will wait if standby "standby1" fails.*synchronous_mode',
                "^node 1 .*after a failover to this node, commits will wait.*synchronous_mode")
         expect(servers, synchronous_mode="on")
-    with setting(servers, "synchronous_standby_names", ANY):
+    with setting(servers, "synchronous_standby_names", SYNC_ANY):
         wait_for_receivers(primary, "standby1 standby2")
         expect(servers)
         for name, value in (("max_standby_streaming_delay", "-1"), ("recovery_min_apply_delay", "1h")):
             with setting([second], name, value):
                 expect(servers, f"^node 1 .*commits will wait while {name}.* node 2.*synchronous_mode")
-        point(second, first.port)
+        stream_from(second, first.port)
         wait_for_receivers(primary, "standby1")
         expect(servers, '^node 0 .*commits will wait if standby "standby1" fails')
-        point(second, primary.port)
+        stream_from(second, primary.port)
 
 
 def test_check_warns_if_only_the_primary_has_synchronous_standby_names(cluster):
-    with setting([cluster.primary], "synchronous_standby_names", ANY):
+    with setting([cluster.primary], "synchronous_standby_names", SYNC_ANY):
         wait_for_receivers(cluster.primary, "standby1 standby2")
         expect(cluster.servers, *(f"^node {node} .*will be asynchronous.*synchronous_mode" for node in (1, 2)))
 
 
 def test_check_warns_of_synchronous_standbys_that_are_not_backends(cluster):
     servers = cluster.servers
-    with setting(servers, "synchronous_standby_names", ANY):
+    with setting(servers, "synchronous_standby_names", SYNC_ANY):
         wait_for_receivers(cluster.primary, "standby1 standby2")
         for name in ("other", ""):
             expect(servers, 'no standby will be promoted.*"primary" is not a backend.*failover_synchronous_guard = off',
@@ -220,7 +220,7 @@ def test_init_writes_names_and_check_rehearses_the_failovers():
             server.set("ssl", "on")
         conninfo = f"host=db0 user=postgres sslmode=verify-full sslrootcert={authority.root} sslcert={directory}/none"
         for server in cluster.standbys:
-            cut(server)
+            stop_streaming(server)
             server.set("primary_conninfo", conninfo)
         wait_for_receivers(cluster.primary, "walreceiver walreceiver", "state = 'streaming'")
         advice = subprocess.check_output([Gate.program, "init", "--apply", "-D", directory, "host=db0 user=postgres"],

@@ -9,8 +9,8 @@ from test_check_failover import setting
 from test_doctor import Doctor
 
 STANDBYS = 2
-REPLICATION = "host replication repl 127.0.0.1/32 scram-sha-256"
-CLIENTS = "host all app,monitor 127.0.0.1/32 trust"
+REPLICATION_HBA = "host replication repl 127.0.0.1/32 scram-sha-256"
+CLIENT_HBA = "host all app,monitor 127.0.0.1/32 trust"
 
 
 def write_passwords(cluster, *passwords: str) -> None:
@@ -26,7 +26,7 @@ def prepare(cluster):
     harness.call("install", "-m", "600", "/dev/null", cluster.directory / "pgpass", log=cluster.primary.log.path)
     write_passwords(cluster, "right", "right", "right")
     for server in cluster.servers:
-        server.write_hba(REPLICATION, CLIENTS)
+        server.write_hba(REPLICATION_HBA, CLIENT_HBA)
     for server in cluster.standbys:
         server.set("primary_conninfo", f"host=127.0.0.1 port={cluster.primary.port} user=repl sslpassword=hidden"
                                        f" passfile={cluster.directory}/pgpass application_name={server.name}")
@@ -47,7 +47,7 @@ def rules(server: harness.Server, *lines: str):
     try:
         yield
     finally:
-        server.write_hba(REPLICATION, CLIENTS)
+        server.write_hba(REPLICATION_HBA, CLIENT_HBA)
 
 
 def test_a_healthy_cluster_is_ready_and_stays_unchanged(cluster):
@@ -65,7 +65,7 @@ def test_check_reports_servers_that_could_not_stream_from_a_candidate(cluster):
         verdicts, findings = rehearse(cluster)
         assert verdicts == ["at risk: node 0 cannot become its standby; node 2 will not follow", "ready"], verdicts
         assert re.findall(rf"(?m)^node (\d).*failover to node 1.*{cause}", findings) == ["0", "2"], findings
-    with rules(cluster.servers[1], CLIENTS):
+    with rules(cluster.servers[1], CLIENT_HBA):
         expect('pg_hba.conf of node 1 allows no replication connection of user "repl"')
     try:
         write_passwords(cluster, "right", "", "right")
@@ -77,7 +77,7 @@ def test_check_reports_servers_that_could_not_stream_from_a_candidate(cluster):
 
 
 def test_check_reports_logins_that_only_a_candidate_rejects(cluster):
-    with rules(cluster.servers[2], REPLICATION):
+    with rules(cluster.servers[2], REPLICATION_HBA):
         verdicts, findings = rehearse(cluster, passwords="app:any\n")
         assert verdicts == ["ready", 'at risk: clients cannot log in as "app"'] and "no pg_hba.conf entry" in findings
         assert rehearse(cluster)[0][1].startswith("no problem found; not verified: client logins")

@@ -9,8 +9,8 @@ import web
 import wire
 from certificates import Authority
 from gate import Gate
-from scenario import DONE, PORT, AdminGate, prepared
-from test_console import USERS, Console
+from scenario import PCP_DONE, PORT_QUERY, AdminGate, prepared
+from test_console import CONSOLE_SETTINGS, Console
 from test_demotion import slots
 from test_switchover import give_slot
 from test_synchronous_mode import until_listed
@@ -19,9 +19,10 @@ from test_witness import Duo, ask
 from web import Web
 
 STANDBYS = 2
-RULES = "host template1 all all reject\nhost pgbouncer all all md5\nhost all all all trust\n"
-GUARDED = {**USERS, "files": {**USERS["files"], "pool_hba.conf": RULES}, "enable_pool_hba": "on"}
-BACKEND = ("backend_hostname", "backend_port", "backend_weight", "backend_application_name")
+HBA_RULES = "host template1 all all reject\nhost pgbouncer all all md5\nhost all all all trust\n"
+HBA_SETTINGS = {**CONSOLE_SETTINGS, "files": {**CONSOLE_SETTINGS["files"], "pool_hba.conf": HBA_RULES},
+                "enable_pool_hba": "on"}
+BACKEND_PARAMETERS = ("backend_hostname", "backend_port", "backend_weight", "backend_application_name")
 
 
 def prepare(cluster):
@@ -30,8 +31,8 @@ def prepare(cluster):
 
 def backend(node: int, server: harness.Server | None) -> dict:
     """The settings that make `server` this node, or that remove the node."""
-    values = (server.address, server.port, 1, server.name) if server else (None,) * len(BACKEND)
-    return {f"{name}{node}": value for name, value in zip(BACKEND, values, strict=True)}
+    values = (server.address, server.port, 1, server.name) if server else (None,) * len(BACKEND_PARAMETERS)
+    return {f"{name}{node}": value for name, value in zip(BACKEND_PARAMETERS, values, strict=True)}
 
 
 def reload(gate: Gate, code: int = 0, **changes) -> str:
@@ -54,7 +55,7 @@ def node_ids(gate: Gate) -> list[int]:
 
 def test_an_error_in_any_file_changes_nothing_and_reaches_every_caller(cluster):
     certificate = Authority().issue("localhost")
-    with Gate(cluster, **GUARDED, ssl="on", ssl_cert=certificate.certificate, ssl_key=certificate.key) as gate:
+    with Gate(cluster, **HBA_SETTINGS, ssl="on", ssl_cert=certificate.certificate, ssl_key=certificate.key) as gate:
         console = Console(gate)
         gate.write_conf(client_idle_limit=777)
         good = {"pgpool.conf": gate.conf.read_text(), "pool_hba.conf": "host all all all trust\n",
@@ -86,7 +87,7 @@ def test_an_error_in_any_file_changes_nothing_and_reaches_every_caller(cluster):
 
 def test_only_an_explicit_setting_loosens_access(cluster):
     for name, value, default in (("enable_pool_hba", "on", "off"), ("allowed_database_list", "postgres", "''")):
-        with Gate(cluster, files=GUARDED["files"], old_typo=1, **{name: value}) as gate:
+        with Gate(cluster, files=HBA_SETTINGS["files"], old_typo=1, **{name: value}) as gate:
             assert "old_typo" in reload(gate)
             assert f'unknown parameter "x{name}"' in reload(gate, 3, **{name: None, f"x{name}": value})
             assert f"write {name} = {default}." in reload(gate, 3, **{f"x{name}": None})
@@ -138,7 +139,7 @@ def test_standbys_are_removed_and_added_under_load(cluster):
                 assert node_ids(gate) == left
                 assert Web(gate).get("/metrics").text.count("\npgtorii_server_up{") == len(left)
                 if server:
-                    gate.until(lambda s=server: gate.one(PORT) == s.port, "the new node serves reads")
+                    gate.until(lambda s=server: gate.one(PORT_QUERY) == s.port, "the new node serves reads")
                 else:
                     cluster.servers[node].wait_for_backends(
                         "backend_type = 'client backend' AND pid <> pg_backend_pid()", 0)
@@ -150,15 +151,16 @@ def test_standbys_are_removed_and_added_under_load(cluster):
 def test_removing_a_node_waits_a_limited_time_for_transactions(cluster):
     with Gate(cluster, weights=(0, 0, 1)) as gate, gate.session() as brief, gate.session() as endless:
         for session in (brief, endless):
-            harness.wait_until(lambda s=session: s.one(PORT) == cluster.servers[2].port, "the standby serves reads")
+            harness.wait_until(lambda s=session: s.one(PORT_QUERY) == cluster.servers[2].port,
+                               "the standby serves reads")
             session.run("BEGIN READ ONLY")
-            assert session.one(PORT) == cluster.servers[2].port
+            assert session.one(PORT_QUERY) == cluster.servers[2].port
 
         def finish():
-            harness.wait_until(lambda: gate.one(PORT) == cluster.primary.port, "new sessions avoid the node")
-            assert brief.one(PORT) == cluster.servers[2].port and brief.run("COMMIT") == "COMMIT"
+            harness.wait_until(lambda: gate.one(PORT_QUERY) == cluster.primary.port, "new sessions avoid the node")
+            assert brief.one(PORT_QUERY) == cluster.servers[2].port and brief.run("COMMIT") == "COMMIT"
         harness.run_in_parallel(lambda: reload(gate, **backend(2, None)), finish)
-        assert brief.one(PORT) == endless.one(PORT) == cluster.primary.port
+        assert brief.one(PORT_QUERY) == endless.one(PORT_QUERY) == cluster.primary.port
 
 
 def test_a_removed_node_leaves_nothing_behind():
@@ -174,7 +176,7 @@ def test_a_removed_node_leaves_nothing_behind():
             gate.until(lambda: second.name not in slots(first), "the copy is dropped")
 
             reload(gate, **backend(3, second))
-            assert gate.ask("D", 1) == DONE
+            assert gate.ask("D", 1) == PCP_DONE
             first.stop()
             reload(gate, **backend(1, None))
             until_listed(gate, primary, second)

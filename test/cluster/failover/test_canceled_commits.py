@@ -5,13 +5,13 @@ import time
 
 import harness
 from relay import Relay
-from scenario import AdminGate, cut, point, prepared, row_count
+from scenario import AdminGate, prepared, row_count, stop_streaming, stream_from
 from test_moved_transactions import client_after
 from test_resolve_commits import run
 from wire import FLUSH, SYNC, Wire, ask, cancel_request, message, query
 
 INSERT = "INSERT INTO t VALUES (1)"
-QUIET = "SET client_min_messages = error"
+HIDE_WARNINGS = "SET client_min_messages = error"
 WAITING = "wait_event = 'SyncRep'"
 # The last request of each form commits one row.
 FORMS = [
@@ -41,11 +41,11 @@ class Translating(Relay):
 @contextlib.contextmanager
 def without_standby(cluster: harness.Cluster, **settings):
     with AdminGate(cluster, weights=(1, 0), num_init_children=40, **settings) as gate:
-        cut(cluster.servers[1])
+        stop_streaming(cluster.servers[1])
         try:
             yield gate
         finally:
-            point(cluster.servers[1], cluster.primary.port)
+            stream_from(cluster.servers[1], cluster.primary.port)
             cluster.primary.wait_for_backends(WAITING, 0)
 
 
@@ -79,7 +79,7 @@ def test_a_cancel_request_gives_08007(cluster):
     for settings in ({}, {"pool_mode": "transaction"}, {"resolve_commits": "on"}):
         with without_standby(cluster, **settings) as gate:
             before = row_count(cluster.primary)
-            clients = start_waiting_commits(cluster, gate, FORMS + [[QUIET, *form] for form in FORMS])
+            clients = start_waiting_commits(cluster, gate, FORMS + [[HIDE_WARNINGS, *form] for form in FORMS])
             cancel(gate, clients)
             for client in clients:
                 expect_unknown(client)
@@ -100,7 +100,7 @@ def test_the_session_ends_if_the_request_continued_after_the_canceled_commit(clu
         query("COMMIT; SELECT 1"), query("COMMIT; BEGIN"), query("COMMIT; COPY t FROM STDIN"),
         query("COMMIT; SELECT repeat('x', 3000000)"), run("COMMIT", "SELECT 1") + SYNC, run("COMMIT") + FLUSH)]
     with without_standby(cluster) as gate:
-        clients = start_waiting_commits(cluster, gate, forms + [[QUIET, *form] for form in forms])
+        clients = start_waiting_commits(cluster, gate, forms + [[HIDE_WARNINGS, *form] for form in forms])
         cancel(gate, clients)
         for client in clients:
             expect_unknown(client, "FATAL")
@@ -108,7 +108,7 @@ def test_the_session_ends_if_the_request_continued_after_the_canceled_commit(clu
 
 def test_a_cancel_that_bypasses_pgtorii_is_detected_in_any_language(cluster):
     with Translating(target=cluster.primary.port) as relay, without_standby(cluster, backend_port0=relay.port) as gate:
-        clients = start_waiting_commits(cluster, gate, FORMS[:2] + [[QUIET, *form] for form in FORMS[:2]])
+        clients = start_waiting_commits(cluster, gate, FORMS[:2] + [[HIDE_WARNINGS, *form] for form in FORMS[:2]])
         time.sleep(0.2)  # without the warning, only a slow commit is checked
         signal_waiting(cluster)
         for client in clients:
@@ -118,7 +118,7 @@ def test_a_cancel_that_bypasses_pgtorii_is_detected_in_any_language(cluster):
 def test_a_terminated_wait_and_a_canceled_barrier_give_08007(cluster):
     for resolves in ("off", "on"):
         with without_standby(cluster, resolve_commits=resolves) as gate:
-            clients = start_waiting_commits(cluster, gate, [[query(INSERT)], [QUIET, ask(INSERT)]])
+            clients = start_waiting_commits(cluster, gate, [[query(INSERT)], [HIDE_WARNINGS, ask(INSERT)]])
             signal_waiting(cluster, "pg_terminate_backend")
             if resolves == "on":
                 cluster.primary.wait_for_backends(f"{WAITING} AND query LIKE 'BEGIN; SET LOCAL%'", 2)
@@ -129,12 +129,12 @@ def test_a_terminated_wait_and_a_canceled_barrier_give_08007(cluster):
 
 def test_a_confirmed_barrier_gives_success(cluster):
     with without_standby(cluster) as gate:
-        plain, chained = start_waiting_commits(cluster, gate, [[QUIET, *FORMS[0]], [QUIET, *FORMS[-1]]])
+        plain, chained = start_waiting_commits(cluster, gate, [[HIDE_WARNINGS, *FORMS[0]], [HIDE_WARNINGS, *FORMS[-1]]])
         time.sleep(0.2)
         signal_waiting(cluster)
         cluster.primary.wait_for_backends(f"{WAITING} AND query LIKE '%pg_logical_emit_message%'", 2)
         assert not plain.has_unread()
-        point(cluster.servers[1], cluster.primary.port)
+        stream_from(cluster.servers[1], cluster.primary.port)
         assert plain.answer().kinds == chained.answer().kinds == "CZ"
         assert chained.query("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE").status == "T"
 

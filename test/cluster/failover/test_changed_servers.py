@@ -4,11 +4,11 @@ import itertools
 import re
 
 import harness
-from scenario import DONE, cut, is_standby, kill, prepared, row_count, scenario, wait_for_sender
+from scenario import PCP_DONE, is_standby, kill, prepared, row_count, scenario, stop_streaming, wait_for_sender
 from test_names import hanging_names
 from test_watchdog_record import OperatedTrio
 
-POSITION = "SELECT (pg_current_wal_lsn() - '0/0')::bigint"
+LSN_QUERY = "SELECT (pg_current_wal_lsn() - '0/0')::bigint"
 
 
 def configure(gate, *servers: harness.Server, hostname: str = "127.0.0.1") -> None:
@@ -89,7 +89,7 @@ def test_a_watchdog_detaches_no_other_server_in_place_of_one_that_is_removed():
                 leader = trio.wait_for_leader()
                 assert leader.write() == primary.port
                 if removed in servers:
-                    assert leader.ask("D", 0) == DONE
+                    assert leader.ask("D", 0) == PCP_DONE
             assert {gate.write() for gate in trio.gates} == {primary.port}
 
 
@@ -107,7 +107,7 @@ def test_a_standby_that_was_promoted_for_a_drill_is_no_candidate():
         drilled.port = port
         (drilled.directory / "standby.signal").touch()
         gate.write()
-        until_recorded(gate, servers[0].one(POSITION))
+        until_recorded(gate, servers[0].one(LSN_QUERY))
         kill(servers[0])
         gate.write(9)
         gate.reload(failover_synchronous_guard="auto")
@@ -128,7 +128,7 @@ def test_a_restored_primary_that_boots_first_is_noticed():
         back_up(servers[0])
         wait_for_sender(servers[1], servers[0].port)
         gate.write(100)
-        until_recorded(gate, servers[0].one(POSITION))
+        until_recorded(gate, servers[0].one(LSN_QUERY))
         gate.crash()
         kill(*servers)
         restore(servers[0])
@@ -160,7 +160,7 @@ def test_a_restored_synchronous_standby_is_not_promoted():
     with scenario(1, synchronous="standby1") as (servers, gate):
         back_up(servers[1])
         gate.write(100)
-        until_recorded(gate, servers[0].one(POSITION))
+        until_recorded(gate, servers[0].one(LSN_QUERY))
         kill(servers[1], servers[0])
         restore(servers[1])
         gate.until_blocked("lacks WAL that synchronous standbys have confirmed")
@@ -185,7 +185,7 @@ def test_any_standby_may_be_synchronous_while_the_primary_refuses_the_probe():
         servers[0].write_hba("host all monitor 127.0.0.1/32 reject")
         gate.log.wait_for("replication check failed", alive=gate.process)
         servers[0].set("synchronous_standby_names", "standby1")
-        cut(servers[2])
+        stop_streaming(servers[2])
         gate.write(10)
         kill(servers[1], servers[0])
         gate.until_blocked("cannot be checked: node 1")

@@ -7,7 +7,7 @@ import threading
 
 import harness
 from restarts import Restarts
-from scenario import DONE, PROMOTES, AdminGate, is_standby, kill, prepared, row_count, wait_for_sender
+from scenario import PCP_DONE, PROMOTE_COMMAND, AdminGate, is_standby, kill, prepared, row_count, wait_for_sender
 from test_switchover import give_slot
 from test_watchdog import writes
 from test_watchdog_record import OperatedTrio
@@ -51,7 +51,7 @@ def test_two_synchronous_nodes_switch_there_and_back_under_load():
         def switch():
             try:
                 for node in (1, 0):
-                    assert gate.ask("J", node) == DONE
+                    assert gate.ask("J", node) == PCP_DONE
                     gate.until_down(1 - node, False)
             finally:
                 done.set()
@@ -70,12 +70,12 @@ def test_a_standby_that_was_down_follows_the_new_primary_after_a_demotion():
     with restartable(synchronous_mode="strict") as (servers, gate, _):
         servers[2].stop()
         gate.until_down(2)
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("J", 1) == PCP_DONE
         gate.write()
         servers[2].start()
         until_healed(gate, 1, 0, 2)
         for node in (2, 0, 1):
-            assert gate.ask("J", node) == DONE
+            assert gate.ask("J", node) == PCP_DONE
             until_healed(gate, node, *{0, 1, 2} - {node})
         assert "diverged" not in gate.log.since()
 
@@ -84,7 +84,7 @@ def test_without_synchronize_slots_a_switchover_creates_and_drops_slots():
     with restartable(synchronous="ANY 1 (*)", synchronize_slots="off") as (servers, gate, restarts):
         for standby in servers[1:]:
             give_slot(standby, servers[0])
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("J", 1) == PCP_DONE
         until_healed(gate, 1, 0, 2)
         assert slots(servers[1]) == {"pgtorii_node0", "standby2"}
         gate.until(lambda: not slots(servers[0]), "the slots on node 0 are dropped")
@@ -103,7 +103,7 @@ def test_without_synchronize_slots_a_switchover_creates_and_drops_slots():
         gate.reload(restart_command=restarts.command)
         gate.restart("-D")
         gate.until_primary(1)
-        assert gate.ask("J", 2) == DONE
+        assert gate.ask("J", 2) == PCP_DONE
         until_healed(gate, 2, 0, 1)
         gate.until(lambda: not slots(servers[1]), "the slots on node 1 are dropped")
         assert slots(servers[2]) == {"pgtorii_node0", "standby1"}
@@ -126,7 +126,7 @@ def test_the_replication_login_is_tried_first():
             assert "cannot open a replication connection" in gate.refusal("J", 1)
         new.set("primary_conninfo", f"host=127.0.0.1 port={old.port} user=r password=hunter2")
         mark = old.log.mark()
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("J", 1) == PCP_DONE
         until_healed(gate, 1, 0)
         assert "hunter2" not in old.log.since(mark) + gate.log.since()
 
@@ -147,7 +147,7 @@ def test_a_failing_command_is_undone():
 def test_an_old_primary_that_does_not_start_is_replaced():
     with restartable() as (servers, gate, restarts):
         restarts.starts = False
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("J", 1) == PCP_DONE
         assert "the switchover continues without node 0" in gate.log.since()
         gate.write()
         servers[0].start()
@@ -167,9 +167,9 @@ def test_the_old_primary_is_promoted_again_if_the_candidate_dies():
 
 
 def test_scripts_promote_and_repoint_only_the_other_standbys():
-    with restartable(auto_promote="off", failover_command=PROMOTES, follow_primary_command="echo follow-%d") as (
+    with restartable(auto_promote="off", failover_command=PROMOTE_COMMAND, follow_primary_command="echo follow-%d") as (
             _, gate, _):
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("J", 1) == PCP_DONE
         until_healed(gate, 1, 0)
         gate.log.wait_for("follow-2")
         assert "follow-0" not in gate.log.since()

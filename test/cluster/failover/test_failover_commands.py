@@ -8,9 +8,9 @@ import harness
 import pcp
 import wire
 from gate import Gate
-from test_promotion import FAST, primary_of, promote
+from test_promotion import FAST_FAILOVER, primary_of, promote
 
-PROMOTES = "test %d != %P || psql -qAt -h %H -p %r -U postgres -d postgres -c 'SELECT pg_promote()'"
+PROMOTE_COMMAND = "test %d != %P || psql -qAt -h %H -p %r -U postgres -d postgres -c 'SELECT pg_promote()'"
 ECHO_ARGUMENTS = "echo '{}: %d %h %p %D|%m %H %r %R|%M %P %N %S'"
 PCP_FILES = {"pcp.conf": pcp.CONF}
 
@@ -21,12 +21,13 @@ def cluster_and_gate(standbys: int = 2, **settings):
         cluster.run("CREATE TABLE t (i int)")
         directories = {f"backend_data_directory{number}": server.directory
                        for number, server in enumerate(cluster.servers)}
-        with Gate(cluster, files=PCP_FILES, **{**FAST, "auto_promote": "off", **directories, **settings}) as gate:
+        with Gate(cluster, files=PCP_FILES,
+                  **{**FAST_FAILOVER, "auto_promote": "off", **directories, **settings}) as gate:
             yield cluster, gate
 
 
 def test_scripts_receive_the_nodes_as_arguments():
-    with cluster_and_gate(failover_command=f"{ECHO_ARGUMENTS.format('lost')}; {PROMOTES}",
+    with cluster_and_gate(failover_command=f"{ECHO_ARGUMENTS.format('lost')}; {PROMOTE_COMMAND}",
                           failback_command=ECHO_ARGUMENTS.format("back"),
                           follow_primary_command=ECHO_ARGUMENTS.format("follow")) as (cluster, gate):
         nodes = [f"{number} 127.0.0.1 {server.port} {server.directory}"
@@ -73,7 +74,7 @@ def test_a_slow_script_blocks_no_client():
 def test_no_standby_is_promoted_before_the_old_primary_is_fenced():
     with harness.Cluster(1) as cluster:
         fenced = cluster.directory / "fenced"
-        with Gate(cluster, fence_command=f"test -e {fenced}", **FAST) as gate, gate.session() as conn:
+        with Gate(cluster, fence_command=f"test -e {fenced}", **FAST_FAILOVER) as gate, gate.session() as conn:
             cluster.primary.stop(signal.SIGKILL)
             gate.log.wait_for("fence_command has failed", alive=gate.process)
             assert cluster.standbys[0].one("SELECT pg_is_in_recovery()") is True

@@ -3,9 +3,9 @@
 import contextlib
 
 import harness
-from scenario import AdminGate, kill, point, prepared, row_count
+from scenario import AdminGate, kill, prepared, row_count, stream_from
 from test_demotion import slots, until_healed
-from test_slots import NAMES, slot, switch_over, with_slots
+from test_slots import SLOT_NAMES, slot, switch_over, with_slots
 
 
 @contextlib.contextmanager
@@ -72,7 +72,7 @@ def test_subscribers_do_not_wait_for_the_slot_of_the_new_primary_or_of_the_faile
     with with_slots(is_logical=True) as (servers, gate, _), subscribed(servers) as subscriber:
         servers[0].set("synchronized_standby_slots", "standby1,standby2")
         with (servers[1].directory / "postgresql.conf").open("a") as file:
-            file.write(f"synchronized_standby_slots = '{', '.join(NAMES)}'\n")
+            file.write(f"synchronized_standby_slots = '{', '.join(SLOT_NAMES)}'\n")
         servers[1].run("SELECT pg_reload_conf()")
         synchronize(gate, servers[1])
         servers[0].stop()
@@ -81,8 +81,8 @@ def test_subscribers_do_not_wait_for_the_slot_of_the_new_primary_or_of_the_faile
         gate.until(lambda: any(each["kind"] == "slot" for each in gate.events()), "the change is reported")
         (servers[0].directory / "standby.signal").touch()
         servers[0].start()
-        servers[0].set("primary_slot_name", NAMES[0])
-        point(servers[0], servers[1].port)
+        servers[0].set("primary_slot_name", SLOT_NAMES[0])
+        stream_from(servers[0], servers[1].port)
         until_awaited(gate, 1, "pgtorii_node0,standby2")
         synchronize(gate, servers[2])
         switch_over(gate, 2)

@@ -3,7 +3,7 @@
 import signal
 
 import harness
-from scenario import PROMOTES, cut, is_standby, point, row_count, scenario
+from scenario import PROMOTE_COMMAND, is_standby, row_count, scenario, stop_streaming, stream_from
 
 MANY_RETRIES = {"health_check_max_retries": 20, "failover_on_backend_error": "off"}
 
@@ -50,7 +50,7 @@ def test_a_false_primary_does_not_win_at_any_restart():
 
 
 def test_a_standby_replaces_the_primary_and_not_the_false_primary():
-    for settings in ({}, {"auto_promote": "off", "failover_command": PROMOTES}):
+    for settings in ({}, {"auto_promote": "off", "failover_command": PROMOTE_COMMAND}):
         with scenario(**settings) as (servers, gate):
             make_false_primary(servers, gate)
             servers[0].stop()
@@ -82,7 +82,7 @@ def test_a_promotion_before_the_stop_is_adopted_if_nothing_was_written():
 
 
 def test_an_administrator_names_a_server_that_is_promoted_already():
-    for settings in ({}, {"failover_command": PROMOTES}):
+    for settings in ({}, {"failover_command": PROMOTE_COMMAND}):
         with scenario(auto_promote="off", **settings) as (servers, gate):
             servers[1].promote()
             assert gate.ask("J", 1)[0] == "d"
@@ -114,7 +114,7 @@ def test_a_failover_while_pgtorii_was_down_is_adopted_when_the_old_primary_stops
         gate.stop()
         servers[0].stop()
         servers[1].promote()
-        point(servers[2], servers[1].port)
+        stream_from(servers[2], servers[1].port)
         servers[0].start()
         gate.restart()
         assert "pcp_promote_node -n 1" in gate.until_blocked("both are writable")["hint"]
@@ -180,11 +180,11 @@ def test_a_shutdown_error_in_a_session_starts_the_failover():
 
 def test_a_standby_returns_when_it_streams():
     with scenario() as (servers, gate):
-        cut(servers[2])
+        stop_streaming(servers[2])
         servers[2].stop()
         gate.until_down(2)
         servers[2].start()
         gate.until_probed(servers[2])
         assert gate.is_down(2)
-        point(servers[2], servers[0].port)
+        stream_from(servers[2], servers[0].port)
         gate.until_down(2, False)

@@ -9,14 +9,14 @@ import threading
 import harness
 import pcp
 from gate import Gate
-from test_promotion import FAST, promote
+from test_promotion import FAST_FAILOVER, promote
 from wire import FLUSH, SYNC, bind, close_statement, describe_statement, execute, function_call, parse, query
 
 SCHEMA = "CREATE TABLE t (i int); CREATE TABLE g AS SELECT i FROM generate_series(1, 3000) i"
-WRITTEN = ("BEGIN", "INSERT INTO t VALUES (0)")
+UNCOMMITTED_WRITE = ("BEGIN", "INSERT INTO t VALUES (0)")
 SMALL_POOL = {"files": {"pcp.conf": pcp.CONF}, "pool_mode": "transaction", "num_init_children": 2, "max_pool": 1}
-COMMITS_IN_THE_MIDDLE = ("CREATE PROCEDURE p(int) LANGUAGE plpgsql AS "
-                         "'BEGIN INSERT INTO t VALUES ($1); COMMIT; PERFORM pg_sleep(0.3); END'")
+COMMITTING_PROCEDURE = ("CREATE PROCEDURE p(int) LANGUAGE plpgsql AS "
+                        "'BEGIN INSERT INTO t VALUES ($1); COMMIT; PERFORM pg_sleep(0.3); END'")
 
 
 def run(sql: str) -> bytes:
@@ -27,7 +27,7 @@ def run(sql: str) -> bytes:
 def servers(schema: str = "", **settings):
     with harness.Cluster(1) as cluster:
         cluster.run(f"{SCHEMA};{schema}")
-        with Gate(cluster, **{**FAST, **settings}) as gate:
+        with Gate(cluster, **{**FAST_FAILOVER, **settings}) as gate:
             yield cluster, gate
 
 
@@ -92,7 +92,7 @@ def test_a_switchover_loses_no_write_that_waited_for_a_pool_slot():
 
 
 def test_a_switchover_runs_nothing_twice():
-    with servers(COMMITS_IN_THE_MIDDLE, fence_command="sleep 2", **SMALL_POOL) as (cluster, gate):
+    with servers(COMMITTING_PROCEDURE, fence_command="sleep 2", **SMALL_POOL) as (cluster, gate):
         readers = [connect(gate, "SELECT 1 FROM g LIMIT 1") for _ in range(2)]
         writers = [connect(gate) for _ in range(16)]
         for each in readers:
@@ -122,21 +122,21 @@ def test_a_transaction_that_begins_with_its_first_statement_is_lost_as_a_whole()
 def test_a_lost_transaction_accepts_close_followed_by_query_as_pgjdbc_sends_them():
     with after_failover("BEGIN", parse("SELECT 1", "s") + SYNC) as client:
         assert summary(client.ask(close_statement("s"), query("ROLLBACK"))) == ("3CZ", None, ["ROLLBACK"], "I")
-    with after_failover(*WRITTEN, parse("SELECT 1", "s") + SYNC) as client:
+    with after_failover(*UNCOMMITTED_WRITE, parse("SELECT 1", "s") + SYNC) as client:
         assert client.ask(close_statement("s"), query("COMMIT")).error["C"] == "40001"
 
 
 def test_a_failed_transaction_is_answered_as_by_the_server():
-    with after_failover(*WRITTEN) as client:
+    with after_failover(*UNCOMMITTED_WRITE) as client:
         assert client.query("SELECT 1").error["C"] == "40001"
         got = client.ask(parse("ROLLBACK") + describe_statement() + FLUSH, bind() + execute() + SYNC)
         assert summary(got) == ("1tn2CZ", None, ["ROLLBACK"], "I")
-    with after_failover(*WRITTEN) as client:
+    with after_failover(*UNCOMMITTED_WRITE) as client:
         assert client.query("ROLLBACK AND CHAIN").status == "T"
-    with after_failover(*WRITTEN) as client:
+    with after_failover(*UNCOMMITTED_WRITE) as client:
         client.query("SELECT 1")
         assert summary(client.query("ROLLBACK; SELECT 1")) == ("CTDCZ", None, ["ROLLBACK", "SELECT 1"], "I")
-    with after_failover(*WRITTEN) as client:
+    with after_failover(*UNCOMMITTED_WRITE) as client:
         client.ask(parse("SELECT 1") + function_call(1396, "-5") + SYNC)
         assert client.query("ROLLBACK").tags == ["ROLLBACK"], "one ReadyForQuery too many"
 
@@ -157,7 +157,7 @@ def test_a_transaction_that_failed_before_the_failover_stays_aborted():
 
 def test_savepoints_are_lost_with_their_server():
     for fault in ((), ("SELECT 1/0",)):
-        with after_failover(*WRITTEN, "SAVEPOINT a", *fault) as client:
+        with after_failover(*UNCOMMITTED_WRITE, "SAVEPOINT a", *fault) as client:
             for _ in range(2):
                 assert summary(client.query("ROLLBACK TO a")) == ("EZ", "40001", [], "E")
             assert summary(client.query("ROLLBACK AND CHAIN")) == ("CZ", None, ["ROLLBACK"], "T")
@@ -182,9 +182,9 @@ def check_in_doubt(*before, request: bytes) -> None:
 
 
 def test_a_possible_commit_is_never_reported_as_rolled_back():
-    check_in_doubt(*WRITTEN, request=query("ROLLBACK; INSERT INTO t VALUES (1)"))
-    check_in_doubt(*WRITTEN, request=query("INSERT INTO t VALUES (1); COMMIT; /*" + "x" * 70000 + "*/"))
-    check_in_doubt("CREATE TEMP TABLE x (i int)", *WRITTEN, request=query("COMMIT"))
+    check_in_doubt(*UNCOMMITTED_WRITE, request=query("ROLLBACK; INSERT INTO t VALUES (1)"))
+    check_in_doubt(*UNCOMMITTED_WRITE, request=query("INSERT INTO t VALUES (1); COMMIT; /*" + "x" * 70000 + "*/"))
+    check_in_doubt("CREATE TEMP TABLE x (i int)", *UNCOMMITTED_WRITE, request=query("COMMIT"))
 
 
 def test_an_error_on_a_standby_aborts_the_transaction_while_the_primary_is_down():
@@ -224,13 +224,13 @@ def test_a_read_is_run_again():
 
 
 def test_possible_session_state_from_a_write_does_not_end_the_session_at_a_failover():
-    with after_failover(*WRITTEN, pool_mode="transaction") as client:
+    with after_failover(*UNCOMMITTED_WRITE, pool_mode="transaction") as client:
         assert client.query("SELECT 1").error["C"] == "40001"
 
 
 def test_a_rollback_that_a_failover_interrupts_succeeds():
     with servers() as (cluster, gate):
-        client = connect(gate, *WRITTEN)
+        client = connect(gate, *UNCOMMITTED_WRITE)
         cluster.primary.freeze()
         client.send(query("ROLLBACK"))
         harness.wait_until_read(client.socket)

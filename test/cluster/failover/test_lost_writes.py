@@ -5,11 +5,11 @@ import subprocess
 
 import harness
 import pcp
-from scenario import (PROMOTES, AdminGate, blocked_replay, cut, is_standby, kill, point, prepared, row_count, scenario,
-                      wait_for_sender)
+from scenario import (PROMOTE_COMMAND, AdminGate, blocked_replay, is_standby, kill, prepared, row_count, scenario,
+                      stop_streaming, stream_from, wait_for_sender)
 from web import Web
 
-UNCHECKED = "synchronous standbys"
+SYNC_BLOCK_REASON = "synchronous standbys"
 
 
 def run_program(gate: AdminGate, name: str, *arguments: str) -> str:
@@ -30,7 +30,7 @@ def test_a_power_cut_does_not_forget_synchronous_replication():
             gate.restart(how)
             gate.until_probed(servers[2])
             assert is_standby(servers[2])
-            gate.until_blocked(UNCHECKED)
+            gate.until_blocked(SYNC_BLOCK_REASON)
         servers[0].start()
         servers[1].start()
         assert gate.write() == servers[0].port and row_count(servers[0]) == 21
@@ -51,7 +51,7 @@ def test_a_primary_that_boots_late_has_a_grace_period():
 def test_a_detached_synchronous_standby_is_not_passed_over():
     with scenario(synchronous="standby1") as (servers, gate):
         gate.ask("D", 1)
-        cut(servers[2])
+        stop_streaming(servers[2])
         gate.write(20)
         kill(servers[0])
         gate.until_probed(servers[2])
@@ -62,11 +62,11 @@ def test_a_detached_synchronous_standby_is_not_passed_over():
 
 
 def test_a_synchronous_standby_that_waits_to_be_attached_is_promoted():
-    with scenario(synchronous="standby1", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+    with scenario(synchronous="standby1", auto_promote="off", failover_command=PROMOTE_COMMAND) as (servers, gate):
         servers[1].stop()
         gate.until_down(1)
         servers[1].start()
-        cut(servers[2])
+        stop_streaming(servers[2])
         gate.write(20)
         kill(servers[0])
         assert gate.until(gate.primary, "a standby is the primary") == 1
@@ -77,7 +77,7 @@ def test_a_synchronous_standby_that_is_not_a_backend_blocks_the_failover():
         with prepared(harness.Cluster(2), names) as cluster:
             unknown = {f"backend_{name}2": None for name in ("hostname", "port", "weight", "application_name")}
             with AdminGate(cluster, **unknown) as gate:
-                cut(cluster.servers[1])
+                stop_streaming(cluster.servers[1])
                 gate.write()
                 kill(cluster.primary)
                 gate.until_probed(cluster.servers[1])
@@ -97,21 +97,22 @@ def test_a_synchronous_standby_that_is_no_backend_is_reported_in_advance():
 
 def test_a_failed_potential_standby_blocks_the_failover_until_an_override():
     with scenario(synchronous="standby1, standby2", sr_check_period=100) as (servers, gate):
-        cut(servers[1])
+        stop_streaming(servers[1])
         gate.write()
         kill(servers[2], servers[0])
         gate.until_probed(servers[1], 1)
-        assert "pcp_promote_node -n 1" in gate.until_blocked(UNCHECKED)["hint"]
+        assert "pcp_promote_node -n 1" in gate.until_blocked(SYNC_BLOCK_REASON)["hint"]
         assert is_standby(servers[1])
         assert "\npgtorii_failover_blocked 1\n" in Web(gate).get("/metrics").text
-        assert UNCHECKED in run_program(gate, "pcp_failover_history")
+        assert SYNC_BLOCK_REASON in run_program(gate, "pcp_failover_history")
         assert "Synchronous commits may be lost" in run_program(gate, "pcp_promote_node", "-n", "1")
         assert gate.primary() == 1
 
 
 def test_a_standby_that_has_long_been_down_blocks_auto_promote_but_no_script():
     nameless = {f"backend_application_name{node}": None for node in range(3)}
-    for settings in ({}, {**nameless, "sr_check_user": "plain", "auto_promote": "off", "failover_command": PROMOTES}):
+    for settings in ({}, {**nameless, "sr_check_user": "plain", "auto_promote": "off",
+                          "failover_command": PROMOTE_COMMAND}):
         with scenario(synchronous="ANY 1 (*)", **settings) as (servers, gate):
             kill(servers[1])
             gate.until_down(1)
@@ -152,7 +153,7 @@ def test_a_standby_that_missed_a_failover_is_not_promoted_after_a_restart():
 
 def test_lag_is_bounded_and_loss_is_reported():
     with scenario(1) as (servers, gate):
-        cut(servers[1])
+        stop_streaming(servers[1])
         servers[0].run("INSERT INTO t SELECT generate_series(1, 100000)")
         gate.until_probed(servers[0])
         servers[0].stop()
@@ -186,11 +187,11 @@ def test_a_second_failover_does_not_wait_for_the_replication_check():
 
 
 def test_a_monitor_user_without_rights_sees_a_standby_follow():
-    with scenario(sr_check_user="plain", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+    with scenario(sr_check_user="plain", auto_promote="off", failover_command=PROMOTE_COMMAND) as (servers, gate):
         servers[0].stop()
         gate.until_primary(1)
         assert gate.read_ports() == {servers[1].port}
-        point(servers[2], servers[1].port)
+        stream_from(servers[2], servers[1].port)
         gate.until(lambda: servers[2].port in gate.read_ports(), "node 2 gets reads")
         servers[1].stop()
         gate.until_primary(2)
@@ -313,12 +314,13 @@ def test_a_slow_restore_command_hides_no_wal():
 
 
 def test_stalled_replay_hides_no_wal_from_an_unprivileged_user():
-    check_that_a_slow_restore_command_hides_no_wal(sr_check_user="plain", auto_promote="off", failover_command=PROMOTES)
+    check_that_a_slow_restore_command_hides_no_wal(sr_check_user="plain", auto_promote="off",
+                                                   failover_command=PROMOTE_COMMAND)
 
 
 def test_a_restarted_standby_without_primary_conninfo_blocks_no_failover():
     with scenario(synchronous="ANY 1 (standby1, standby2)", failover_startup_grace=0) as (servers, gate):
-        cut(servers[1])
+        stop_streaming(servers[1])
         gate.write()
         gate.crash()
         kill(*servers)
@@ -338,7 +340,7 @@ def test_synchronous_commit_local_is_reported_as_asynchronous():
 
 
 def test_a_refused_login_is_named_as_the_cause():
-    with scenario(1, sr_check_user="monitor", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+    with scenario(1, sr_check_user="monitor", auto_promote="off", failover_command=PROMOTE_COMMAND) as (servers, gate):
         gate.cluster.run("ALTER ROLE monitor NOLOGIN")
         kill(servers[0])
         assert "sr_check_user" in gate.until_blocked("28000")["hint"]

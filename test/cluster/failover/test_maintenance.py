@@ -1,7 +1,7 @@
 """The pause of automatic failover, and the priorities of candidates."""
 
 import harness
-from scenario import DONE, is_standby, kill, prepared, row_count, scenario, sender_port, wait_for_sender
+from scenario import PCP_DONE, is_standby, kill, prepared, row_count, scenario, sender_port, wait_for_sender
 from test_lost_writes import run_program
 from test_switchover import check
 from test_watchdog import writes
@@ -30,7 +30,7 @@ def test_a_pause_is_shown_survives_restarts_and_leaves_promotion_to_the_administ
             assert conn.one("INSERT INTO t VALUES (1) RETURNING inet_server_port()") == servers[0].port
         servers[0].stop()
         gate.until_blocked("paused")
-        assert gate.ask("J", 2)[0] == DONE[0]
+        assert gate.ask("J", 2)[0] == PCP_DONE[0]
         assert gate.write() == servers[2].port and is_paused(gate)
         run_program(gate, "pcp_resume_failover")
         assert not is_paused(gate)

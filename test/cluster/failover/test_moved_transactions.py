@@ -6,7 +6,7 @@ import signal
 
 import harness
 from restarts import Restarts
-from scenario import PORT, AdminGate, cut, kill, prepared, scenario
+from scenario import PORT_QUERY, AdminGate, kill, prepared, scenario, stop_streaming
 from wire import SYNC, Wire, ask, bind, describe_statement, execute, parse, query
 
 READ = "SELECT count(*) FROM t"
@@ -34,7 +34,7 @@ def lossless(**settings):
 def test_a_transaction_that_may_have_read_a_lost_commit_fails():
     for settings in ({}, {"pool_mode": "transaction"}, {"backend_clustering_mode": "raw", "waits": False}):
         with scenario(1, **WAIT_FOR_CATALOG, **settings) as (servers, gate):
-            cut(servers[1])
+            stop_streaming(servers[1])
             gate.write()
             readers = [client_after(gate, *["BEGIN", "COMMIT"] * earlier, "BEGIN", form(READ))
                        for earlier in (0, 3) for form in (query, ask)]
@@ -79,11 +79,12 @@ def test_an_idle_transaction_moves_with_its_settings_and_savepoints():
 def test_a_read_under_way_is_run_again():
     for lost, weights in ((0, (1, 0)), (1, (0, 1))):
         with lossless(weights=weights, health_check_max_retries=2) as (servers, gate):
-            requests = {query(f"{PORT}, count(*) FROM t"): "TDCZ", ask(f"{PORT}, count(*) FROM t"): "12TDCZ"}
+            requests = {query(f"{PORT_QUERY}, count(*) FROM t"): "TDCZ",
+                        ask(f"{PORT_QUERY}, count(*) FROM t"): "12TDCZ"}
             if lost == 0:
                 requests |= {query("COMMIT"): "CZ", ask("SET LOCAL work_mem = '7MB'"): "12nCZ",
                              parse("DELETE FROM t", "later") + SYNC: "1Z"}
-            clients = [client_after(gate, "BEGIN", f"{PORT}, count(*) FROM t") for _ in requests]
+            clients = [client_after(gate, "BEGIN", f"{PORT_QUERY}, count(*) FROM t") for _ in requests]
             servers[lost].freeze()
             for client, request in zip(clients, requests, strict=True):
                 client.send(request)

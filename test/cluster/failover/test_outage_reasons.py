@@ -1,12 +1,12 @@
 """Clients and the log learn why there is no primary, and clients do not wait for an administrator."""
 
 import harness
-from scenario import AdminGate, cut, kill, prepared, scenario
+from scenario import AdminGate, kill, prepared, scenario, stop_streaming
 from test_false_primaries import reinitialize
 from wire import Wire, start_up
 
 INSERT = "INSERT INTO t VALUES (1)"
-FOREVER = 3600
+LONG_TIMEOUT = 3600
 
 
 def test_the_error_names_disallow_to_failover_when_the_primary_is_stopped():
@@ -21,8 +21,8 @@ def test_the_error_names_disallow_to_failover_when_the_primary_is_stopped():
 
 
 def test_the_error_explains_a_blocked_failover():
-    with scenario(1, failover_hold_timeout=FOREVER) as (servers, gate):
-        cut(servers[1])
+    with scenario(1, failover_hold_timeout=LONG_TIMEOUT) as (servers, gate):
+        stop_streaming(servers[1])
         servers[0].run("INSERT INTO t SELECT generate_series(1, 100000)")
         gate.until_probed(servers[0])
         kill(servers[0])
@@ -33,7 +33,7 @@ def test_the_error_explains_a_blocked_failover():
 
 
 def test_the_login_error_names_a_server_of_another_cluster():
-    with prepared(harness.Cluster(1)) as cluster, AdminGate(cluster, failover_hold_timeout=FOREVER) as gate:
+    with prepared(harness.Cluster(1)) as cluster, AdminGate(cluster, failover_hold_timeout=LONG_TIMEOUT) as gate:
         kill(cluster.servers[1])
         reinitialize(cluster.primary)
         gate.until_blocked("another cluster")

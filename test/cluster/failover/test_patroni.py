@@ -8,7 +8,7 @@ from certificates import Authority
 from gate import Gate
 from ledger import SCHEMA, Load
 from patroni import PatroniCluster
-from scenario import DONE, AdminGate
+from scenario import PCP_DONE, AdminGate
 
 TEST_LIMIT = 180  # seconds
 
@@ -54,7 +54,7 @@ def test_the_rest_api_names_the_leader_and_takes_a_switchover():
             with Load(gate.port, 4) as load:
                 assert "401" in gate.refusal("J", new)
                 gate.reload(patroni_password="secret")
-                assert gate.ask("J", new) == DONE
+                assert gate.ask("J", new) == PCP_DONE
                 assert gate.primary() == new
                 load.wait_for_writes()
             assert load.errors == {}

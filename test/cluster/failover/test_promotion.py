@@ -13,8 +13,8 @@ from ledger import SCHEMA, Load
 from relay import Relay
 
 TEST_LIMIT = 240  # seconds
-PID = "SELECT pg_backend_pid() FROM accounts WHERE id = 200 FOR UPDATE"
-FAST = {"auto_promote": "on", "health_check_timeout": 2, "connect_timeout": 1000}
+PID_QUERY = "SELECT pg_backend_pid() FROM accounts WHERE id = 200 FOR UPDATE"
+FAST_FAILOVER = {"auto_promote": "on", "health_check_timeout": 2, "connect_timeout": 1000}
 
 
 def primary_of(gate: Gate) -> int:
@@ -33,7 +33,8 @@ def under_load(clients: int = 32, *, confirmations: int = 1, relay: Relay | None
             names = ", ".join(server.name for server in cluster.servers)
             for server in cluster.servers:
                 server.set("synchronous_standby_names", f"ANY {confirmations} ({names})")
-        with Gate(cluster, files={"pcp.conf": pcp.CONF}, num_init_children=clients + 8, **{**FAST, **settings}) as gate:
+        with Gate(cluster, files={"pcp.conf": pcp.CONF}, num_init_children=clients + 8,
+                  **{**FAST_FAILOVER, **settings}) as gate:
             with Load(gate.port, clients) as load:
                 load.wait_for_writes()
                 yield cluster, gate, load
@@ -138,7 +139,7 @@ def test_the_loss_of_asynchronous_standbys_does_not_stop_writes():
 def test_a_failover_completes_after_pgtorii_is_killed_during_it():
     with harness.Cluster(2) as cluster:
         cluster.run(SCHEMA)
-        with Gate(cluster, **FAST) as gate:
+        with Gate(cluster, **FAST_FAILOVER) as gate:
             cluster.primary.stop(signal.SIGKILL)
             gate.log.wait_for("promoting node", alive=gate.process)
             harness.kill_tree(gate.process)
@@ -154,8 +155,8 @@ def test_a_failover_completes_after_pgtorii_is_killed_during_it():
 def test_terminated_backends_and_a_full_primary_cause_no_failover():
     with under_load(8) as (cluster, gate, load), gate.session() as idle, gate.session() as busy:
         with cluster.primary.session() as conn:
-            assert conn.one(f"SELECT pg_terminate_backend({idle.one(PID)})")
-        harness.signal_each([busy.one(PID)], signal.SIGTERM)
+            assert conn.one(f"SELECT pg_terminate_backend({idle.one(PID_QUERY)})")
+        harness.signal_each([busy.one(PID_QUERY)], signal.SIGTERM)
         fillers = []
         with contextlib.suppress(harness.psycopg2.OperationalError):
             while True:

@@ -8,18 +8,18 @@ import threading
 import harness
 from gate import Gate
 from relay import Relay
-from scenario import AdminGate, cut, kill, prepared
+from scenario import AdminGate, kill, prepared, stop_streaming
 from web import Web
 from wire import FLUSH, SYNC, Answer, Wire, ask, bind, cancel_request, describe_statement, execute, parse, query
 
 INSERT = "INSERT INTO t VALUES (1) RETURNING i"
-MARK = "pg_logical_emit_message(true"
+MARKER_CALL = "pg_logical_emit_message(true"
 # The replies to a COMMIT or a Sync.
 ACKNOWLEDGMENT = re.compile(rb"\A([123n]\0\0\0\x04|t\0\0\0\x06\0\0|C\0\0\0\x0bCOMMIT\0|S\0\0\0.TimeZone\0UTC.1\0)*"
                             rb"Z\0\0\0\x05I\Z")
-LOOKUP_START = b"C\0\0\0\x0aBEGIN\0C\0\0\0\x08SET\0"
+CATALOG_LOOKUP_START = b"C\0\0\0\x0aBEGIN\0C\0\0\0\x08SET\0"
 # The transaction ID and the LSN that pgtorii queries before a commit.
-MARK_ROW = re.compile(rb"D.{4}\0\x02.{4}\d+.{4}[0-9A-F]+/[0-9A-F]+C", re.DOTALL)
+MARKER_ROW = re.compile(rb"D.{4}\0\x02.{4}\d+.{4}[0-9A-F]+/[0-9A-F]+C", re.DOTALL)
 
 
 def run(*statements: str) -> bytes:
@@ -58,7 +58,7 @@ class LossyRelay(Relay):
         self.connection = threading.local()
 
     def altered(self, data: bytes) -> bytes:
-        if LOOKUP_START in data or getattr(self.connection, "is_in_lookup", False):
+        if CATALOG_LOOKUP_START in data or getattr(self.connection, "is_in_lookup", False):
             self.connection.is_in_lookup = not data.endswith(b"Z\0\0\0\x05I")
             return data
         found = self.pattern and self.pattern.search(data)
@@ -143,7 +143,7 @@ def test_a_lost_commit_gets_40001_although_its_id_was_assigned_again():
         for sql in ("BEGIN", INSERT, "COMMIT AND CHAIN"):
             chained.query(sql)
         cluster.wait_for_replay()
-        cut(new)
+        stop_streaming(new)
         clients = [relay.interrupt(gate.wire(), form) for form in FORMS]
         clients.append(relay.interrupt(chained, [query(INSERT), query("COMMIT")]))
         assert count(old) == len(FORMS) + 2
@@ -160,7 +160,7 @@ def test_a_lost_commit_gets_40001_although_its_id_was_assigned_again():
 
 def test_no_commit_is_sent_before_its_mark_has_arrived():
     with lossy(auto_promote="off") as (cluster, gate, relay):
-        clients = [relay.interrupt(gate.wire(), form, MARK_ROW) for form in UNMARKED_FORMS]
+        clients = [relay.interrupt(gate.wire(), form, MARKER_ROW) for form in UNMARKED_FORMS]
         clients.append(relay.interrupt(gate.wire(), [query("DELETE FROM t"), query("DELETE FROM t")]))
         assert count(cluster.primary) == 0
         kill(cluster.primary)
@@ -182,7 +182,7 @@ def test_after_two_changes_the_outcome_is_unknown():
     for how in (signal.SIGQUIT, signal.SIGINT):
         with lossy() as (cluster, gate, relay):
             old, new = cluster.servers
-            cut(new)
+            stop_streaming(new)
             client = relay.interrupt(gate.wire(), [query(INSERT)])
             with harness.stalled(gate.process.pid):
                 kill(old)
@@ -274,7 +274,7 @@ def test_mark_queries_are_invisible_to_clients_and_not_sent_for_reads():
                 start = cluster.primary.log.mark()
                 for sql in statements:
                     client.query(sql)
-                assert cluster.primary.log.since(start).count(MARK) == marks
+                assert cluster.primary.log.since(start).count(MARKER_CALL) == marks
 
 
 def test_writes_go_on_without_the_privilege_for_marks():

@@ -10,11 +10,11 @@ import time
 
 import harness
 import psycopg2
-from scenario import PROMOTES, AdminGate, blocked_replay, is_standby, kill, prepared, scenario, wait_for_sender
+from scenario import PROMOTE_COMMAND, AdminGate, blocked_replay, is_standby, kill, prepared, scenario, wait_for_sender
 
-ANY = "ANY 1 (primary, standby1, standby2)"
-PROVEN = "No synchronous commit is lost"
-QUICK = {"health_check_period": 1, "health_check_timeout": 4, "health_check_max_retries": 0}
+SYNC_ANY = "ANY 1 (primary, standby1, standby2)"
+NO_LOSS_MESSAGE = "No synchronous commit is lost"
+FAST_CHECKS = {"health_check_period": 1, "health_check_timeout": 4, "health_check_max_retries": 0}
 
 
 def conninfo(server: harness.Server) -> str:
@@ -57,13 +57,13 @@ def check_that_nothing_is_lost(servers: list[harness.Server], gate: AdminGate) -
         new = gate.until(gate.primary, "a standby is the primary")
         gate.log.wait_for(f"node {3 - new} follows node {new}")
         gate.write()
-    assert acknowledged <= numbers(servers[new]) and PROVEN in gate.log.since()
+    assert acknowledged <= numbers(servers[new]) and NO_LOSS_MESSAGE in gate.log.since()
     gate.until(lambda: 1 in numbers(servers[3 - new]), "the other standby has the new commit")
     gate.until(lambda: "sealed" not in conninfo(servers[new]), "the new primary has no seal")
 
 
 def test_a_primary_that_goes_on_writing_loses_no_commit_and_no_standby():
-    with scenario(synchronous=ANY, **QUICK) as (servers, gate):
+    with scenario(synchronous=SYNC_ANY, **FAST_CHECKS) as (servers, gate):
         for standby in servers[1:]:  # The promotion takes long enough for the other one to get ahead.
             standby.set("recovery_end_command", "sleep 1")
         uri = f"postgresql://postgres@127.0.0.1:{servers[0].port}/postgres?application_name=standby2"
@@ -73,27 +73,28 @@ def test_a_primary_that_goes_on_writing_loses_no_commit_and_no_standby():
 
 
 def test_blocked_replay_keeps_neither_the_wal_receiver_nor_commits_waiting():
-    with scenario(synchronous=ANY, **QUICK) as (servers, gate), blocked_replay(servers[0], servers[2]):
+    with scenario(synchronous=SYNC_ANY, **FAST_CHECKS) as (servers, gate), blocked_replay(servers[0], servers[2]):
         check_that_nothing_is_lost(servers, gate)
         assert "which blocked WAL replay" in gate.log.since()
 
 
 def test_a_script_without_the_guard_is_not_reported_as_safe():
-    with scenario(synchronous=ANY, auto_promote="off", failover_command=PROMOTES, **QUICK) as (servers, gate):
+    with scenario(synchronous=SYNC_ANY, auto_promote="off", failover_command=PROMOTE_COMMAND,
+                  **FAST_CHECKS) as (servers, gate):
         before = conninfo(servers[2])
         with half_alive(servers[0]):
             gate.until(gate.primary, "a standby is the primary")
-        assert "unproven" in gate.log.since() and PROVEN not in gate.log.since()
+        assert "unproven" in gate.log.since() and NO_LOSS_MESSAGE not in gate.log.since()
         assert conninfo(servers[2]) == before
 
 
 def test_the_guard_blocks_if_it_cannot_seal_until_the_primary_is_fenced():
-    with (scenario(synchronous=ANY, auto_promote="off", failover_command=PROMOTES, sr_check_user="monitor",
-                   failover_synchronous_guard="on", **QUICK) as (servers, gate),
+    with (scenario(synchronous=SYNC_ANY, auto_promote="off", failover_command=PROMOTE_COMMAND, sr_check_user="monitor",
+                   failover_synchronous_guard="on", **FAST_CHECKS) as (servers, gate),
           harness.stalled(servers[0].process.pid)):
         gate.until_blocked("not sealed")
         gate.reload(fence_command="true")
-        gate.log.wait_for(PROVEN)
+        gate.log.wait_for(NO_LOSS_MESSAGE)
 
 
 def keep_conninfo_in_own_file(standby: harness.Server) -> None:
@@ -108,7 +109,7 @@ def is_overridden(server: harness.Server) -> bool:
 
 
 def test_seals_are_removed_if_the_primary_stays_even_after_a_crash():
-    with scenario(synchronous=ANY, fence_command="false") as (servers, gate):
+    with scenario(synchronous=SYNC_ANY, fence_command="false") as (servers, gate):
         keep_conninfo_in_own_file(servers[2])
         before = [conninfo(each) for each in servers]
         kill(servers[0])
@@ -131,7 +132,7 @@ def test_a_failover_that_has_sealed_continues_after_a_crash_without_a_grace_peri
 
 
 def test_a_seal_does_not_hide_what_a_follow_script_has_written():
-    with scenario(synchronous=ANY, backend_failover_priority2=0) as (servers, gate):
+    with scenario(synchronous=SYNC_ANY, backend_failover_priority2=0) as (servers, gate):
         keep_conninfo_in_own_file(servers[2])
         gate.reload(follow_primary_command=f"sed -i s/%S/%r/ {servers[2].directory}/recovery.inc")
         kill(servers[0])
@@ -140,7 +141,7 @@ def test_a_seal_does_not_hide_what_a_follow_script_has_written():
 
 
 def test_a_standby_past_the_fork_confirms_nothing():
-    with scenario(synchronous=ANY) as (servers, gate):
+    with scenario(synchronous=SYNC_ANY) as (servers, gate):
         kill(servers[1])
         servers[0].run("INSERT INTO t SELECT generate_series(1, 5000)")
         kill(servers[2], servers[0])
@@ -184,23 +185,23 @@ def test_uncommitted_wal_does_not_count_as_lag():
             gate.until_probed(servers[0])
             harness.kill_tree(servers[0].process)
         gate.until_primary(1)
-        assert PROVEN in gate.log.since() and numbers(servers[1]) == {1}
+        assert NO_LOSS_MESSAGE in gate.log.since() and numbers(servers[1]) == {1}
 
 
 def test_the_candidate_fetches_wal_from_a_detached_standby():
-    with scenario(synchronous=ANY) as (servers, gate):
+    with scenario(synchronous=SYNC_ANY) as (servers, gate):
         gate.ask("D", 2)
         with harness.stalled(servers[0].one("SELECT pid FROM pg_stat_replication WHERE application_name = 'standby1'")):
             servers[0].run("INSERT INTO t VALUES (2)")
             harness.kill_tree(servers[0].process)
         gate.until_primary(1)
         gate.write()
-        assert numbers(servers[1]) == {1, 2} and PROVEN in gate.log.since() and gate.is_down(2)
+        assert numbers(servers[1]) == {1, 2} and NO_LOSS_MESSAGE in gate.log.since() and gate.is_down(2)
 
 
 def test_an_obsolete_standby_name_blocks_only_auto_promote_with_the_guard():
     names = "ANY 1 (standby1, retired)"
-    with scenario(1, synchronous=names, auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+    with scenario(1, synchronous=names, auto_promote="off", failover_command=PROMOTE_COMMAND) as (servers, gate):
         kill(servers[0])
         gate.until_primary(1)
         assert "Synchronous commits may be lost" in gate.log.since()

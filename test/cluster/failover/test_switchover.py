@@ -7,8 +7,8 @@ from concurrent.futures import ThreadPoolExecutor
 import harness
 import postgres_versions
 from relay import Relay
-from scenario import (DONE, PROMOTES, AdminGate, blocked_replay, cut, is_standby, kill, point, prepared, row_count,
-                      scenario, sender_port, wait_for_sender)
+from scenario import (PCP_DONE, PROMOTE_COMMAND, AdminGate, blocked_replay, is_standby, kill, prepared, row_count,
+                      scenario, sender_port, stop_streaming, stream_from, wait_for_sender)
 
 TEST_LIMIT = 400  # seconds: PostgreSQL 18 may have to be fetched
 SLOT_COUNT = "SELECT count(*) FROM pg_replication_slots"
@@ -27,14 +27,14 @@ def check(gate: AdminGate) -> str:
 def test_a_switchover_to_an_asynchronous_standby_loses_no_commit():
     with scenario(synchronous="standby1") as (servers, gate):
         gate.write()
-        assert gate.ask("J", 2) == DONE
+        assert gate.ask("J", 2) == PCP_DONE
         assert gate.write() == servers[2].port and row_count(servers[2]) == 2
 
 
 def test_a_repointed_standby_is_not_reported_as_unknown():
     with scenario(synchronous="ANY 1 (standby1, standby2)", sr_check_period=2) as (servers, gate):
         gate.write()
-        assert gate.ask("J", 2) == DONE
+        assert gate.ask("J", 2) == PCP_DONE
         for server in servers[1:]:
             gate.until_probed(server)
         assert "is not a backend" not in gate.log.since()
@@ -49,10 +49,10 @@ def test_a_candidate_that_could_not_commit_is_refused():
 
 
 def test_a_switchover_from_a_hanging_primary_is_refused_but_a_detach_works():
-    with scenario(auto_promote="off", failover_command=PROMOTES, health_check_timeout=100) as (servers, gate):
+    with scenario(auto_promote="off", failover_command=PROMOTE_COMMAND, health_check_timeout=100) as (servers, gate):
         with harness.stalled(servers[0].process.pid):
             assert "pcp_detach_node -n 0" in gate.refusal("J", 1)
-            assert gate.ask("D", 0) == DONE
+            assert gate.ask("D", 0) == PCP_DONE
             gate.until_primary(1)
 
 
@@ -70,8 +70,8 @@ def test_a_candidate_whose_replay_is_blocked_is_not_promoted():
 def test_a_switchover_to_a_cascaded_standby_repoints_its_upstream():
     with scenario() as (servers, gate):
         give_slot(servers[1], servers[0])
-        point(servers[2], servers[1].port)
-        assert gate.ask("J", 2) == DONE
+        stream_from(servers[2], servers[1].port)
+        assert gate.ask("J", 2) == PCP_DONE
         gate.write()
         harness.wait_until(lambda: row_count(servers[1]) == 1, "node 1 follows")
 
@@ -83,7 +83,7 @@ def test_a_switchover_is_undone_if_a_candidate_with_the_same_port_refuses_replic
             relays.enter_context(Relay(f"127.0.0.1{node}", port, server.port))
             settings |= {f"backend_hostname{node}": f"127.0.0.1{node}", f"backend_port{node}": port}
         _, candidate, other = cluster.servers
-        point(other, port, "127.0.0.10")
+        stream_from(other, port, "127.0.0.10")
         give_slot(other, cluster.primary)
         conninfo = other.one("SHOW primary_conninfo")
         with AdminGate(cluster, synchronize_slots="off", **settings) as gate:
@@ -102,8 +102,8 @@ def test_standbys_that_are_delayed_detached_or_want_a_primary_follow():
         servers[3].set("primary_conninfo",
                        f"host=127.0.0.1 port={servers[0].port} user=postgres target_session_attrs=read-write")
         wait_for_sender(servers[3], servers[0].port)
-        assert gate.ask("D", 4) == DONE
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("D", 4) == PCP_DONE
+        assert gate.ask("J", 1) == PCP_DONE
         servers[0].run("CHECKPOINT")
         servers[2].set("recovery_min_apply_delay", "0")
         gate.write()
@@ -114,7 +114,7 @@ def test_a_standby_that_has_diverged_keeps_no_slot():
     with scenario(synchronize_slots="off") as (servers, gate):
         give_slot(servers[2], servers[0])
         servers[2].stop()
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("J", 1) == PCP_DONE
         assert "cannot repoint node 2 because it is down" in gate.log.since()
         gate.stop()
         servers[0].run("CHECKPOINT")
@@ -128,7 +128,7 @@ def test_a_standby_that_has_diverged_keeps_no_slot():
 
 def test_the_old_primary_is_read_only_until_it_is_a_standby():
     with scenario() as (servers, gate), AdminGate(gate.cluster) as second, servers[0].session() as direct:
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("J", 1) == PCP_DONE
         direct.fails("25006", "INSERT INTO t VALUES (1)")
         assert "former primary" in gate.refusal("J", 0)
         second.until_primary(1)
@@ -166,7 +166,7 @@ def test_moving_a_standby_logs_no_password_and_happens_once():
         gate.until_probed(servers[2])
         # PostgreSQL itself logs each parameter that a reload has changed.
         assert all("changed to" in line for line in servers[2].log.since(mark).splitlines() if "hunter2" in line)
-        cut(servers[2])
+        stop_streaming(servers[2])
         gate.until_probed(servers[2], 4)
         assert sender_port(servers[2]) is None
 
@@ -215,10 +215,10 @@ def test_a_duplicate_concurrent_switchover_request_is_refused():
         first = threads.submit(gate.ask, "J", 1)
         gate.log.wait_for("execute command", alive=gate.process)
         assert "already primary" in gate.refusal("J", 1)
-        assert first.result() == DONE
+        assert first.result() == PCP_DONE
 
 
 def test_a_switchover_is_refused_if_nothing_would_repoint_the_synchronous_standbys():
-    with scenario(synchronous="*", auto_promote="off", failover_command=PROMOTES) as (servers, gate):
+    with scenario(synchronous="*", auto_promote="off", failover_command=PROMOTE_COMMAND) as (servers, gate):
         assert "follow_primary_command" in gate.refusal("J", 1)
         assert gate.write() == servers[0].port

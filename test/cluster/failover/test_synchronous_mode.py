@@ -1,9 +1,9 @@
 """synchronous_mode: pgtorii manages synchronous_standby_names."""
 
 import harness
-from scenario import DONE, AdminGate, cut, is_standby, kill, point, row_count, scenario
+from scenario import PCP_DONE, AdminGate, is_standby, kill, row_count, scenario, stop_streaming, stream_from
 from test_doctor import Doctor
-from test_sealing import PROVEN, QUICK, check_that_nothing_is_lost
+from test_sealing import FAST_CHECKS, NO_LOSS_MESSAGE, check_that_nothing_is_lost
 from web import Web
 from wire import query
 
@@ -32,7 +32,7 @@ def test_two_servers_survive_the_failure_of_either():
         kill(servers[0])
         gate.until_primary(1)
         gate.write()
-        assert row_count(servers[1]) == 3 and PROVEN in gate.log.since()
+        assert row_count(servers[1]) == 3 and NO_LOSS_MESSAGE in gate.log.since()
         servers[0].rejoin(servers[1])
         until_listed(gate, servers[1], servers[0])
 
@@ -53,7 +53,7 @@ def test_a_standby_that_was_removed_is_not_promoted():
 
 
 def test_three_servers_survive_a_half_alive_primary_and_the_next_failure():
-    with scenario(synchronous_mode="on", **QUICK) as (servers, gate):
+    with scenario(synchronous_mode="on", **FAST_CHECKS) as (servers, gate):
         until_listed(gate, *servers)
         check_that_nothing_is_lost(servers, gate)
         second, last = servers[gate.primary()], servers[3 - gate.primary()]
@@ -62,7 +62,7 @@ def test_three_servers_survive_a_half_alive_primary_and_the_next_failure():
         kill(second)
         gate.until_primary(servers.index(last))
         gate.write()
-        assert row_count(last) == count + 1 and gate.log.since().count(PROVEN) == 2
+        assert row_count(last) == count + 1 and gate.log.since().count(NO_LOSS_MESSAGE) == 2
 
 
 def test_a_standby_that_returns_unseen_confirms_nothing():
@@ -76,13 +76,13 @@ def test_a_standby_that_returns_unseen_confirms_nothing():
         assert harness.wait_until(lambda: servers[0].one(state), "node 2 streams") == "async"
         kill(servers[2], servers[0])
         gate.restart()
-        gate.log.wait_for(PROVEN)
+        gate.log.wait_for(NO_LOSS_MESSAGE)
 
 
 def test_a_listed_standby_without_primary_conninfo_blocks_no_failover():
     with scenario(synchronous_mode="on") as (servers, gate):
         until_listed(gate, *servers)
-        cut(servers[1])
+        stop_streaming(servers[1])
         gate.write()
         kill(servers[0])
         gate.until_primary(2)
@@ -99,7 +99,7 @@ def test_a_standby_that_cannot_reload_its_configuration_is_not_taken_for_sealed(
         gate.until_blocked("cannot reload its configuration")
         for path, text in files.items():
             path.write_text(text)
-        gate.log.wait_for(PROVEN)
+        gate.log.wait_for(NO_LOSS_MESSAGE)
         gate.write()
 
 
@@ -141,14 +141,14 @@ def test_the_list_follows_the_count_an_apply_delay_an_edit_and_a_switchover():
         servers[0].run("ALTER SYSTEM SET synchronous_standby_names = 'other'")
         servers[0].run("SELECT pg_reload_conf()")
         gate.log.wait_for("synchronous_standby_names of node 0 is 'ANY 2", mark)
-        assert gate.ask("J", 2) == DONE
+        assert gate.ask("J", 2) == PCP_DONE
         until_listed(gate, servers[2], servers[1])
 
 
 def test_a_cascaded_standby_replaces_its_failed_sender():
     for settings in ({"synchronous": "*"}, {"synchronous_mode": "strict"}):
         with scenario(**settings) as (servers, gate):
-            point(servers[2], servers[1].port)
+            stream_from(servers[2], servers[1].port)
             gate.until_probed(servers[2])
             kill(servers[1])
             gate.log.wait_for("node 2 follows node 0")

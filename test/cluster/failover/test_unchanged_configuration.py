@@ -3,7 +3,7 @@
 import shutil
 from pathlib import Path
 
-from scenario import PROMOTES, kill, scenario, wait_for_sender
+from scenario import PROMOTE_COMMAND, kill, scenario, wait_for_sender
 from test_false_primaries import reinitialize
 
 EARLIER_FILES = Path(__file__).parent.parent / "watchdog" / "earlier_files"
@@ -33,7 +33,8 @@ def test_a_cluster_that_was_initialized_again_is_served():
 def test_two_runs_of_failover_command_do_not_overlap():
     with scenario(1, auto_promote="off") as (servers, gate):
         runs, held = gate.directory / "runs", gate.directory / "held"
-        gate.reload(failover_command=f"echo begin >>{runs}; while test -e {held}; do sleep 0.1; done; {PROMOTES};"
+        gate.reload(failover_command=f"echo begin >>{runs}; while test -e {held}; do sleep 0.1; done; "
+                                     f"{PROMOTE_COMMAND};"
                                      f" echo end >>{runs}")
         held.touch()
         kill(servers[1])

@@ -6,8 +6,8 @@ import re
 import yaml
 
 import harness
-from chart import CHART, CUSTOM_RESOURCES, OPTIONS, PACKAGING, PATRONI, call, refusal, render
-from image import BUILD
+from chart import CHART, CUSTOM_RESOURCES, OPTIONS, PACKAGING, PATRONI, call, error_of, render
+from image import BUILD_SCRIPT
 
 
 def test_lint_passes():
@@ -89,7 +89,7 @@ def test_invalid_values_are_reported():
             ({"parameters": {"memory_cache_enabled": "on", "memqcache_total_size": 2 ** 31}}, "must be less"),
             ({"parameters": {"port": 5432}}, "use service.port"),
             ({"serverPassword": {"command": "a\nb"}}, "server_password_command contains a line break")):
-        assert words in refusal(render, values)
+        assert words in error_of(render, values)
     for limits in (None, {"memory": "2.5Gi"}, {"memory": 3 * 10 ** 9}):
         render({"queryCache": {"enabled": True, "size": "2GB"}, "resources": {"limits": limits}})
     render({"auth": {"passwordKey": ""}, "serverPassword": {"command": "a"}})
@@ -101,4 +101,4 @@ def test_the_image_build_reports_invalid_arguments():
     for arguments, words in ((["--tag"], "requires a value"), (["pgtorii"], "unrecognized argument"),
                              (["--engine", "/nowhere"], "is not installed"),
                              (["--engine", "true", "--from", CHART], "neither a .deb nor a build directory")):
-        assert words in refusal(call, BUILD, *arguments)
+        assert words in error_of(call, BUILD_SCRIPT, *arguments)

@@ -29,10 +29,10 @@ TEST_LIMIT = 3000 if BUILDS_IMAGE else 180  # seconds
 PACKAGING = Path(__file__).parents[3] / "packaging"
 ENTRY_POINT = PACKAGING / "container/entrypoint"
 NO_FINDINGS = "0 errors, 0 warnings, 0 notices"
-ODD = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""  # has every character that is special to a shell or pgpool.conf
+ODD_TEXT = """it's 100% "$HOME" `id` \\' \\\\ ;#=é\\"""  # has every character that is special to a shell or pgpool.conf
 USERS = ("ann", "bob", "checker")
-OFFICIAL_USER = {"POSTGRES_USERNAME": "ann", "POSTGRES_PASSWORD": "ann-secret", "PGPOOL_ENABLE_POOL_PASSWD": "true",
-                 "PGPOOL_PASSWORD_ENCRYPTION_METHOD": "scram-sha-256", "PGPOOL_SKIP_PASSWORD_ENCRYPTION": "false"}
+PGPOOL_IMAGE_USER = {"POSTGRES_USERNAME": "ann", "POSTGRES_PASSWORD": "ann-secret", "PGPOOL_ENABLE_POOL_PASSWD": "true",
+                     "PGPOOL_PASSWORD_ENCRYPTION_METHOD": "scram-sha-256", "PGPOOL_SKIP_PASSWORD_ENCRYPTION": "false"}
 
 
 class Entry:
@@ -92,7 +92,7 @@ def bitnami(cluster: harness.Cluster) -> dict:
     return {"PGPOOL_BACKEND_NODES": nodes, "PGPOOL_PORT_NUMBER": harness.hold_port(),
             "PGPOOL_PARAMS_PCP_PORT": harness.hold_port(), "PGPOOL_PARAMS_REST_PORT": harness.hold_port(),
             "PGPOOL_SR_CHECK_USER": "postgres", "PGPOOL_SR_CHECK_PASSWORD": "secret",
-            "PGPOOL_POSTGRES_USERNAME": "it's:me\\", "PGPOOL_POSTGRES_PASSWORD": ODD}
+            "PGPOOL_POSTGRES_USERNAME": "it's:me\\", "PGPOOL_POSTGRES_PASSWORD": ODD_TEXT}
 
 
 # The entry script -----------------------------------------------------------------------------------------------------
@@ -159,14 +159,14 @@ def test_the_node_id_is_found_in_bitnamis_directory():
 
 def test_special_characters_are_preserved_and_readiness_reflects_draining():
     with harness.Cluster(0) as cluster:
-        entry = Entry(**bitnami(cluster), PGPOOL_PARAMS_SYSLOG_IDENT=ODD)
+        entry = Entry(**bitnami(cluster), PGPOOL_PARAMS_SYSLOG_IDENT=ODD_TEXT)
         port = entry.environment["PGPOOL_PORT_NUMBER"]
         cluster.primary.run("CREATE ROLE \"it's:me\\\" LOGIN")
         assert entry.call("check")[0] == 0
         with entry.started():
             client = {"host": "127.0.0.1", "port": port, "user": "it's:me\\", "dbname": "postgres"}
-            with harness.Session(**client, password=ODD) as session:
-                assert session.one("PGPOOL SHOW syslog_ident") == ODD
+            with harness.Session(**client, password=ODD_TEXT) as session:
+                assert session.one("PGPOOL SHOW syslog_ident") == ODD_TEXT
             with contextlib.suppress(psycopg2.OperationalError):
                 harness.Session(**client, password="x")
                 raise AssertionError("a wrong password has been taken")
@@ -224,7 +224,7 @@ def official(cluster: harness.Cluster, **changes) -> dict:
         for name, value in (("HOSTNAME", "127.0.0.1"), ("PORT", cluster.servers[number].port), ("WEIGHT", number),
                             ("FLAG", flag)):
             servers[f"PGPOOL_PARAMS_BACKEND_{name}{number}"] = value
-    return {**held_ports(), **servers, **OFFICIAL_USER, **changes}
+    return {**held_ports(), **servers, **PGPOOL_IMAGE_USER, **changes}
 
 
 def chart(cluster: harness.Cluster, **changes) -> dict:
@@ -286,7 +286,7 @@ def test_the_official_config_map_takes_a_mounted_certificate():
                                       "backend_flag0 = 'ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER'\nsr_check_period = 0\n"
                                       "include = 'more.conf'\nssl_prefer_server_ciphers = off\nenable_pool_hba = on",
                        "more.conf": "ssl = on"},
-                      **held_ports(), **OFFICIAL_USER)
+                      **held_ports(), **PGPOOL_IMAGE_USER)
         (entry.home / "mounted/tls").mkdir()
         for name, origin in (("tls.crt", issued.certificate), ("tls.key", issued.key)):
             shutil.copyfile(origin, entry.home / "mounted/tls" / name)
@@ -407,7 +407,7 @@ def test_bitnamis_variables_accept_a_readable_key_and_a_password_file_and_discar
 
 def test_unsupported_values_and_init_scripts_are_reported():
     nodes = {"PGPOOL_BACKEND_NODES": "0:pg", "PGPOOL_SR_CHECK_USER": "checker"}
-    server = {"PGPOOL_PARAMS_BACKEND_HOSTNAME0": "pg", **OFFICIAL_USER}
+    server = {"PGPOOL_PARAMS_BACKEND_HOSTNAME0": "pg", **PGPOOL_IMAGE_USER}
     for variables, name, value in ((nodes, "PGPOOL_AUTHENTICATION_METHOD", "password"),
                                    (nodes, "PGPOOL_ENABLE_POOL_PASSWD", "no"),
                                    (server, "PGPOOL_PASSWORD_ENCRYPTION_METHOD", "trust")):
@@ -466,11 +466,11 @@ def test_changed_secrets_take_effect_in_the_container():
             entry.log.wait_for("(?s)problem secret_refresh_failed.*ann is empty")
             log_in(entry, "ann").close()
 
-            quoted = ODD.replace("'", "''")
+            quoted = ODD_TEXT.replace("'", "''")
             cluster.run(f"ALTER ROLE ann PASSWORD 'new'; ALTER ROLE checker PASSWORD '{quoted}'")
             cluster.primary.run("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'checker'")
             entry.log.wait_for("problem sr_check_login_failed on node 0")
-            volume.update({"ann": "new", "checker": ODD, "admin": "b", "token": "new",
+            volume.update({"ann": "new", "checker": ODD_TEXT, "admin": "b", "token": "new",
                            "tls.crt": second.certificate.read_text(), "tls.key": second.key.read_text()})
             for line in ("reloaded changed files: .*pool_passwd", "reloaded changed files: .*tls.key",
                          "sr_check_login_failed on node 0.* is resolved", "secret_refresh_failed is resolved"):
@@ -500,7 +500,7 @@ def test_a_secret_that_was_deleted_after_use_does_not_prevent_a_reload():
 
 def test_discovery_needs_no_configured_backend():
     entry = Entry(PGPOOL_PARAMS_BACKEND_DISCOVERY="patroni", PGPOOL_PARAMS_CLUSTER_MANAGER="patroni",
-                  PGPOOL_PARAMS_PATRONI_URLS=f"http://127.0.0.1:{harness.hold_port()}", **OFFICIAL_USER)
+                  PGPOOL_PARAMS_PATRONI_URLS=f"http://127.0.0.1:{harness.hold_port()}", **PGPOOL_IMAGE_USER)
     code, output = entry.call("--check-config")
     assert code == 0 and "sr_check_period" not in entry.settings(), output
 
@@ -589,7 +589,7 @@ def test_the_image_can_be_configured_by_variables_or_mounted_files():
         with builder.running(**variables) as name:
             shown = subprocess.run(["psql", "-XAt", "-h", "127.0.0.1", "-p", str(variables["PGPOOL_PORT_NUMBER"]), "-U",
                                     "it's:me\\", "-c", "SHOW POOL_NODES", "postgres"], check=True, text=True,
-                                   stdout=subprocess.PIPE, env={**os.environ, "PGPASSWORD": ODD}).stdout
+                                   stdout=subprocess.PIPE, env={**os.environ, "PGPASSWORD": ODD_TEXT}).stdout
             assert len(shown.splitlines()) == 2
             builder.check_health(name)
             builder.call("run", "--isolation", "chroot", name, "--", "/opt/bitnami/scripts/pgpool/healthcheck.sh")

@@ -19,8 +19,8 @@ from login_burst import Burst
 
 STANDBYS = 2
 PASSWORDS = {"boss": "b o'ss", "alice": "wonderland", "watcher": "watches"}
-IDENTITY = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
-WHERE = "SELECT inet_server_port(), pg_backend_pid() + 0"  # the server process, not the session ID
+RUN_AS = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
+BACKEND_QUERY = "SELECT inet_server_port(), pg_backend_pid() + 0"  # the server process, not the session ID
 
 
 def prepare(cluster):
@@ -45,8 +45,8 @@ class User:
     def __init__(self, cluster):
         self.cluster = cluster
         self.home = harness.make_directory()
-        if IDENTITY:
-            shutil.chown(self.home, IDENTITY["user"], IDENTITY["group"])
+        if RUN_AS:
+            shutil.chown(self.home, RUN_AS["user"], RUN_AS["group"])
         self.environment = {"PATH": f"{cluster.installed}:{cluster.programs}:/usr/bin:/bin", "HOME": str(self.home)}
         self.port = harness.hold_port()
         self.conninfo = f"host=127.0.0.1 port={cluster.primary.port} user=boss"
@@ -55,7 +55,7 @@ class User:
         """Runs a shell command as this user. The result's stdout includes stderr."""
         return subprocess.run(["bash", "-c", command], cwd=self.home, env=self.environment | variables, input=stdin,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, start_new_session=True,
-                              timeout=harness.WAIT_LIMIT, check=False, **IDENTITY)
+                              timeout=harness.WAIT_LIMIT, check=False, **RUN_AS)
 
     def run(self, command: str, stdin: str = "", **variables) -> str:
         done = self.call(command, stdin, **variables)
@@ -89,7 +89,7 @@ class User:
         log = harness.LogFile(harness.make_directory() / "log")
         as_user = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", "--pdeathsig=KILL"]
         process = harness.start_process(
-            [*as_user * bool(IDENTITY), "bash", "-c", f"cd {self.home} && exec {command}"], log.path, as_owner=False,
+            [*as_user * bool(RUN_AS), "bash", "-c", f"cd {self.home} && exec {command}"], log.path, as_owner=False,
             environment=self.environment)
         try:
             log.wait_for("primary node is 0", alive=process)
@@ -121,7 +121,7 @@ class User:
 
         def probe() -> bool:
             with self.session(**changes) as client:
-                seen.extend(client.rows(WHERE))
+                seen.extend(client.rows(BACKEND_QUERY))
             ports = {port for port, _ in seen}
             return ports >= {each.port for each in self.cluster.standbys} and len(set(seen)) < len(seen)
         harness.wait_until(probe, "sessions are pooled and balanced")

@@ -4,7 +4,7 @@ import json
 from pathlib import Path
 
 import harness
-from chart import CHART, OPTIONS, PACKAGING, PATRONI, refusal
+from chart import CHART, OPTIONS, PACKAGING, PATRONI, error_of
 from control_plane import ControlPlane
 
 make_cluster = ControlPlane
@@ -51,7 +51,7 @@ def test_the_chart_is_installed_upgraded_and_removed_for_both_cluster_types(clus
         cluster.kubectl("create", "--filename=-", given=pod_of_template(cluster, "restricted"))
         pod = pod_of_template(cluster, "privileged")
         pod["spec"]["containers"][0]["securityContext"] |= {"privileged": True, "allowPrivilegeEscalation": True}
-        assert 'violates PodSecurity "restricted' in refusal(cluster.kubectl, "create", "--filename=-", given=pod)
+        assert 'violates PodSecurity "restricted' in error_of(cluster.kubectl, "create", "--filename=-", given=pod)
         cluster.helm("rollback", "pgtorii", "1")
         cluster.helm("uninstall", "pgtorii")
 

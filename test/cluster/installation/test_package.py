@@ -7,7 +7,7 @@ import subprocess
 import harness
 import portability
 from gate import Gate
-from installation import ROOT, BareRoot, CleanRoot, call, make_package, serves, settings, unpack
+from installation import ROOT, BareRoot, CleanRoot, assert_serves, call, make_package, settings, unpack
 from run import Skip
 
 STANDBYS = 1
@@ -52,7 +52,7 @@ def test_the_program_of_the_rpm_serves_with_the_files_of_pgpool(cluster):
     root.write("/etc/pgpool-II/pgpool.conf", settings(cluster, port, "/tmp", "/tmp") + "enable_pool_hba = on\n")
     root.write("/etc/pgpool-II/pool_hba.conf", "host all all all trust\n")
     root.write("/etc/pgpool-II/pcp.conf", "")
-    serves(cluster, port, *root.start())
+    assert_serves(cluster, port, *root.start())
 
     # This root has no LDAP library, which must lock out only the users of that method.
     root.write("/etc/pgpool-II/pool_hba.conf",
@@ -168,8 +168,9 @@ def test_the_package_serves_in_a_clean_root(cluster):
     conf.write_text(settings(cluster, port, "/run/pgtorii", "/var/lib/pgtorii"))
     assert "0 errors, 0 warnings" in root.run("pgtorii", "check", user=user)
     log = harness.make_directory() / "log"
-    serves(cluster, port, harness.start_process(["chroot", f"--userspec={user}:{user}", root.path, *command], log,
-                                                as_owner=False), log)
+    assert_serves(cluster, port,
+                  harness.start_process(["chroot", f"--userspec={user}:{user}", root.path, *command], log,
+                                        as_owner=False), log)
     root.run("pcp_node_count", "--version")
 
     root.run("apt-get", "install", "-qy", "--no-install-recommends", "systemd")
@@ -203,5 +204,6 @@ def test_a_clone_installs_elsewhere(cluster):
     port, directory = harness.hold_port(), harness.make_directory()
     (directory / "pgpool.conf").write_text(settings(cluster, port, str(directory), str(directory)))
     log = directory / "log"
-    serves(cluster, port, harness.start_process([prefix / "bin/pgtorii", "-n", "-f", directory / "pgpool.conf"], log,
-                                                as_owner=True), log)
+    assert_serves(cluster, port,
+                  harness.start_process([prefix / "bin/pgtorii", "-n", "-f", directory / "pgpool.conf"], log,
+                                        as_owner=True), log)

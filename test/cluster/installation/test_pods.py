@@ -19,13 +19,13 @@ from pods import ClusterDns, Pod
 from relay import Relay
 
 TEST_LIMIT = 900
-SERVER = "SELECT host(inet_server_addr())"
+ADDRESS_QUERY = "SELECT host(inet_server_addr())"
 ROLES = """CREATE ROLE app LOGIN PASSWORD 'app-secret'; CREATE ROLE ann LOGIN PASSWORD 'ann-secret';
            CREATE ROLE pgtorii LOGIN PASSWORD 'pgtorii-secret' IN ROLE pg_monitor;
            CREATE TABLE t (i int); GRANT ALL ON t TO PUBLIC"""
-MONITOR = {"username": "pgtorii", "password": "pgtorii-secret"}
-UNVERIFIED = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-UNVERIFIED.check_hostname, UNVERIFIED.verify_mode = False, ssl.CERT_NONE
+MONITOR_SECRET = {"username": "pgtorii", "password": "pgtorii-secret"}
+UNVERIFIED_TLS = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+UNVERIFIED_TLS.check_hostname, UNVERIFIED_TLS.verify_mode = False, ssl.CERT_NONE
 
 
 def server_tls(authority: Authority, *names: str) -> dict[str, str]:
@@ -49,7 +49,7 @@ class CloudNativePg(HostedCluster):
         self.run(ROLES)
         for server in self.servers:
             server.write_hba("hostssl all all all scram-sha-256", f"host replication postgres {NETWORK}.0/24 trust")
-        self.secrets = {"pg-app": {"username": "app", "password": "app-secret"}, "pg-pgtorii": dict(MONITOR),
+        self.secrets = {"pg-app": {"username": "app", "password": "app-secret"}, "pg-pgtorii": dict(MONITOR_SECRET),
                         "pg-ca": {"ca.crt": authority.root.read_text(), "ca.key": "must not be mounted"}}
         self.dns = ClusterDns(self.lan["dns"])
         self.dns.publish("pg-rw", self.primary.address)
@@ -81,7 +81,7 @@ def login_error(pod: Pod, user: str, **changes) -> str:
 
 
 def wait_for_reads(session: harness.Session, server: harness.Server) -> None:
-    harness.wait_until(lambda: session.one(SERVER) == server.address, f"{server.name} serves the reads")
+    harness.wait_until(lambda: session.one(ADDRESS_QUERY) == server.address, f"{server.name} serves the reads")
 
 
 def problems(pod: Pod) -> set[str]:
@@ -197,7 +197,7 @@ def test_a_terminating_pod_gets_cancel_requests_and_finishes_transactions():
     with CloudNativePg() as cluster:
         cluster.dns.publish("pgtorii-peers", cluster.lan["one"].address, cluster.lan["two"].address)
         with cluster.pod(objects) as one, cluster.pod(objects, "two") as two, one.host.entered(), \
-                wire.Wire(9999).encrypt(UNVERIFIED) as client:
+                wire.Wire(9999).encrypt(UNVERIFIED_TLS) as client:
             login = client.prove("app-secret", user="app", database="postgres")
             (key,) = [each.body for each in login.messages if each.kind == "K"]
             assert not client.query("BEGIN; INSERT INTO t VALUES (1); SAVEPOINT s").error
@@ -205,7 +205,7 @@ def test_a_terminating_pod_gets_cancel_requests_and_finishes_transactions():
             cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
             one.run_pre_stop()
             assert not one.passes("readinessProbe") and one.passes("livenessProbe")
-            with wire.Wire(9999, two.host.address).encrypt(UNVERIFIED) as other:
+            with wire.Wire(9999, two.host.address).encrypt(UNVERIFIED_TLS) as other:
                 other.send(wire.cancel_request(int.from_bytes(key[:4], "big"), key[4:]))
                 assert client.answer().error["C"] == "57014"
             one.stop()
@@ -228,10 +228,11 @@ def test_the_optional_features_work_together():
         cluster.secrets |= {"files": {"pool_passwd": "ann:TEXTfor-clients\n"}, "pg-pgtorii": {"username": "pgtorii"},
                             "tokens": {"ann": "ann-secret", "pgtorii": "pgtorii-secret"}}
         with cluster.pod(objects) as pod, cluster.lan["two"].entered(), wire.Wire(9999, pod.host.address) as client:
-            client.send(b"PROXY TCP4 192.0.2.1 192.0.2.2 40000 5432\r\n").encrypt(UNVERIFIED)
+            client.send(b"PROXY TCP4 192.0.2.1 192.0.2.2 40000 5432\r\n").encrypt(UNVERIFIED_TLS)
             assert not client.prove("for-clients", user="ann", database="postgres").error
             assert client.query("PGPOOL SHOW syslog_ident").one == odd
-            harness.wait_until(lambda: client.query(SERVER).one == cluster.standbys[0].address, "the standby serves")
+            harness.wait_until(lambda: client.query(ADDRESS_QUERY).one == cluster.standbys[0].address,
+                               "the standby serves")
             count = "SELECT count(*) FROM t"
             harness.wait_until(
                 lambda: client.query(count).one == "0" and int(client.query("SHOW POOL_CACHE").rows[0][0]),
@@ -259,7 +260,7 @@ def test_a_session_follows_a_failover_of_patroni():
     image.unpacked()
     objects, authority, host = chart.render(chart.PATRONI), Authority(), Host()
     host.address = "127.0.0.1"
-    secrets = {"pgtorii.pg.credentials.postgresql.acid.zalan.do": MONITOR,
+    secrets = {"pgtorii.pg.credentials.postgresql.acid.zalan.do": MONITOR_SECRET,
                "pg-ca": {"ca.crt": authority.root.read_text()}}
     parameters = {**server_tls(authority, "pg"), "hot_standby_feedback": "on"}
     rules = ["local all all trust", "host all,replication postgres all trust", "hostssl all all all scram-sha-256"]

@@ -11,8 +11,8 @@ import harness
 from gate import Gate
 
 CHECKOUT = Path(__file__).parents[3]
-BUILT_ALREADY = "exit 0"
-BUILDS_FOR_EVER = '[ "$1" != --build ] || { sleep 600 & wait; }'
+INSTANT_BUILD = "exit 0"
+HANGING_BUILD = '[ "$1" != --build ] || { sleep 600 & wait; }'
 
 
 @contextlib.contextmanager
@@ -50,7 +50,7 @@ def check_shutdown(process: subprocess.Popen, pids: list[int]) -> None:
 
 
 def test_a_signal_stops_all_processes_of_quickstart():
-    with running(BUILT_ALREADY) as (process, log, root, ports):
+    with running(INSTANT_BUILD) as (process, log, root, ports):
         log.wait_for("Ctrl-C stops everything", alive=process)
         with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as session:
             assert len(session.rows("SHOW POOL_NODES")) == 3
@@ -61,7 +61,7 @@ def test_a_signal_stops_all_processes_of_quickstart():
 
 def test_quickstart_survives_a_killed_primary():
     """An open session continues. The next start has all three servers again, with the newest data."""
-    with running(BUILT_ALREADY) as (process, log, root, ports):
+    with running(INSTANT_BUILD) as (process, log, root, ports):
         log.wait_for("Ctrl-C stops everything", alive=process)
         pid = int((root / ".demo/primary/postmaster.pid").read_text().split()[0])
         with harness.Session(host="localhost", port=ports[0], user="postgres", dbname="postgres") as session:
@@ -98,7 +98,7 @@ def test_quickstart_survives_a_killed_primary():
 
 
 def test_a_signal_stops_the_build_of_quickstart():
-    with running(BUILDS_FOR_EVER) as (process, log, _, _):
+    with running(HANGING_BUILD) as (process, log, _, _):
         log.wait_for("Building pgtorii", alive=process)
         harness.wait_until(lambda: any(harness.program_of(pid) == "sleep"
                                        for pid in harness.descendants_of(process.pid)), "the build runs", alive=process)

@@ -7,7 +7,7 @@ import pcp
 import sample_scripts
 from pgpool import Pgpool
 from run import Skip
-from scenario import DONE, PROMOTES, AdminGate, is_standby, prepared, scenario, wait_for_sender
+from scenario import PCP_DONE, PROMOTE_COMMAND, AdminGate, is_standby, prepared, scenario, wait_for_sender
 
 TEST_LIMIT = 240  # seconds
 PLACEHOLDERS = '%d %h %p "%D" %m %H %r "%R" %M %P %N %S'
@@ -57,7 +57,7 @@ class AnyPgpool(Pgpool):
         return "successfully started" in self.log.since()
 
 
-def compare(events, promotes: str = PROMOTES, **settings) -> None:
+def compare(events, promotes: str = PROMOTE_COMMAND, **settings) -> None:
     if not Pgpool.program():
         raise Skip("Debian's pgpool2 is not installed; .packages names it")
     with prepared(harness.Cluster(2)) as one, prepared(harness.Cluster(2)) as other:
@@ -140,7 +140,7 @@ def test_calls_match_in_raw_mode_and_with_always_primary():
         if isinstance(run.proxy, AdminGate):
             assert run.proxy.write() == run.servers[1].port
     for settings in ({"backend_clustering_mode": "raw"}, {"backend_flag0": "ALWAYS_PRIMARY"}):
-        compare(events, PROMOTES.partition("|| ")[2], follow_primary_command="", **settings)
+        compare(events, PROMOTE_COMMAND.partition("|| ")[2], follow_primary_command="", **settings)
 
 
 def test_a_script_that_fails_runs_once_and_shows_in_the_history():
@@ -158,11 +158,11 @@ def test_a_script_that_fails_runs_once_and_shows_in_the_history():
 
 
 def test_a_detach_does_not_wait_for_the_next_check():
-    with scenario(auto_promote="off", failover_command=PROMOTES, sr_check_period=1000,
+    with scenario(auto_promote="off", failover_command=PROMOTE_COMMAND, sr_check_period=1000,
                   health_check_period=1000) as (servers, gate):
         gate.write()
         gate.cluster.wait_for_replay()
-        assert gate.ask("D", 0) == DONE
+        assert gate.ask("D", 0) == PCP_DONE
         assert gate.write() != servers[0].port
 
 
@@ -173,7 +173,7 @@ def test_the_sample_scripts_reattach_every_server():
     with prepared(harness.Cluster(2)) as cluster, \
             sample_scripts.SampleScripts(cluster, slots=True, rewind_delay=2) as scripts, \
             AdminGate(cluster, auto_promote="off", **scripts.settings()) as gate:
-        assert gate.ask("D", 0) == DONE
+        assert gate.ask("D", 0) == PCP_DONE
         gate.until_primary(1)
         gate.until(lambda: len(scripts.calls()) >= 3 and not scripts.running(), "the scripts have ended")
         for node in (0, 2):

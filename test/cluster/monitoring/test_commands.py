@@ -16,7 +16,7 @@ import pcp
 from gate import Gate
 from restarts import Restarts
 from run import Skip
-from scenario import DONE, AdminGate, is_standby, prepared, row_count, scenario
+from scenario import PCP_DONE, AdminGate, is_standby, prepared, row_count, scenario
 from test_witness import Duo
 from web import Web
 
@@ -201,7 +201,7 @@ def test_a_switchover_sees_the_sessions_of_other_watchdog_nodes():
         listeners = [stack.enter_context(follower.wire()) for _ in range(30)]  # more than one message holds
         for client in listeners:
             assert not client.query("LISTEN jobs").error
-        assert AdminGate.ask(leader, "J", 1) != DONE
+        assert AdminGate.ask(leader, "J", 1) != PCP_DONE
         refused = result(leader, "switchover", code=1)
         assert [each["watchdog_node"] for each in refused["sessions"]] == [number] * 30, refused
         assert refused["error"] == "could not process promote request" and not refused["silent_watchdog_nodes"]

@@ -17,9 +17,9 @@ from gate import Gate
 from web import Web
 
 SECRETS = "".join(f"{name}:TEXTsecret\n" for name in ("admin", "watcher", "other"))
-USERS = {"files": {"pcp.conf": pcp.CONF, "pool_passwd": SECRETS},
-         "pool_passwd": "pool_passwd", "console_database": "pgbouncer", "admin_users": "admin",
-         "stats_users": "watcher", "pool_mode": "transaction"}
+CONSOLE_SETTINGS = {"files": {"pcp.conf": pcp.CONF, "pool_passwd": SECRETS},
+                    "pool_passwd": "pool_passwd", "console_database": "pgbouncer", "admin_users": "admin",
+                    "stats_users": "watcher", "pool_mode": "transaction"}
 
 
 class Console:
@@ -47,7 +47,7 @@ class Console:
 
 @contextlib.contextmanager
 def served(standbys: int = 0, **settings):
-    with harness.Cluster(standbys) as cluster, Gate(cluster, **{**USERS, **settings}) as gate:
+    with harness.Cluster(standbys) as cluster, Gate(cluster, **{**CONSOLE_SETTINGS, **settings}) as gate:
         yield cluster, gate
 
 

@@ -265,12 +265,12 @@ def test_programs_differ_where_the_page_says_so(cluster):
 
 # pg_md5 and pg_enc ---------------------------------------------------------------------------------------------------
 
-PAIRS = "alice:secret\n\nno pair\nbob:pass:word\n"
+PASSWORD_LINES = "alice:secret\n\nno pair\nbob:pass:word\n"
 
 
 def test_pg_md5_and_pg_enc_print_and_write_alike():
     directory = harness.make_directory()
-    for name, text in {"pairs": PAIRS, "key": "a key\nmore\n", "empty": ""}.items():
+    for name, text in {"pairs": PASSWORD_LINES, "key": "a key\nmore\n", "empty": ""}.items():
         (directory / name).touch(mode=0o600)
         (directory / name).write_text(text)
     calls = {
@@ -303,17 +303,17 @@ def packet(letter: str, *texts: str) -> bytes:
     return letter.encode() + (len(body) + 4).to_bytes(4, "big") + body
 
 
-LOGIN = (b"m\0\0\0\x08salt", packet("r", "AuthenticationOK"))
+LOGIN_REPLIES = (b"m\0\0\0\x08salt", packet("r", "AuthenticationOK"))
 
 # Recorded from Debian's Pgpool-II with a watchdog, which cannot run on loopback alone.
-WATCHDOG = ('{"RemoteNodeCount":1,"MemberRemoteNodeCount":1,"NodesRequireForQuorum":2,"QuorumStatus":-1,'
-            '"AliveNodeCount":0,"Escalated":0,'
-            '"LeaderNodeName":"127.0.0.1:9999 Linux db1","LeaderHostName":"127.0.0.1","NodeCount":2,'
-            '"WatchdogNodes": [{"ID":0,"State":4,"NodeName":"127.0.0.1:9999 Linux db1","HostName":"127.0.0.1",'
-            '"StateName":"LEADER","Membership":0,"MembershipString":"MEMBER","DelegateIP":"Not_Set","WdPort":9000,'
-            '"PgpoolPort":9999,"Priority":1},{"ID":1,"State":0,"NodeName":"Not_Set","HostName":"127.0.0.1",'
-            '"StateName":"DEAD","Membership":0,"MembershipString":"MEMBER","DelegateIP":"Not_Set","WdPort":9002,'
-            '"PgpoolPort":9998,"Priority":0}]}')
+WATCHDOG_JSON = ('{"RemoteNodeCount":1,"MemberRemoteNodeCount":1,"NodesRequireForQuorum":2,"QuorumStatus":-1,'
+                 '"AliveNodeCount":0,"Escalated":0,'
+                 '"LeaderNodeName":"127.0.0.1:9999 Linux db1","LeaderHostName":"127.0.0.1","NodeCount":2,'
+                 '"WatchdogNodes": [{"ID":0,"State":4,"NodeName":"127.0.0.1:9999 Linux db1","HostName":"127.0.0.1",'
+                 '"StateName":"LEADER","Membership":0,"MembershipString":"MEMBER","DelegateIP":"Not_Set","WdPort":9000,'
+                 '"PgpoolPort":9999,"Priority":1},{"ID":1,"State":0,"NodeName":"Not_Set","HostName":"127.0.0.1",'
+                 '"StateName":"DEAD","Membership":0,"MembershipString":"MEMBER","DelegateIP":"Not_Set","WdPort":9002,'
+                 '"PgpoolPort":9998,"Priority":0}]}')
 
 
 @contextlib.contextmanager
@@ -334,13 +334,13 @@ def recorded(*answers: bytes):
 
 
 def test_a_watchdog_is_shown_alike():
-    with recorded(*LOGIN, packet("w", "CommandComplete", WATCHDOG)) as target:
+    with recorded(*LOGIN_REPLIES, packet("w", "CommandComplete", WATCHDOG_JSON)) as target:
         for args in ("", "-v", "0 --verbose"):
             check_same(target, "pcp_watchdog_info", args)
 
 
 def test_a_server_that_hangs_up_is_an_error():
-    answers = (*LOGIN, packet("l", "CommandComplete", "2"))
+    answers = (*LOGIN_REPLIES, packet("l", "CommandComplete", "2"))
     for count in range(len(answers)):
         for rest in (b"", answers[count][:3], answers[count][:-1]):
             with recorded(*answers[:count], rest) as target:

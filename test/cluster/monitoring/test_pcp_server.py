@@ -139,18 +139,18 @@ def test_reload_and_stop(cluster):
 
 
 DONE = ["CommandComplete"]
-PORT = "SELECT inet_server_port()"
+PORT_QUERY = "SELECT inet_server_port()"
 
 
 def test_a_server_is_detached_and_attached(cluster):
     primary, standby = (str(each.port) for each in cluster.servers)
     with Gate(cluster, files=FILES) as gate, admin(gate) as pcp, gate.wire() as client:
-        assert client.query(PORT).one == standby
+        assert client.query(PORT_QUERY).one == standby
         assert pcp.ask("D", "1") == ("d", DONE)
-        assert client.query(PORT).one == primary
+        assert client.query(PORT_QUERY).one == primary
         assert pcp.ask("I", "1")[1] == ["ArraySize", "1"] and pcp.read()[1][3] == "3" and pcp.read()[1] == DONE
         assert pcp.ask("C", "1") == ("c", DONE)
-        harness.wait_until(lambda: gate.one(PORT) == int(standby), "the standby gets reads again")
+        harness.wait_until(lambda: gate.one(PORT_QUERY) == int(standby), "the standby gets reads again")
         for letter in "CDd":
             assert pcp.ask(letter, "2")[0] == "E"
         assert pcp.ask("H", "1")[1][:5] == ["CommandComplete", "1", "127.0.0.1", standby, "up"]
@@ -160,18 +160,18 @@ def test_a_graceful_detach_interrupts_no_transaction(cluster):
     primary, standby = (str(each.port) for each in cluster.servers)
     with Gate(cluster, files=FILES, recovery_timeout=2) as gate, admin(gate) as pcp, \
             gate.wire() as busy, gate.wire() as idle:
-        assert idle.query(PORT).one == busy.query(PORT).one == standby
+        assert idle.query(PORT_QUERY).one == busy.query(PORT_QUERY).one == standby
         busy.query("BEGIN")
-        assert busy.query(PORT).one == standby
+        assert busy.query(PORT_QUERY).one == standby
         assert pcp.ask("d", "1") == error("node 1 was not detached",
                                           "Sessions still have connections to it after recovery_timeout.")
-        harness.wait_until(lambda: gate.one(PORT) == int(standby), "the standby still gets reads")
+        harness.wait_until(lambda: gate.one(PORT_QUERY) == int(standby), "the standby still gets reads")
         pcp.send(packet("d", "1"))
-        harness.wait_until(lambda: idle.query(PORT).one == primary, "the idle session leaves the standby")
-        assert busy.query(PORT).one == standby
+        harness.wait_until(lambda: idle.query(PORT_QUERY).one == primary, "the idle session leaves the standby")
+        assert busy.query(PORT_QUERY).one == standby
         busy.query("COMMIT")
         assert pcp.read() == ("d", DONE)
-        assert busy.query(PORT).one == primary
+        assert busy.query(PORT_QUERY).one == primary
         pcp.ask("C", "1")
 
 

@@ -8,7 +8,7 @@ import wire
 from gate import Gate
 from web import READER, Web
 
-ONE_SLOT = {"pool_mode": "transaction", "num_init_children": 1, **web.ACCESS}
+POOL_OF_ONE = {"pool_mode": "transaction", "num_init_children": 1, **web.ACCESS}
 
 
 def sessions(rest: Web) -> dict[str, dict]:
@@ -20,7 +20,7 @@ def metric(text: str, name: str) -> float:
 
 
 def test_the_holder_is_found_logged_and_terminated():
-    with harness.Cluster(0) as cluster, Gate(cluster, **ONE_SLOT) as gate, gate.wire(application_name="idler"), \
+    with harness.Cluster(0) as cluster, Gate(cluster, **POOL_OF_ONE) as gate, gate.wire(application_name="idler"), \
             gate.wire(application_name="waiter") as waiter, gate.wire(application_name="holder") as holder:
         cluster.run("CREATE TABLE note (n int)")
         rest = Web(gate)
@@ -68,7 +68,7 @@ def test_the_holder_is_found_logged_and_terminated():
 
 
 def test_running_and_waiting_statements_are_canceled():
-    with harness.Cluster(0) as cluster, Gate(cluster, **ONE_SLOT) as gate, \
+    with harness.Cluster(0) as cluster, Gate(cluster, **POOL_OF_ONE) as gate, \
             gate.wire(application_name="waiter") as waiter, gate.wire(application_name="sleeper") as sleeper:
         rest = Web(gate)
         sleeper.query("CREATE TEMP TABLE scratch (n int)")
@@ -87,7 +87,7 @@ def test_running_and_waiting_statements_are_canceled():
 
 
 def test_terminating_stops_a_write_on_the_server_even_if_its_client_is_gone():
-    with harness.Cluster(0) as cluster, Gate(cluster, **ONE_SLOT) as gate:
+    with harness.Cluster(0) as cluster, Gate(cluster, **POOL_OF_ONE) as gate:
         cluster.run("CREATE TABLE note (n int)")
         rest = Web(gate)
         for state in ("active", "leaving"):
@@ -140,7 +140,7 @@ def test_a_pipeline_shows_its_unanswered_statements_and_its_open_transaction():
 
 
 def test_a_full_pool_is_reported_although_no_client_waits_for_long():
-    with harness.Cluster(0) as cluster, Gate(cluster, query_wait_queue_max=1, **ONE_SLOT) as gate, \
+    with harness.Cluster(0) as cluster, Gate(cluster, query_wait_queue_max=1, **POOL_OF_ONE) as gate, \
             gate.wire(application_name="waiter") as waiter, gate.wire(application_name="refused") as refused, \
             gate.wire(application_name="holder") as holder:
         rest = Web(gate)

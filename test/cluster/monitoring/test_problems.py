@@ -12,16 +12,16 @@ import harness
 import pcp
 import web
 from gate import Gate
-from test_promotion import FAST
+from test_promotion import FAST_FAILOVER
 from test_status_page import browser, log_in
 from test_watchdog import Trio
 from web import Web
 
 STANDBYS = 1
-OWN_ROLE = {"auth_query": "SELECT * FROM secret_of($1)", "auth_delay": 0,
-            **{f"{use}_{part}": value for use in ("sr_check", "health_check", "auth")
-               for part, value in (("user", "pgtorii"), ("password", "own"))}}
-LOGINS = {(f"{use}_login_failed", node) for use in ("sr_check", "health_check") for node in (0, 1)} | {
+MONITOR_ROLE = {"auth_query": "SELECT * FROM secret_of($1)", "auth_delay": 0,
+                **{f"{use}_{part}": value for use in ("sr_check", "health_check", "auth")
+                   for part, value in (("user", "pgtorii"), ("password", "own"))}}
+LOGIN_PROBLEMS = {(f"{use}_login_failed", node) for use in ("sr_check", "health_check") for node in (0, 1)} | {
     ("auth_user_login_failed", 0)}
 
 
@@ -75,7 +75,7 @@ def changed(cluster, do: str, undo: str):
 
 def with_scram(cluster, passwords: str = "") -> Gate:
     files = {"pcp.conf": pcp.CONF, "pool_hba.conf": "host all all all scram-sha-256\n", "pool_passwd": passwords}
-    return Gate(cluster, files=files, enable_pool_hba="on", **OWN_ROLE)
+    return Gate(cluster, files=files, enable_pool_hba="on", **MONITOR_ROLE)
 
 
 def can_log_in(gate: Gate) -> bool:
@@ -92,13 +92,13 @@ def check(gate: Gate) -> str:
 
 def test_each_breakage_is_on_the_page_in_status_and_in_an_alert(cluster):
     primary, standby = cluster.servers
-    with Trio(cluster, auto_promote="off", **OWN_ROLE) as trio, browser() as page:
+    with Trio(cluster, auto_promote="off", **MONITOR_ROLE) as trio, browser() as page:
         gate = trio.wait_for_leader()
         rest = Web(gate)
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)
         expect(rest)
-        for breakage in (breakages.rejected_own_role(primary), breakages.rejected_standby(primary, standby),
+        for breakage in (breakages.rejected_auth_user(primary), breakages.rejected_standby(primary, standby),
                          breakages.lost_watchdog_node(trio.others(gate)[0]), breakages.inactive_slot(primary)):
             with breakage as (code, node):
                 harness.wait_until(lambda: code in breakages.codes_on_page(page), f"the page shows {code}")
@@ -142,10 +142,10 @@ def test_readyz_fails_only_while_no_client_can_log_in(cluster):
     with with_scram(cluster) as gate, with_scram(cluster, "app:TEXTapp\n") as stored, with_scram(cluster) as busy:
         rest = Web(gate)
         assert can_log_in(busy)  # its lookup connection stays open
-        with breakages.rejected_own_role(cluster.primary):
+        with breakages.rejected_auth_user(cluster.primary):
             harness.wait_until(lambda: rest.get("/readyz").text == "clients cannot log in\n", "/readyz fails")
             for each, is_ready in ((busy, True), (stored, True), (gate, False)):
-                problem = expect(Web(each), *LOGINS)["auth_user_login_failed", 0]
+                problem = expect(Web(each), *LOGIN_PROBLEMS)["auth_user_login_failed", 0]
                 assert "password authentication failed" in problem["detail"] and "auth_password" in problem["hint"]
                 assert (Web(each).get("/readyz").status == 200) == can_log_in(each) == is_ready
             assert rest.get("/api/servers").json["servers"][1]["delay_bytes"] is None
@@ -160,10 +160,12 @@ def test_faults_of_the_pgtorii_role_are_listed(cluster):
     with with_scram(cluster) as gate:
         rest = Web(gate)
         for do, undo, wanted, words, status in (
-                ("ALTER ROLE pgtorii NOLOGIN", "ALTER ROLE pgtorii LOGIN", LOGINS, "not permitted to log in", 503),
+                ("ALTER ROLE pgtorii NOLOGIN", "ALTER ROLE pgtorii LOGIN", LOGIN_PROBLEMS, "not permitted to log in",
+                 503),
                 ("REVOKE ALL ON FUNCTION secret_of FROM PUBLIC", "GRANT ALL ON FUNCTION secret_of TO PUBLIC", query,
                  "permission denied", 503),
-                ("ALTER ROLE pgtorii VALID UNTIL '2001-01-01'", "ALTER ROLE pgtorii VALID UNTIL 'infinity'", LOGINS,
+                ("ALTER ROLE pgtorii VALID UNTIL '2001-01-01'", "ALTER ROLE pgtorii VALID UNTIL 'infinity'",
+                 LOGIN_PROBLEMS,
                  "VALID UNTIL", 503),
                 ("ALTER FUNCTION secret_of RENAME TO gone", "ALTER FUNCTION gone RENAME TO secret_of", query,
                  "does not exist", 503),
@@ -177,7 +179,7 @@ def test_faults_of_the_pgtorii_role_are_listed(cluster):
 
 def test_faults_of_replication_and_failover_are_listed():
     with harness.Cluster(1) as cluster, \
-            Gate(cluster, **web.ACCESS, **FAST, delay_threshold=100_000, fence_command="false") as gate:
+            Gate(cluster, **web.ACCESS, **FAST_FAILOVER, delay_threshold=100_000, fence_command="false") as gate:
         primary, standby = cluster.servers
         rest = Web(gate)
         standby.pause_replay()
@@ -234,7 +236,7 @@ def test_replication_state_is_shown_for_standbys_with_default_names():
 
 
 def test_the_former_primary_is_listed_as_a_problem_until_it_rejoins():
-    with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS, **FAST) as gate:
+    with harness.Cluster(1) as cluster, Gate(cluster, **web.ACCESS, **FAST_FAILOVER) as gate:
         old, new = cluster.servers
         rest = Web(gate)
         with breakages.inactive_slot(old) as slot:

@@ -11,7 +11,7 @@ import certificates
 import harness
 import web
 from gate import Gate
-from test_promotion import FAST
+from test_promotion import FAST_FAILOVER
 from web import READER, USER, Web
 
 
@@ -141,7 +141,7 @@ def test_impossible_requests_get_an_error_status():
 
 
 def test_a_switchover_is_recorded_as_an_event():
-    with served(2, **FAST) as (_, gate), gate.session() as conn:
+    with served(2, **FAST_FAILOVER) as (_, gate), gate.session() as conn:
         user = Web(gate)
         assert user.post("/api/servers/2/promote").status == 200
         assert user.get("/api/servers").json["primary"] == 2

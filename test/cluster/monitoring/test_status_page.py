@@ -16,7 +16,7 @@ import pcp
 import web
 import wire
 from gate import Gate
-from test_promotion import FAST
+from test_promotion import FAST_FAILOVER
 from test_watchdog import Trio
 
 
@@ -51,7 +51,8 @@ def log_in(page, password: str) -> None:
 
 
 def test_an_administrator_logs_in_and_changes_the_primary():
-    with harness.Cluster(2) as cluster, Gate(cluster, **{**web.ACCESS, **FAST}) as gate, gate.session() as conn:
+    with harness.Cluster(2) as cluster, Gate(cluster,
+                                             **{**web.ACCESS, **FAST_FAILOVER}) as gate, gate.session() as conn:
         with browser() as page:
             page.get(f"http://127.0.0.1:{gate.rest_port}/")
             harness.wait_until(lambda: page.find_element(By.ID, "login").is_displayed(), "the login form is shown")
@@ -103,7 +104,8 @@ def test_the_page_fits_a_phone_screen():
 
 
 def test_a_blocked_failover_is_shown_while_it_lasts():
-    with harness.Cluster(1) as cluster, Gate(cluster, fence_command="false", **{**web.ACCESS, **FAST}) as gate, \
+    with harness.Cluster(1) as cluster, Gate(cluster, fence_command="false",
+                                             **{**web.ACCESS, **FAST_FAILOVER}) as gate, \
             browser() as page:
         page.get(f"http://127.0.0.1:{gate.rest_port}/")
         log_in(page, pcp.PASSWORD)

@@ -11,7 +11,7 @@ import psycopg2
 import harness
 import wire
 from gate import Gate
-from test_console import USERS, Console
+from test_console import CONSOLE_SETTINGS, Console
 
 STANDBYS = 0
 LONG_TIMEOUT = 600  # a shutdown_timeout, in seconds, that no test reaches
@@ -75,7 +75,7 @@ def test_an_interrupted_write_is_cancelled_and_never_gets_57p01(cluster):
     for end, limit in ((by_limit, 1), (by_second_signal, LONG_TIMEOUT), (by_command, LONG_TIMEOUT)):
         for form in (wire.query, wire.ask):
             number = next(numbers)
-            with Gate(cluster, **USERS, shutdown_timeout=limit) as gate, cluster.primary.session() as holder:
+            with Gate(cluster, **CONSOLE_SETTINGS, shutdown_timeout=limit) as gate, cluster.primary.session() as holder:
                 client = gate.wire()
                 block(cluster, client, holder, form(f"INSERT INTO t VALUES ({number})"))
                 end(gate)
@@ -88,7 +88,7 @@ def test_an_interrupted_write_is_cancelled_and_never_gets_57p01(cluster):
 
 def test_kill_does_not_claim_that_a_write_has_failed(cluster):
     number = next(numbers)
-    with Gate(cluster, **USERS) as gate, cluster.primary.session() as holder:
+    with Gate(cluster, **CONSOLE_SETTINGS) as gate, cluster.primary.session() as holder:
         client = gate.wire()
         block(cluster, client, holder, wire.query(f"INSERT INTO t VALUES ({number})"))
         Console(gate).ask("KILL postgres")

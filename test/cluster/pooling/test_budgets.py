@@ -9,8 +9,8 @@ import wire
 from gate import NEVER, Gate
 from web import ACCESS, Web
 
-SHARED = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1, "worker_threads": 2,
-          "read_only_function_list": "held", **ACCESS}
+SMALL_POOL = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1, "worker_threads": 2,
+              "read_only_function_list": "held", **ACCESS}
 READ = "SELECT held()"
 WRITE = "INSERT INTO note VALUES (1)"
 
@@ -79,7 +79,7 @@ def writing(gate, **startup) -> wire.Wire:
 
 def test_a_write_does_not_wait_for_a_stalled_standby(cluster):
     slow = cluster.standbys[0]
-    with Gate(cluster, weights=(0, 1, 0), **SHARED) as gate, gate.wire() as writer:
+    with Gate(cluster, weights=(0, 1, 0), **SMALL_POOL) as gate, gate.wire() as writer:
         with stalled(slow):
             readers = [*fill(gate, slow), queued(gate, READ)]
             assert writer.query(WRITE).tags == ["INSERT 0 1"]
@@ -95,7 +95,7 @@ def test_transactions_on_a_stalled_standby_leave_slots_for_writes(cluster):
     for weights, other, rule in (((0, 1, 1), healthy, {"statement_level_load_balance": "on"}),
                                  ((1, 1, 0), cluster.primary, {"causal_reads": "global"}),
                                  ((0, 1, 0), cluster.primary, {"node_connection_limit_list": "1:2"})):
-        with Gate(cluster, weights=weights, **SHARED | rule | {"num_init_children": 4}) as gate:
+        with Gate(cluster, weights=weights, **SMALL_POOL | rule | {"num_init_children": 4}) as gate:
             with stalled(slow):
                 stuck = fill(gate, slow, "BEGIN READ ONLY")
                 for _ in range(30):
@@ -110,7 +110,7 @@ def test_transactions_on_a_stalled_standby_leave_slots_for_writes(cluster):
 def test_reads_overflow_to_another_standby(cluster):
     slow, healthy = cluster.standbys
     for limits in ({"num_init_children": 8, "node_connection_limit_list": "1:2"}, {}):
-        with Gate(cluster, statement_level_load_balance="on", **SHARED | limits) as gate:
+        with Gate(cluster, statement_level_load_balance="on", **SMALL_POOL | limits) as gate:
             with stalled(slow):
                 stuck = fill(gate, slow)
                 clients = [gate.wire() for _ in range(4)]
@@ -120,7 +120,7 @@ def test_reads_overflow_to_another_standby(cluster):
 
 
 def test_transactions_find_the_standby_slot_that_is_idle_on_another_worker(cluster):
-    with Gate(cluster, weights=(0, 1, 0), limits={"standby_slot": 1}, **SHARED | {"num_init_children": 1}) as gate:
+    with Gate(cluster, weights=(0, 1, 0), limits={"standby_slot": 1}, **SMALL_POOL | {"num_init_children": 1}) as gate:
         for each in [gate.wire() for _ in range(4)] * 10:
             each.query("BEGIN")
             assert each.query(READ).one == str(cluster.standbys[0].port)
@@ -131,7 +131,7 @@ def test_a_standbys_queue_is_served_elsewhere_when_it_stops():
     with harness.Cluster(1) as cluster:
         prepare(cluster)
         standby = cluster.standbys[0]
-        with Gate(cluster, **SHARED) as gate, stalled(standby):
+        with Gate(cluster, **SMALL_POOL) as gate, stalled(standby):
             stuck, waiting = fill(gate, standby), [queued(gate, READ) for _ in range(3)]
             standby.stop(signal.SIGQUIT)
             assert [each.answer().one for each in waiting] == [str(cluster.primary.port)] * 3
@@ -143,7 +143,7 @@ def test_both_queues_outlast_a_failover():
     with harness.Cluster(1) as cluster:
         prepare(cluster)
         old, new = cluster.servers
-        with Gate(cluster, **SHARED) as gate, gate.session() as session:
+        with Gate(cluster, **SMALL_POOL) as gate, gate.session() as session:
             with stalled(new):
                 holders = [writing(gate), writing(gate)]
                 readers = [*fill(gate, new), queued(gate, READ)]
@@ -163,7 +163,7 @@ def test_a_reload_changes_the_pool_size(cluster):
         def count(name=mode) -> int:
             return cluster.primary.count_backends(f"application_name = '{name}'")
 
-        with Gate(cluster, **SHARED | {"pool_mode": mode}) as gate:
+        with Gate(cluster, **SMALL_POOL | {"pool_mode": mode}) as gate:
             clients = [writing(gate, application_name=mode) for _ in range(2)]
             waiting = [queued(gate, f"BEGIN; {WRITE}", application_name=mode) for _ in range(4)]
             gate.reload(num_init_children=6)
@@ -190,7 +190,7 @@ def test_idle_connections_count_against_the_limits_of_users_and_databases(cluste
 def test_the_lookups_of_a_full_pool_share_one_extra_connection(cluster):
     cluster.run(";".join(f"CREATE TABLE new{number} (n int)" for number in range(12)))
     pids = "SELECT array_agg(pid) FROM pg_stat_activity WHERE application_name = 'full'"
-    with Gate(cluster, **SHARED | {"num_init_children": 1, "max_pool": 4}) as gate, \
+    with Gate(cluster, **SMALL_POOL | {"num_init_children": 1, "max_pool": 4}) as gate, \
             writing(gate, application_name="full") as client, cluster.primary.session() as observer:
         seen = []
         for number in range(12):
@@ -201,7 +201,7 @@ def test_the_lookups_of_a_full_pool_share_one_extra_connection(cluster):
 
 
 def test_a_full_queue_does_not_lock_another_user_out(cluster):
-    with Gate(cluster, **SHARED, user_connection_limit_list="a:1,b:1", query_wait_queue_max=3) as gate, \
+    with Gate(cluster, **SMALL_POOL, user_connection_limit_list="a:1,b:1", query_wait_queue_max=3) as gate, \
             writing(gate, user="a"), writing(gate, user="b") as holder, gate.wire(user="b") as other:
         leaked = [queued(gate, WRITE, user="a") for _ in range(3)]
         other.send(wire.query(WRITE))
@@ -212,7 +212,7 @@ def test_a_full_queue_does_not_lock_another_user_out(cluster):
 
 def test_a_small_pool_keeps_its_connection_beside_a_saturated_pool(cluster):
     begin = f"BEGIN; {WRITE}"
-    with Gate(cluster, limits={"slot_linger": NEVER}, **SHARED | {"worker_threads": 1}) as gate:
+    with Gate(cluster, limits={"slot_linger": NEVER}, **SMALL_POOL | {"worker_threads": 1}) as gate:
         small, holder = writing(gate, user="b"), writing(gate, user="a")
         for waiting in [queued(gate, begin, user="a") for _ in range(3)]:
             assert small.query("COMMIT").status == "I"
@@ -223,7 +223,7 @@ def test_a_small_pool_keeps_its_connection_beside_a_saturated_pool(cluster):
 
 
 def test_an_idle_pool_gives_its_connection_up(cluster):
-    with Gate(cluster, **SHARED) as gate, writing(gate, user="a"), writing(gate, user="b") as small, \
+    with Gate(cluster, **SMALL_POOL) as gate, writing(gate, user="a"), writing(gate, user="b") as small, \
             queued(gate, WRITE, user="a") as waiting:
         small.query("COMMIT")
         assert waiting.answer().tags == ["INSERT 0 1"]
@@ -231,7 +231,7 @@ def test_an_idle_pool_gives_its_connection_up(cluster):
 
 def test_writes_after_a_begin_or_set_that_gets_no_connection_do_not_commit(cluster):
     named = wire.bind(statement="begin") + wire.execute() + wire.SYNC
-    with Gate(cluster, **SHARED | {"num_init_children": 1}) as gate:
+    with Gate(cluster, **SMALL_POOL | {"num_init_children": 1}) as gate:
         for first, ends in ((wire.query("BEGIN"), True), (wire.ask("START TRANSACTION"), True), (named, True),
                             (wire.query("SET search_path = other"), True),
                             (wire.ask("SELECT set_config('role', $1, false)", "a"), True),

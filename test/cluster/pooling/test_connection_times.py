@@ -9,7 +9,7 @@ from gate import Gate
 from scenario import scenario
 
 STANDBYS = 0
-PID = "SELECT pg_backend_pid() + 0"
+PID_QUERY = "SELECT pg_backend_pid() + 0"
 
 
 def wait_until_closed(cluster, pid: int) -> None:
@@ -19,22 +19,22 @@ def wait_until_closed(cluster, pid: int) -> None:
 def test_server_lifetime_closes_connections_between_their_uses(cluster):
     with Gate(cluster, server_lifetime=1, pool_mode="transaction", min_pool_size=1) as gate, gate.session() as client:
         client.run("SET work_mem = '7MB'; BEGIN")
-        held = client.one(PID)
+        held = client.one(PID_QUERY)
         with gate.session() as busy:
-            first = busy.one(PID)
-            harness.wait_until(lambda: busy.one(PID) != first, "a busy connection is replaced")
-            idle = busy.one(PID)
+            first = busy.one(PID_QUERY)
+            harness.wait_until(lambda: busy.one(PID_QUERY) != first, "a busy connection is replaced")
+            idle = busy.one(PID_QUERY)
         wait_until_closed(cluster, idle)
-        assert client.one(PID) == held
+        assert client.one(PID_QUERY) == held
         client.run("COMMIT")
-        assert client.one(PID) != held and client.one("SHOW work_mem") == "7MB"
+        assert client.one(PID_QUERY) != held and client.one("SHOW work_mem") == "7MB"
 
 
 def test_child_life_time_closes_idle_connections(cluster):
     with Gate(cluster, child_life_time=1, connection_life_time=3600) as gate, gate.session() as staying:
-        held = staying.one(PID)
-        wait_until_closed(cluster, gate.one(PID))
-        assert staying.one(PID) == held
+        held = staying.one(PID_QUERY)
+        wait_until_closed(cluster, gate.one(PID_QUERY))
+        assert staying.one(PID_QUERY) == held
         assert "no effect" not in gate.log.since()
 
 

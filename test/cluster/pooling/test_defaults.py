@@ -11,8 +11,9 @@ from gate import Gate
 
 MODES = ("session", "transaction")
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "
-STATE = ("SELECT concat_ws(' | ', current_user, current_setting('search_path'), current_setting('app.tenant', true),"
-         " current_setting('statement_timeout'), current_setting('work_mem'), current_setting('TimeZone'))")
+STATE_QUERY = ("SELECT concat_ws(' | ', current_user, current_setting('search_path'),"
+               " current_setting('app.tenant', true),"
+               " current_setting('statement_timeout'), current_setting('work_mem'), current_setting('TimeZone'))")
 NUMBERS = itertools.count()
 
 
@@ -48,18 +49,18 @@ def run(gate: Gate, sql: str, **startup) -> None:
         assert not client.query(sql).error
 
 
-def states(client, sql: str = STATE) -> set[str]:
+def states(client, sql: str = STATE_QUERY) -> set[str]:
     return {client.query(where + sql).one for where in ("", ON_PRIMARY)}
 
 
-def new_states(gate: Gate, user: str, sql: str = STATE) -> set[str]:
+def new_states(gate: Gate, user: str, sql: str = STATE_QUERY) -> set[str]:
     with gate.wire(user=user) as client:
         return states(client, sql)
 
 
 def true_state(cluster, user: str) -> set[str]:
     with cluster.primary.session(user=user) as direct:
-        return {direct.one(STATE)}
+        return {direct.one(STATE_QUERY)}
 
 
 def end_connections(cluster, user: str) -> None:
@@ -145,7 +146,7 @@ def test_a_session_ends_if_a_new_connection_would_differ(cluster):
                 with gate.wire(user=user) as old:
                     end_connections(cluster, user)
                     cluster.run(change.format(user))
-                    error = old.query(STATE).error
+                    error = old.query(STATE_QUERY).error
                     assert error and (error["S"], error["C"]) == ("FATAL", "57P01"), change
 
 

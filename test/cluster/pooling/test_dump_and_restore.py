@@ -5,7 +5,7 @@ import re
 import stage as stages
 import wire
 from gate import NEVER
-from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER, DIRECT, READ, TRANSACTIONS, Stage, expect, play, run,
+from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER_TABLE, DIRECT, READ, TRANSACTIONS, Stage, expect, play, run,
                    state_is_private, tenants_are_isolated, write_is_seen)
 
 STANDBYS = 1
@@ -13,7 +13,7 @@ prepare = stages.prepare
 
 TABLES = [f"CREATE TABLE IF NOT EXISTS public.d{number}(v int)" for number in range(40)]
 COPIES = [f"COPY public.d{number} TO STDOUT" for number in range(len(TABLES))]
-SNAPSHOT = ("BEGIN", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+BEGIN_SNAPSHOT = ("BEGIN", "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY")
 
 
 def on_ddl(action: str) -> str:
@@ -42,7 +42,8 @@ def test_a_dump_or_restore_causes_few_internal_queries(cluster):
         count = count_server_statements(stage, requests)
         assert len(requests) <= count < 2 * len(requests), count
 
-    play(cluster, run_case, CACHED_TRANSACTIONS, {"restore": (TABLES * 2,), "dump": ([*SNAPSHOT, *COPIES, "COMMIT"],)},
+    play(cluster, run_case, CACHED_TRANSACTIONS,
+         {"restore": (TABLES * 2,), "dump": ([*BEGIN_SNAPSHOT, *COPIES, "COMMIT"],)},
          limits={"ddl_pause": NEVER})
 
 
@@ -74,7 +75,7 @@ def test_other_sessions_see_each_step_of_a_migration_and_get_its_connection(clus
 def test_a_function_that_ends_read_only_invalidates_results(cluster):
     """PostgreSQL 16 and later refuse the RESET."""
     def run_case(stage: Stage, *writing: str) -> None:
-        stage.define(COUNTER + """CREATE FUNCTION adds() RETURNS void LANGUAGE plpgsql AS
+        stage.define(COUNTER_TABLE + """CREATE FUNCTION adds() RETURNS void LANGUAGE plpgsql AS
             $$ BEGIN RESET transaction_read_only; UPDATE t SET v = v + 1; END $$""")
         reader, writer = stage.client(), stage.client()
         for _ in range(3):
@@ -84,15 +85,15 @@ def test_a_function_that_ends_read_only_invalidates_results(cluster):
             expect(reader, READ, stage.oracle(READ))
 
     play(cluster, run_case, CACHED, variants={
-        "BEGIN": ("BEGIN READ ONLY", "SELECT adds()"), "SET": (*SNAPSHOT, "SELECT adds()"),
-        "COPY": (*SNAPSHOT, "COPY (SELECT adds()) TO STDOUT"),
-        "set_config": (*SNAPSHOT, "SELECT set_config('transaction_read_only', NULL, true)",
+        "BEGIN": ("BEGIN READ ONLY", "SELECT adds()"), "SET": (*BEGIN_SNAPSHOT, "SELECT adds()"),
+        "COPY": (*BEGIN_SNAPSHOT, "COPY (SELECT adds()) TO STDOUT"),
+        "set_config": (*BEGIN_SNAPSHOT, "SELECT set_config('transaction_read_only', NULL, true)",
                        "WITH u AS (UPDATE t SET v = v + 1) SELECT")})
 
 
 def test_unknown_code_in_read_only_keeps_results_from_postgresql_16(cluster):
     def run_case(stage: Stage) -> None:
-        stage.define(COUNTER + """CREATE FUNCTION executes(text) RETURNS void LANGUAGE plpgsql AS
+        stage.define(COUNTER_TABLE + """CREATE FUNCTION executes(text) RETURNS void LANGUAGE plpgsql AS
             $$ BEGIN EXECUTE $1; END $$""")
         reader, caller = stage.client(), stage.client()
         for _ in range(3):  # the first read on a new server connection is a miss

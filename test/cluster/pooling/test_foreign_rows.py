@@ -3,8 +3,8 @@
 import harness
 import stage as stages
 import wire
-from stage import (CACHED, DIRECT, ON_PRIMARY, PINNING, READ, SESSIONS, DETECTION_LIMIT, TENANTS, TOO_DEEP,
-                   TRANSACTIONS, Stage, expect, of_tenant, outcome, play, reads, reset_holds, run, state_is_private,
+from stage import (CACHED, DETECTION_LIMIT, DIRECT, ON_PRIMARY, PINNING, READ, SESSIONS, TENANTS, TOO_DEEP,
+                   TRANSACTIONS, Stage, expect, for_tenant, outcome, play, reads, reset_applies, run, state_is_private,
                    tenant_function, tenants_are_isolated, wait_for_catalog)
 
 STANDBYS = 1
@@ -14,16 +14,16 @@ MODES = DIRECT | SESSIONS | CACHED
 STABLE = tenant_function("STABLE")
 VOLATILE = tenant_function("VOLATILE")
 CALL = "SELECT tenant('TENANT')"
-ENTRY = "CREATE TABLE entry (s text);"
+ENTRY_TABLE = "CREATE TABLE entry (s text);"
 INSERT = "INSERT INTO entry VALUES ('TENANT')"
-TRIGGER = VOLATILE + ENTRY + """
+TRIGGER = VOLATILE + ENTRY_TABLE + """
 CREATE FUNCTION enter() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM tenant(NEW.s); RETURN NEW; END';"""
 PLAIN_TRIGGER = TRIGGER + "CREATE TRIGGER enter AFTER INSERT ON entry FOR EACH ROW EXECUTE FUNCTION enter()"
 DOMAIN = STABLE + "CREATE DOMAIN entering AS text CHECK (tenant(VALUE) IS NOT NULL);"
 
 
 def per_tenant(definition: str) -> str:
-    return of_tenant(definition, "s1") + of_tenant(definition, "s2")
+    return for_tenant(definition, "s1") + for_tenant(definition, "s2")
 
 
 # The search path -----------------------------------------------------------------------------------------------------
@@ -77,7 +77,8 @@ def test_a_search_path_set_by_an_implicit_call_in_a_read_does_not_leak(cluster):
                                       "AS 'SELECT upper($1)'", "SELECT enter('TENANT')"),
         "the domain of a result": (DOMAIN + "CREATE FUNCTION enter(text) RETURNS entering LANGUAGE plpgsql STABLE "
                                    "AS 'BEGIN RETURN $1; END'", "SELECT enter('TENANT')"),
-        "a computed column": (STABLE + ENTRY + "INSERT INTO entry VALUES ('s1'), ('s2'); CREATE FUNCTION enter(entry) "
+        "a computed column": (STABLE + ENTRY_TABLE + "INSERT INTO entry VALUES ('s1'), ('s2'); "
+                              "CREATE FUNCTION enter(entry) "
                               "RETURNS text LANGUAGE sql STABLE AS 'SELECT tenant($1.s)'",
                               "SELECT entry.enter FROM entry WHERE s = 'TENANT'"),
         "a row security policy": (STABLE + per_tenant(
@@ -102,7 +103,8 @@ def test_a_search_path_set_by_an_implicit_call_in_a_write_does_not_leak(cluster)
         "a partition key": (tenant_function("IMMUTABLE") + "CREATE TABLE entry (s text) PARTITION BY LIST (tenant(s));"
                             "CREATE TABLE s1_entry PARTITION OF entry FOR VALUES IN ('s1');"
                             "CREATE TABLE others PARTITION OF entry DEFAULT", INSERT),
-        "a rule": (STABLE + ENTRY + "CREATE RULE enter AS ON INSERT TO entry DO ALSO SELECT tenant(NEW.s)", INSERT),
+        "a rule": (STABLE + ENTRY_TABLE + "CREATE RULE enter AS ON INSERT TO entry DO ALSO SELECT tenant(NEW.s)",
+                   INSERT),
     })
 
 
@@ -138,7 +140,7 @@ def test_a_local_search_path_set_by_a_function_ends_with_its_transaction(cluster
         clients = {"s1": stage.client(user="app"), "s2": stage.client(user="app")}
         for _ in range(2):
             for tenant, client in clients.items():
-                run(client, "BEGIN", of_tenant(set_path, tenant))
+                run(client, "BEGIN", for_tenant(set_path, tenant))
                 reads(client, READ, tenant, f"the client of {tenant}")
             reads(stage.client(user="app"), READ, "public", "another session")
             for tenant, client in clients.items():
@@ -161,7 +163,7 @@ def test_a_role_that_a_function_sets_has_only_its_own_privileges(cluster):
         clients = []
         for role, wanted in (("seller", "price"), ("visitor", "42501")):
             client = stage.client(user="member")
-            run(client, of_tenant(set_role, role))
+            run(client, for_tenant(set_role, role))
             reads(client, READ, wanted, role)
             clients.append((client, wanted, role))
         reads(stage.client(user="member"), READ, "42501", "another session")
@@ -292,12 +294,13 @@ def test_a_computed_column_gives_each_client_its_own_value(cluster):
 
 # Statements that pgtorii does not parse ------------------------------------------------------------------------------
 
-ROLE = "SELECT set_config('role', 'seller', false)"
+SET_ROLE = "SELECT set_config('role', 'seller', false)"
 UNPARSED = {
-    "a role": ("", f"{ROLE}, {TOO_DEEP}", "SELECT current_user", "seller", "member"),
-    "a role, by the extended protocol": ("", (f"{ROLE}, {TOO_DEEP}",), "SELECT current_user", "seller", "member"),
-    "a role, in a long text": ("", f"{ROLE}, '{'x' * 300_000}'", "SELECT current_user", "seller", "member"),
-    "a role, in a write": (ENTRY, f"INSERT INTO entry {ROLE} || {TOO_DEEP}", "SELECT current_user", "seller", "member"),
+    "a role": ("", f"{SET_ROLE}, {TOO_DEEP}", "SELECT current_user", "seller", "member"),
+    "a role, by the extended protocol": ("", (f"{SET_ROLE}, {TOO_DEEP}",), "SELECT current_user", "seller", "member"),
+    "a role, in a long text": ("", f"{SET_ROLE}, '{'x' * 300_000}'", "SELECT current_user", "seller", "member"),
+    "a role, in a write": (ENTRY_TABLE, f"INSERT INTO entry {SET_ROLE} || {TOO_DEEP}", "SELECT current_user", "seller",
+                           "member"),
     "what a policy reads": (DOCUMENTS.format("VOLATILE"), f"SELECT login_as(7), {TOO_DEEP}", "SELECT body FROM doc",
                             "of seven", ""),
     "an advisory lock": ("", f"SELECT pg_advisory_lock(1), {TOO_DEEP}", "SELECT pg_try_advisory_xact_lock(1)", "t",
@@ -315,7 +318,7 @@ def test_an_unparsed_statement_leaks_no_role_with_the_cache_or_pinning(cluster):
 
 
 def test_a_hidden_reset_stays_in_effect(cluster):
-    play(cluster, reset_holds, DIRECT | TRANSACTIONS, variants={
+    play(cluster, reset_applies, DIRECT | TRANSACTIONS, variants={
         "RESET ALL": (f"SELECT {TOO_DEEP}; RESET ALL",),
         "by their names": (f"SELECT {TOO_DEEP}; RESET app.u; RESET search_path",),
         "by a procedure": ("CALL public.forget()", "CREATE PROCEDURE forget() LANGUAGE plpgsql AS "
@@ -325,17 +328,17 @@ def test_a_hidden_reset_stays_in_effect(cluster):
 
 # Code that is not visible in the statement ---------------------------------------------------------------------------
 
-RUN = """CREATE FUNCTION run(statement text) RETURNS text LANGUAGE plpgsql STABLE AS
+RUN_FUNCTION = """CREATE FUNCTION run(statement text) RETURNS text LANGUAGE plpgsql STABLE AS
 $$ DECLARE result text; BEGIN EXECUTE statement INTO result; RETURN result; END $$;"""
 DYNAMIC_SET_PATH = "SELECT public.run('SELECT set_config(''search_path'', ''TENANT'', false)')"
 
 
 def test_a_setting_that_dynamic_sql_changes_on_a_standby_reaches_the_primary(cluster):
     def run_case(stage: Stage):
-        stage.define(TENANTS + RUN)
+        stage.define(TENANTS + RUN_FUNCTION)
         client = stage.client()
         for tenant in ("s1", "s2"):
-            run(client, of_tenant(DYNAMIC_SET_PATH, tenant))
+            run(client, for_tenant(DYNAMIC_SET_PATH, tenant))
             expect(client, READ + " FOR UPDATE", tenant)
             reads(client, READ, tenant)
         expect(stage.client(), READ, "public", "another session")
@@ -344,8 +347,8 @@ def test_a_setting_that_dynamic_sql_changes_on_a_standby_reaches_the_primary(clu
 
 def test_dynamic_sql_sets_the_path_within_a_pipeline(cluster):
     def run_case(stage: Stage):
-        stage.define(TENANTS + RUN)
-        texts = (f"SELECT length(({of_tenant(DYNAMIC_SET_PATH, 's1')}))", READ + " FOR UPDATE")
+        stage.define(TENANTS + RUN_FUNCTION)
+        texts = (f"SELECT length(({for_tenant(DYNAMIC_SET_PATH, 's1')}))", READ + " FOR UPDATE")
         pipeline = b"".join(wire.parse(text) + wire.bind() + wire.execute() for text in texts) + wire.SYNC
         expect(stage.client(), pipeline, "2,s1")
     play(cluster, run_case, MODES)
@@ -415,7 +418,7 @@ def test_a_custom_setting_with_a_hidden_name_does_not_leak(cluster):
 
 # Cached plans --------------------------------------------------------------------------------------------------------
 
-CLAIM = "CREATE FUNCTION claim() RETURNS text LANGUAGE sql {} AS $$SELECT current_setting('app.tenant')$$;"
+CLAIM_FUNCTION = "CREATE FUNCTION claim() RETURNS text LANGUAGE sql {} AS $$SELECT current_setting('app.tenant')$$;"
 
 
 def test_plans_made_for_one_session_are_not_used_for_another(cluster):
@@ -424,7 +427,7 @@ def test_plans_made_for_one_session_are_not_used_for_another(cluster):
                      f"$$BEGIN RETURN (SELECT {value}); END$$")
         clients = {tenant: stage.client(user="member") for tenant in answers}
         for tenant in 3 * list(answers):
-            run(clients[tenant], "BEGIN", of_tenant(setting, tenant))
+            run(clients[tenant], "BEGIN", for_tenant(setting, tenant))
             expect(clients[tenant], ON_PRIMARY + "SELECT mine()", answers[tenant], f"the client of {tenant}")
             run(clients[tenant], "COMMIT")
 
@@ -441,8 +444,8 @@ def test_plans_made_for_one_session_are_not_used_for_another(cluster):
     immutable = "CREATE FUNCTION tenant() RETURNS text LANGUAGE sql IMMUTABLE AS 'SELECT {}';"
     one_connection = {"worker_threads": 1, "num_init_children": 1, "load_balance_mode": "off"}
     play(cluster, run_case, DIRECT | TRANSACTIONS, {
-        "SET LOCAL": (CLAIM.format("IMMUTABLE"), "claim()", "SET LOCAL app.tenant = 'TENANT'", by_role),
-        "by another function": (CLAIM.format("STABLE") + immutable.format("claim()"), "tenant()",
+        "SET LOCAL": (CLAIM_FUNCTION.format("IMMUTABLE"), "claim()", "SET LOCAL app.tenant = 'TENANT'", by_role),
+        "by another function": (CLAIM_FUNCTION.format("STABLE") + immutable.format("claim()"), "tenant()",
                                 "SELECT set_config('app.tenant', 'TENANT', true)", by_role),
         "the role": (immutable.format("current_user::text"), "tenant()", "SET LOCAL ROLE TENANT", by_role),
     }, **one_connection)

@@ -1,7 +1,7 @@
 """pgtorii analyzes the source of functions, to avoid a session state check after calls that leave no state."""
 
 import harness
-from gate import Gate, keeps_link
+from gate import Gate, is_pinned
 
 STANDBYS = 1
 STATE_CHECK = "'temporary tables' WHERE"
@@ -138,9 +138,9 @@ def test_state_that_a_function_leaves_only_on_a_later_call_is_found(cluster):
         start = {"client_encoding": "LATIN1"} if "in_case" in call else {}  # so that its LISTEN pins
         with pooled_gate(cluster) as gate, gate.wire(**start) as first, gate.wire(**start) as second:
             assert stays_checked(cluster, first, call.format(0)), call
-            assert not keeps_link(first, second, PRIMARY_PID), call
+            assert not is_pinned(first, second, PRIMARY_PID), call
             assert not first.query(call.format(1)).error, call
-            assert keeps_link(first, second, PRIMARY_PID), call
+            assert is_pinned(first, second, PRIMARY_PID), call
 
 
 def test_a_function_that_leaves_no_state_needs_no_state_check(cluster):
@@ -156,7 +156,7 @@ def test_a_function_that_leaves_no_state_needs_no_state_check(cluster):
         assert stays_checked(cluster, client, "SELECT reading(1)")
     with pooled_gate(cluster, pin_unknown_functions="pin") as gate, gate.wire() as first, gate.wire() as second:
         first.query("SELECT writing(1)")
-        assert keeps_link(first, second, PRIMARY_PID)
+        assert is_pinned(first, second, PRIMARY_PID)
 
 
 def test_reads_after_a_function_have_its_settings_and_need_no_check_if_it_is_stateless(cluster):
@@ -208,6 +208,6 @@ def test_lastval_works_although_no_earlier_session_has_called_it(cluster):
 def test_sequence_values_of_analyzed_functions_stay_with_their_session(cluster):
     with pooled_gate(cluster) as gate, gate.wire() as first, gate.wire() as second:
         wait_until_trusted(cluster, first, "SELECT writing(1)")
-        harness.wait_until(lambda: not keeps_link(first, second, PRIMARY_PID), "the connection is shared")
+        harness.wait_until(lambda: not is_pinned(first, second, PRIMARY_PID), "the connection is shared")
         first.query("SELECT writing(1)")
         assert second.query("SELECT lastval()").error["C"] == "55000"

@@ -8,7 +8,7 @@ import wire
 from gate import Gate
 
 STANDBYS = 0
-MANY = 14_000
+WAITER_COUNT = 14_000
 
 
 def cpu_nanoseconds(gate) -> int:
@@ -37,6 +37,6 @@ def test_ten_times_the_waiters_cost_ten_times_the_cpu_time(cluster):
     with Gate(cluster, pool_mode="transaction", num_init_children=1, query_wait_timeout=6) as gate, \
             gate.wire() as holder:
         holder.query("BEGIN; SELECT 1")
-        few, many = cost_of_a_waiter(gate, MANY // 10), cost_of_a_waiter(gate, MANY)
+        few, many = cost_of_a_waiter(gate, WAITER_COUNT // 10), cost_of_a_waiter(gate, WAITER_COUNT)
         print(f"CPU time for each waiter: {few / 1000:.0f} and {many / 1000:.0f} microseconds")
         assert many < 3 * few

@@ -3,16 +3,16 @@
 import harness
 import stage as stages
 import wire
-from gate import Gate, keeps_link
+from gate import Gate, is_pinned
 from server_cost import Meter
-from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER, NO_CATALOG_CHECKS, ON_PRIMARY, READ, TRANSACTIONS, UNCACHED,
-                   expect, play, run)
+from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER_TABLE, NO_CATALOG_CHECKS, ON_PRIMARY, READ, TRANSACTIONS,
+                   UNCACHED, expect, play, run)
 
 STANDBYS = 1
 prepare = stages.prepare
 
 LONG, LONGER, STREAMED = 70_000, 1_000_000, 6_000_000  # bytes
-TABLES = COUNTER + "CREATE TABLE notes (v text);"
+TABLES = COUNTER_TABLE + "CREATE TABLE notes (v text);"
 
 
 def insert(size: int) -> str:
@@ -28,7 +28,7 @@ def test_a_long_statement_pins_nothing(cluster):
         stage.define(TABLES)
         client, other = stage.client(), stage.client()
         run(client, request)
-        assert not keeps_link(client, other, ON_PRIMARY + "SELECT pg_backend_pid() + 0"), \
+        assert not is_pinned(client, other, ON_PRIMARY + "SELECT pg_backend_pid() + 0"), \
             other.query("SHOW POOL_PINS").rows
         expect(other, "SHOW POOL_PINS", "")
         expect(other, "SELECT count(*) FROM notes", "1")
@@ -49,7 +49,7 @@ def test_a_long_prepared_statement_follows_its_client_to_another_connection(clus
         client, other = stage.client(), stage.client()
         execution = wire.bind(statement="long") + wire.execute() + wire.SYNC
         run(client, wire.parse(insert(size), "long") + execution)
-        assert not keeps_link(client, other, ON_PRIMARY + "SELECT pg_backend_pid() + 0"), \
+        assert not is_pinned(client, other, ON_PRIMARY + "SELECT pg_backend_pid() + 0"), \
             other.query("SHOW POOL_PINS").rows
         run(other, "BEGIN", "UPDATE t SET v = 2")
         run(client, execution)
@@ -143,7 +143,7 @@ def test_distinct_batches_take_bounded_memory(cluster):
             for number in numbers:
                 run(client, f"INSERT INTO t AS t{number} VALUES ({number});" * statements)
 
-        stage.define(COUNTER)
+        stage.define(COUNTER_TABLE)
         client = stage.client()
         send(range(50))
         before = stage.gate.rss()

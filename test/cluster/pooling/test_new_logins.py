@@ -9,7 +9,7 @@ from test_doctor import Doctor
 
 MODES = ("session", "transaction")
 ON_PRIMARY = "/*NO LOAD BALANCE*/ "
-MESSAGE = "has a login event trigger"
+TRIGGER_MESSAGE = "has a login event trigger"
 
 
 def make_cluster() -> harness.Cluster:
@@ -61,7 +61,8 @@ def test_a_pool_notices_when_a_login_trigger_is_created_and_dropped(cluster):
         with Gate(cluster, pool_mode=mode, memory_cache_enabled="on", min_pool_size=1, auth_cache_expire=1) as gate:
             process_of(gate, application_name="early")
             with login_trigger(cluster):
-                harness.wait_until(lambda: process_of(gate, application_name="early") and MESSAGE in gate.log.since(),
+                harness.wait_until(lambda: process_of(gate, application_name="early")
+                                   and TRIGGER_MESSAGE in gate.log.since(),
                                    "the pool knows the trigger")
                 for name in ("one", "two", "three"):
                     with gate.wire(user="app", application_name=name) as client:
@@ -70,7 +71,7 @@ def test_a_pool_notices_when_a_login_trigger_is_created_and_dropped(cluster):
                         assert {client.query("SELECT v FROM t").one for _ in range(10)} == {"1"}
                         assert client.query("SHOW POOL_CACHE").rows[0][0] == "0"
                 assert not is_pooled(gate, application_name="early")
-                assert gate.log.since().count(MESSAGE) == 1
+                assert gate.log.since().count(TRIGGER_MESSAGE) == 1
             harness.wait_until(lambda: is_pooled(gate, application_name="early"), "connections are pooled again")
 
 

@@ -11,13 +11,13 @@ from concurrent.futures import ThreadPoolExecutor
 import harness
 import wire
 from gate import Gate
-from scenario import DONE, scenario
+from scenario import PCP_DONE, scenario
 from wire import FLUSH, SYNC, bind, execute, parse, query
 
 STANDBYS = 1
 POOL = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1, "worker_threads": 3}
-LISTENING = "application_name = 'pgtorii listener'"
-LISTENING_PID = f"SELECT pid FROM pg_stat_activity WHERE {LISTENING}"
+IS_LISTENER = "application_name = 'pgtorii listener'"
+LISTENER_PID = f"SELECT pid FROM pg_stat_activity WHERE {IS_LISTENER}"
 CHANNELS = "SELECT pg_listening_channels()"
 
 
@@ -82,7 +82,7 @@ def numbered_notifications(sender: harness.Session, pause: float):
 
 # Comparison with a direct connection ---------------------------------------------------------------------------------
 
-NAMES = ("a", "b", "Odd \"name\"; ü", "x" * 63)
+CHANNEL_NAMES = ("a", "b", "Odd \"name\"; ü", "x" * 63)
 SCRIPTS = (
     ['LISTEN "a"; LISTEN "b";', CHANNELS, "unlisten A", CHANNELS, "LISTEN b", "LISTEN a", CHANNELS],
     ['LISTEN "Odd ""name""; ü"', "LISTEN " + "X" * 70, CHANNELS, "UNLISTEN " + "x" * 64],
@@ -121,7 +121,7 @@ def play(client: wire.Wire, sender: harness.Session, requests: list[bytes], sett
         if answer.status == "I":
             settle()
         if step < len(requests):
-            sender.run(";".join(f"SELECT pg_notify('{name}', '{step}')" for name in NAMES))
+            sender.run(";".join(f"SELECT pg_notify('{name}', '{step}')" for name in CHANNEL_NAMES))
     return replies, notifications
 
 
@@ -183,7 +183,7 @@ def test_busy_listeners_get_each_notification_once(cluster):
 
 def test_each_database_has_one_connection_while_it_has_listeners(cluster):
     def wait_for_count(count: int) -> None:
-        harness.wait_until(lambda: cluster.primary.count_backends(LISTENING) == count, f"{count} connections")
+        harness.wait_until(lambda: cluster.primary.count_backends(IS_LISTENER) == count, f"{count} connections")
 
     with Gate(cluster, **POOL | {"pool_mode": "statement"}) as gate, gate.wire() as first, gate.wire() as second:
         with gate.wire(database="twin") as other:
@@ -277,7 +277,7 @@ def test_a_lost_listening_connection_ends_its_listeners(cluster):
         for client in (idle, busy):
             listen(gate, client)
         busy.query("BEGIN")
-        cluster.primary.terminate(LISTENING_PID)
+        cluster.primary.terminate(LISTENER_PID)
         assert idle.answer().error["C"] == "57P01" and idle.is_closed()
         cluster.primary.run("NOTIFY a, '1'")
         assert payloads(busy.query("COMMIT").messages) == ["1"]
@@ -321,10 +321,10 @@ def test_a_thousand_listeners_on_five_connections_survive_switchovers():
         def switch():
             try:
                 for node in (1, 2):
-                    assert gate.ask("J", node) == DONE
+                    assert gate.ask("J", node) == PCP_DONE
                     count = len(sent) + 10
                     harness.wait_until(lambda count=count: len(sent) >= count, "more notifications")
-                    assert servers[node].count_backends(LISTENING) == 1
+                    assert servers[node].count_backends(IS_LISTENER) == 1
             finally:
                 stop.set()
 
@@ -341,7 +341,7 @@ def test_a_listener_survives_canceled_and_completed_switchovers_but_not_a_failov
     with scenario(**POOL) as (servers, gate), gate.wire() as client, gate.wire() as sender:
         listen(gate, client)
         for candidate, is_canceled in ((2, True), (1, False)):
-            with ThreadPoolExecutor(1) as threads, harness.stalled(servers[0].one(LISTENING_PID)):
+            with ThreadPoolExecutor(1) as threads, harness.stalled(servers[0].one(LISTENER_PID)):
                 assert not sender.query("NOTIFY a, 'old'").error
                 count = len(gate.events())
                 switchover = threads.submit(gate.ask, "J", candidate)
@@ -351,7 +351,7 @@ def test_a_listener_survives_canceled_and_completed_switchovers_but_not_a_failov
                 if is_canceled:
                     servers[candidate].stop()
                 gate.until_probed(servers[1], 1)
-            assert (switchover.result() != DONE) == is_canceled and not sender.answer().error
+            assert (switchover.result() != PCP_DONE) == is_canceled and not sender.answer().error
             assert payloads(receive_until(client, "end")) == ["old", "new"]
         servers[1].stop(signal.SIGQUIT)
         assert client.answer().error["C"] == "57P01" and client.is_closed()

@@ -10,7 +10,7 @@ STANDBYS = 1
 prepare = stages.prepare
 
 INSERT = "INSERT INTO p VALUES ($1)"
-BINARY = {"int": struct.pack("!i", 1999), "real": struct.pack("!f", 1999), "bigint": struct.pack("!q", 1999)}
+BINARY_VALUES = {"int": struct.pack("!i", 1999), "real": struct.pack("!f", 1999), "bigint": struct.pack("!q", 1999)}
 ONE_CONNECTION = {"one connection": {"pool_mode": "transaction", "num_init_children": 1, "worker_threads": 1}}
 
 
@@ -28,7 +28,7 @@ def test_preparing_again_keeps_the_parameter_types(cluster):
         client, other = stage.client(), stage.client()
         run(client, preparation)
         run(other, f"ALTER TABLE p ALTER v TYPE {new}", "TRUNCATE p", "DEALLOCATE ALL")
-        run(client, execution(name, BINARY[old]))
+        run(client, execution(name, BINARY_VALUES[old]))
         assert stage.oracle("TABLE p") == "1999"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION, {
@@ -43,7 +43,7 @@ def test_preparing_again_keeps_the_parameter_types(cluster):
         "after a Flush": ("s", wire.parse("DELETE FROM p") + wire.FLUSH + wire.parse(INSERT, "s") + wire.SYNC),
         "unnamed": ("", described(INSERT, "")),
         "unnamed and not described": ("", wire.parse(INSERT) + wire.SYNC),
-        "unnamed and executed at once": ("", wire.parse(INSERT) + execution("", BINARY["int"])),
+        "unnamed and executed at once": ("", wire.parse(INSERT) + execution("", BINARY_VALUES["int"])),
         "PREPARE": ("s", f"PREPARE s AS {INSERT}"),
         "PREPARE with a result": ("s", f"PREPARE s AS {INSERT} RETURNING 1"),
         "PREPARE with the type": ("s", f"PREPARE s (int) AS {INSERT}"),
@@ -63,7 +63,7 @@ def test_a_client_does_not_notice_how_the_types_of_prepare_are_learned(cluster):
         assert ask(client, "SELECT 1").kinds == "TDCZ"
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
         expect(client, "EXECUTE s (1999)", "1")
-        expect(client, execution("s", BINARY["int"]), "1")
+        expect(client, execution("s", BINARY_VALUES["int"]), "1")
         run(other, "DEALLOCATE ALL")
         expect(client, "EXECUTE s (1999)", "1")
         expect(client, "EXECUTE gone (1)", "42P01")
@@ -76,12 +76,12 @@ def test_equal_texts_with_different_types_stay_apart(cluster):
         stage.define("CREATE TABLE p (v int)")
         old, new = stage.client(), stage.client()
         for client in (old, new):
-            run(client, described(INSERT, name), execution(name, BINARY["int"]))
+            run(client, described(INSERT, name), execution(name, BINARY_VALUES["int"]))
         stage.define("ALTER TABLE p ALTER v TYPE real")  # pgtorii does not see this
         run(new, wire.close_statement(name) + described(INSERT, name))
         for _ in range(2):
-            run(old, execution(name, BINARY["int"]))
-            run(new, execution(name, BINARY["real"]))
+            run(old, execution(name, BINARY_VALUES["int"]))
+            run(new, execution(name, BINARY_VALUES["real"]))
         assert stage.oracle("SELECT v, count(*) FROM p GROUP BY v") == "1999,6"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION, {"named": ("s",), "unnamed": ("",)}, catalog_check_interval="1h")
@@ -92,9 +92,9 @@ def test_the_types_follow_a_statement_to_another_server(cluster):
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client = stage.client()
         run(client, described("SELECT count(*) FROM p WHERE v = $1", "s"), "BEGIN", "ALTER TABLE p ALTER v TYPE real")
-        expect(client, execution("s", BINARY["int"]), "1")
+        expect(client, execution("s", BINARY_VALUES["int"]), "1")
         run(client, "COMMIT")
-        expect(client, execution("s", BINARY["int"]), "1")
+        expect(client, execution("s", BINARY_VALUES["int"]), "1")
 
     play(cluster, run_case, DIRECT | SESSIONS | TRANSACTIONS)
 
@@ -107,7 +107,7 @@ def test_a_binary_value_after_a_replay_for_text_has_the_original_type(cluster):
         client, other = stage.client(), stage.client()
         run(client, preparation)
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
-        run(client, execution("s", "1999", ""), execution("s", BINARY["int"], padding))
+        run(client, execution("s", "1999", ""), execution("s", BINARY_VALUES["int"], padding))
         assert stage.oracle("SELECT v, count(*) FROM p GROUP BY v") == "1999,2"
 
     play(cluster, run_case, DIRECT | ONE_CONNECTION,
@@ -135,9 +135,9 @@ def test_the_cache_distinguishes_equal_bytes_of_different_types(cluster):
     def run_case(stage: Stage, describing: bytes) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         old, new = stage.client(), stage.client()
-        read = execution("s", BINARY["int"])
+        read = execution("s", BINARY_VALUES["int"])
         first = wire.parse("SELECT count(*) FROM p WHERE v = $1", "s") + describing + read
-        for _ in range(stages.READS):
+        for _ in range(stages.READ_COUNT):
             run(stage.client(), first)
         expect(old, first, "1")
         run(new, "ALTER TABLE p ALTER v TYPE real")
@@ -154,7 +154,7 @@ def test_a_parse_that_the_cache_has_answered_keeps_the_types(cluster):
     def run_case(stage: Stage, describing: bytes, replies: str) -> None:
         stage.define("CREATE TABLE p AS SELECT 1999 AS v")
         client, other = stage.client(), stage.client()
-        read = wire.bind(BINARY["int"]) + describing + wire.execute() + wire.SYNC
+        read = wire.bind(BINARY_VALUES["int"]) + describing + wire.execute() + wire.SYNC
         first = wire.parse("SELECT count(*) FROM p WHERE v = $1") + read
         stage.warm_up(client, first)
         assert ask(client, first).kinds == replies
@@ -173,7 +173,7 @@ def test_thousands_of_parameters_keep_their_types(cluster):
         preparation = wire.parse(f"{ON_PRIMARY}SELECT count(*) FROM p WHERE v IN ({parameters})", "s")
         assert ask(client, preparation + wire.SYNC).kinds == "1Z"
         run(other, "ALTER TABLE p ALTER v TYPE real", "DEALLOCATE ALL")
-        expect(client, execution("s", *[BINARY["int"]] * count), "1")
+        expect(client, execution("s", *[BINARY_VALUES["int"]] * count), "1")
 
     play(cluster, run_case, DIRECT | TRANSACTIONS, {"buffered": (3000,), "streamed": (9000,)}, worker_threads=1)
 

@@ -16,10 +16,10 @@ from change_scripts import CLIENTS, DATABASE, SCHEMA, script_of
 from gate import Gate
 from tenant_play import shrink
 
-COUNT = int(os.environ.get("PGTORII_SCRIPTS", 32))
+SCRIPT_COUNT = int(os.environ.get("PGTORII_SCRIPTS", 32))
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 FAILURES_MAX = int(os.environ.get("PGTORII_FAILURES", 1))
-TEST_LIMIT = 180 + COUNT + 120 * FAILURES_MAX  # seconds
+TEST_LIMIT = 180 + SCRIPT_COUNT + 120 * FAILURES_MAX  # seconds
 
 SETTINGS = {"num_init_children": len(CLIENTS), "max_pool": 4, "query_wait_timeout": 20, "causal_reads": "global",
             "causal_reads_by_table": "on",
@@ -54,7 +54,8 @@ def report(found: Difference, player: Player) -> str:
 def play_scripts(method: str, failed: list[int], counts: collections.Counter) -> None:
     with cluster_with(0, method) as oracle, cluster_with(1, method) as cluster:
         for number, (its_method, pool_mode, cache) in enumerate(CONFIGURATIONS):
-            seeds = [seed for seed in range(FIRST_SEED, FIRST_SEED + COUNT) if seed % len(CONFIGURATIONS) == number]
+            seeds = [seed for seed in range(FIRST_SEED, FIRST_SEED + SCRIPT_COUNT)
+                     if seed % len(CONFIGURATIONS) == number]
             if its_method != method or not seeds:
                 continue
             with (Gate(cluster, pool_mode=pool_mode, memory_cache_enabled=cache, enable_pool_hba="on",
@@ -76,4 +77,4 @@ def test_scripts_through_pgtorii_match_a_direct_connection():
     total = sum(counts.values(), collections.Counter())
     print(", ".join(f"{count} {name}" for name, count in sorted(total.items())))
     assert not failed, f"{len(failed)} scripts were answered wrongly, as printed above: seeds {failed}"
-    assert COUNT < len(CONFIGURATIONS) or (total["reads on the standby"] and total["results"] > total["errors"])
+    assert SCRIPT_COUNT < len(CONFIGURATIONS) or (total["reads on the standby"] and total["results"] > total["errors"])

@@ -16,9 +16,10 @@ prepare = stages.prepare
 
 ONE_CONNECTION = {"pool_mode": "transaction", "num_init_children": 1, "worker_threads": 1} | stages.NO_CATALOG_CHECKS
 PRIMARY_ONLY = {"load_balance_mode": "off"}
-COMMON = ("SET client_min_messages = warning", "SET standard_conforming_strings = on", "SET intervalstyle = iso_8601",
-          "SET timezone = 'UTC'", "SET statement_timeout = '1h'")
-NEXT = "SELECT nextval('s')"
+COMMON_SETS = ("SET client_min_messages = warning", "SET standard_conforming_strings = on",
+               "SET intervalstyle = iso_8601",
+               "SET timezone = 'UTC'", "SET statement_timeout = '1h'")
+NEXTVAL = "SELECT nextval('s')"
 
 
 def test_only_the_settings_that_differ_are_replayed(cluster):
@@ -26,7 +27,7 @@ def test_only_the_settings_that_differ_are_replayed(cluster):
         meter = Meter(stage)
         clients = {name: stage.client() for name in "ab"}
         for name, client in clients.items():
-            run(client, f"SET search_path = {name}", *(f"{each} /* {name} */" for each in COMMON))
+            run(client, f"SET search_path = {name}", *(f"{each} /* {name} */" for each in COMMON_SETS))
         cost = meter.steady_cost(lambda: [meter.run(each, "SELECT 1") for each in clients.values()], times=1)
         assert cost.statements == ["SET search_path = a", "SET search_path = b"], cost
         assert cost.round_trips == round_trips, cost
@@ -39,7 +40,7 @@ def test_any_replay_takes_one_round_trip(cluster):
     with Stage(cluster, ONE_CONNECTION | PRIMARY_ONLY) as stage:
         meter = Meter(stage)
         clients = [stage.client(application_name=name) for name in "ab"]
-        run(clients[0], *COMMON, "SET NAMES 'LATIN1'", "SET track_counts = off", "SET ROLE seller")
+        run(clients[0], *COMMON_SETS, "SET NAMES 'LATIN1'", "SET track_counts = off", "SET ROLE seller")
         cost = meter.steady_cost(lambda: [meter.run(each, "SELECT 1") for each in clients], times=1)
         assert cost.round_trips == 4, cost
 
@@ -88,7 +89,7 @@ def test_no_statement_runs_after_a_failed_replay(cluster):
     with Stage(cluster, ONE_CONNECTION) as stage:
         stage.define("CREATE TABLE t (v int); CREATE ROLE passing")
         client, other = stage.client(), stage.client()
-        run(client, "SET work_mem = '7MB'", "SET ROLE passing", *COMMON)
+        run(client, "SET work_mem = '7MB'", "SET ROLE passing", *COMMON_SETS)
         run(other, "INSERT INTO t VALUES (1)")
         stage.define("DROP ROLE passing")
         for request in ("INSERT INTO t VALUES (2)", ("INSERT INTO t VALUES (3)",)):
@@ -226,11 +227,11 @@ def test_currval_does_not_starve_a_waiting_client(cluster):
         for calls in (1, 2, 0):
             with stage.client() as client, stage.client() as waiter:
                 run(waiter, read)
-                run(client, NEXT, "SELECT lastval()", "BEGIN")
+                run(client, NEXTVAL, "SELECT lastval()", "BEGIN")
                 waiter.send(wire.query(read))
                 run(client, "COMMIT")
                 for _ in range(40):
-                    own = ask(client, NEXT).one
+                    own = ask(client, NEXTVAL).one
                     for _ in range(calls):
                         expect(client, "SELECT currval('s')", own)
                 client.close()

@@ -16,8 +16,8 @@ ALTER TABLE orders ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own ON orders USING (tenant = current_setting('app.uid', true));
 """
 SMALL_POOL = {"pool_mode": "transaction", "num_init_children": 2, "query_wait_timeout": 10}
-BOUND = "SELECT set_config($1, $2, $3)"
-UID = "SELECT coalesce(current_setting('app.uid', true), 'null')"
+SET_CONFIG = "SELECT set_config($1, $2, $3)"
+READ_UID = "SELECT coalesce(current_setting('app.uid', true), 'null')"
 PORT = "current_setting('port')"
 
 
@@ -49,7 +49,7 @@ def test_tenants_share_connections_and_read_from_the_standby(cluster):
 
     role = "SET LOCAL ROLE seller"
     play(cluster, run_case, {"small pool": SMALL_POOL | NO_CATALOG_CHECKS}, {
-        "all bound": (lambda uid: [role, (BOUND, "app.uid", uid, "t")],),
+        "all bound": (lambda uid: [role, (SET_CONFIG, "app.uid", uid, "t")],),
         "a constant name": (lambda uid: [role, ("SELECT set_config('app.uid', $1, $2)", uid, "true")],),
         "true in quotes": (lambda uid: [role, f"SELECT set_config('app.uid', '{uid}', 'true')"],),
         "with the role": (lambda uid: [("select set_config($1, $2, true), set_config($3, $4, true)",
@@ -58,7 +58,7 @@ def test_tenants_share_connections_and_read_from_the_standby(cluster):
 
 
 def test_a_lagging_standby_loses_no_update_after_a_setting():
-    settings = ("SELECT set_config('app.uid', '7', true)", (BOUND, "app.uid", "7", "t"), "SET LOCAL ROLE postgres",
+    settings = ("SELECT set_config('app.uid', '7', true)", (SET_CONFIG, "app.uid", "7", "t"), "SET LOCAL ROLE postgres",
                 "SET LOCAL search_path = public", "SET LOCAL app.uid = 7", "SET LOCAL work_mem = '5MB'")
     with harness.Cluster(1) as cluster:
         cluster.run("CREATE TABLE t AS SELECT 0 AS v")
@@ -100,7 +100,7 @@ def test_the_reads_after_a_setting_see_the_writes_of_other_sessions():
 def test_a_reload_that_ends_the_balancing_after_a_setting_applies_to_open_transactions(cluster):
     for name, value in (("causal_reads", "session"), ("load_balance_after_set_config", "on")):
         with Gate(cluster, **{name: value}) as gate, gate.wire() as first, gate.wire() as second:
-            run(first, "BEGIN", (BOUND, "app.uid", "7", "t"))
+            run(first, "BEGIN", (SET_CONFIG, "app.uid", "7", "t"))
             run(second, "BEGIN", "SET LOCAL app.uid = 7")
             gate.reload(**{name: "off"})
             for client in (first, second):
@@ -111,7 +111,7 @@ def test_a_reload_that_ends_the_balancing_after_a_setting_applies_to_open_transa
 
 def test_causal_reads_balance_the_reads_after_a_setting(cluster):
     with Gate(cluster, causal_reads="session", causal_reads_timeout="60s") as gate, gate.wire() as client:
-        run(client, "BEGIN", (BOUND, "app.uid", "7", "t"), "SET LOCAL ROLE seller")
+        run(client, "BEGIN", (SET_CONFIG, "app.uid", "7", "t"), "SET LOCAL ROLE seller")
         expect(client, f"SELECT {PORT}", str(cluster.standbys[0].port))
 
 
@@ -131,14 +131,14 @@ def test_a_setting_follows_its_session_and_no_other(cluster):
         client, other = stage.client(), stage.client()
         run(client, *requests)
         for prefix in ("", ON_PRIMARY):
-            assert ask(other, prefix + UID).one == "null"
-            assert ask(client, prefix + UID).one == value
+            assert ask(other, prefix + READ_UID).one == "null"
+            assert ask(client, prefix + READ_UID).one == value
 
     awkward = "{\"a\": \"it's \\\" é\"}"
-    first = wire.parse(BOUND) + wire.bind("app.uid", "1", "f", portal="p")
+    first = wire.parse(SET_CONFIG) + wire.bind("app.uid", "1", "f", portal="p")
     play(cluster, run_case, DIRECT | SESSIONS | CACHED_TRANSACTIONS, {
-        "quotes": (awkward, (BOUND, "App.UID", awkward, "off")),
-        "NULL resets": ("", "SET app.uid = 1", (BOUND, "app.uid", None, None)),
+        "quotes": (awkward, (SET_CONFIG, "App.UID", awkward, "off")),
+        "NULL resets": ("", "SET app.uid = 1", (SET_CONFIG, "app.uid", None, None)),
         "a row limit": ("1", first + wire.execute("p", 1) + wire.SYNC),
         "constants with a row limit": ("1", wire.parse("SELECT set_config('app.uid', '1', false)") + wire.bind()
                                        + wire.execute("", 1) + wire.SYNC),
@@ -156,7 +156,7 @@ def test_a_replayed_search_path_keeps_its_spelling(cluster):
         stage.define(TENANTS)
         client = stage.client()
         for path, schema in (("s1,s2", "s1"), ('"s2",  S1', "s2")):
-            run(client, "BEGIN", (BOUND, "search_path", path, "t"))
+            run(client, "BEGIN", (SET_CONFIG, "search_path", path, "t"))
             assert ask(client, f"SELECT v, current_setting('search_path'), {PORT} FROM t").rows == [
                 (schema, path, str(cluster.standbys[0].port))]
             run(client, "COMMIT")
@@ -169,13 +169,13 @@ def test_a_local_setting_that_cannot_be_replayed_pins_only_its_transaction(clust
     def run_case(stage: Stage, request: tuple, value: str) -> None:
         client = stage.client()
         run(client, "BEGIN", request)
-        assert ask(client, UID).one == value
+        assert ask(client, READ_UID).one == value
         run(client, "COMMIT")
         harness.wait_until(lambda: is_balanced(stage, client) and not pins(client), "reads are balanced")
 
     play(cluster, run_case, UNCACHED, {
         "computed": (("SELECT set_config('app.uid', upper($1), $2)", "a", "t"), "A"),
-        "long": ((BOUND, "app.uid", "x" * 9000, "t"), "x" * 9000),
+        "long": ((SET_CONFIG, "app.uid", "x" * 9000, "t"), "x" * 9000),
     })
 
 
@@ -184,10 +184,10 @@ def test_an_unset_name_is_null_unless_an_empty_string_is_allowed(cluster):
         one_connection = SMALL_POOL | {"num_init_children": 1, "worker_threads": 1}
         with Stage(cluster, one_connection | {"allow_empty_custom_settings": allowed}) as stage:
             client, other = stage.client(), stage.client()
-            run(other, ON_PRIMARY + UID)
+            run(other, ON_PRIMARY + READ_UID)
             for _ in range(3):
-                run(client, (BOUND, "app.uid", "1", "t"))
-                assert ask(other, ON_PRIMARY + UID).one == value
+                run(client, (SET_CONFIG, "app.uid", "1", "t"))
+                assert ask(other, ON_PRIMARY + READ_UID).one == value
             ask(other, "no statement")  # its log entry follows those of the statements above
             stage.gate.log.wait_for("Unable to parse the query")
             assert stage.gate.log.since().count("enable allow_empty_custom_settings") == (allowed == "off")
@@ -253,6 +253,6 @@ def test_sequence_values_of_functions_are_discarded_only_before_lastval(cluster)
 def test_a_value_too_long_to_replay_keeps_its_connection(cluster):
     with Stage(cluster, SMALL_POOL | {"num_init_children": 1, "worker_threads": 1}) as stage:
         client, other = stage.client(), stage.client()
-        run(other, UID, (BOUND, "app.other", "1", "t"))
-        run(client, "BEGIN", (BOUND, "app.uid", "x" * 9000, "t"))
-        assert ask(client, UID).one == "x" * 9000
+        run(other, READ_UID, (SET_CONFIG, "app.other", "1", "t"))
+        run(client, "BEGIN", (SET_CONFIG, "app.uid", "x" * 9000, "t"))
+        assert ask(client, READ_UID).one == "x" * 9000

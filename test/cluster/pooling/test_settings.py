@@ -11,9 +11,9 @@ from gate import Gate
 from stage import expect, run
 
 STANDBYS = 1
-ONE_SLOT = {"pool_mode": "transaction", "num_init_children": 1, "max_pool": 1}
-MODES = ({"pool_mode": "session"}, ONE_SLOT)
-PORT = "SELECT inet_server_port() FROM place"  # a read that may be balanced
+POOL_OF_ONE = {"pool_mode": "transaction", "num_init_children": 1, "max_pool": 1}
+MODES = ({"pool_mode": "session"}, POOL_OF_ONE)
+PORT_QUERY = "SELECT inet_server_port() FROM place"  # a read that may be balanced
 
 
 def prepare(cluster):
@@ -47,19 +47,20 @@ def clients(gate: Gate, count: int = 2, **changes):
 
 # Replay under the original role and search_path ----------------------------------------------------------------------
 
-WORDS = ("SELECT current_setting('default_text_search_config') FROM place", "tenant.words")
-REPLICA = ("SELECT current_setting('session_replication_role') FROM place", "replica")
-SET_WORDS, SET_REPLICA = "SET default_text_search_config = 'words'", "SET session_replication_role = replica"
+SEARCH_CONFIG = ("SELECT current_setting('default_text_search_config') FROM place", "tenant.words")
+REPLICA_ROLE = ("SELECT current_setting('session_replication_role') FROM place", "replica")
+SET_SEARCH_CONFIG, SET_REPLICA = "SET default_text_search_config = 'words'", "SET session_replication_role = replica"
 CONTEXT_DEPENDENT = {
-    "search_path": (["SET search_path = tenant", SET_WORDS, "SET search_path = public"], WORDS),
-    "reset search_path": (["SET search_path = tenant", SET_WORDS, "RESET search_path"], WORDS),
-    "local search_path": (["BEGIN", "SET LOCAL search_path = tenant", SET_WORDS, "COMMIT"], WORDS),
-    "search_path, one message": ([f"SET search_path = tenant; {SET_WORDS}; SET search_path = public"], WORDS),
-    "role": (["SET ROLE boss", SET_REPLICA, "RESET ROLE"], REPLICA),
-    "another role": (["SET ROLE boss", SET_REPLICA, "SET ROLE weak"], REPLICA),
-    "role, one message": ([f"SET ROLE boss; {SET_REPLICA}; SET ROLE NONE"], REPLICA),
+    "search_path": (["SET search_path = tenant", SET_SEARCH_CONFIG, "SET search_path = public"], SEARCH_CONFIG),
+    "reset search_path": (["SET search_path = tenant", SET_SEARCH_CONFIG, "RESET search_path"], SEARCH_CONFIG),
+    "local search_path": (["BEGIN", "SET LOCAL search_path = tenant", SET_SEARCH_CONFIG, "COMMIT"], SEARCH_CONFIG),
+    "search_path, one message": ([f"SET search_path = tenant; {SET_SEARCH_CONFIG}; SET search_path = public"],
+                                 SEARCH_CONFIG),
+    "role": (["SET ROLE boss", SET_REPLICA, "RESET ROLE"], REPLICA_ROLE),
+    "another role": (["SET ROLE boss", SET_REPLICA, "SET ROLE weak"], REPLICA_ROLE),
+    "role, one message": ([f"SET ROLE boss; {SET_REPLICA}; SET ROLE NONE"], REPLICA_ROLE),
     "local role": (["BEGIN", "SET LOCAL ROLE boss", SET_REPLICA, "SAVEPOINT a", "RESET ROLE", "ROLLBACK TO a",
-                    "COMMIT"], REPLICA),
+                    "COMMIT"], REPLICA_ROLE),
 }
 
 
@@ -81,7 +82,7 @@ def test_settings_are_replayed_under_their_original_role_and_search_path(cluster
 
 
 def test_a_replay_leaves_no_privileges_of_an_earlier_role(cluster):
-    with Gate(cluster, **ONE_SLOT) as gate, clients(gate, user="app") as (client, other):
+    with Gate(cluster, **POOL_OF_ONE) as gate, clients(gate, user="app") as (client, other):
         for sql in ("SET ROLE boss", "SET log_min_duration_statement = 100000", "SET ROLE weak"):
             client.run(sql)
         other.run("SELECT 1")
@@ -117,7 +118,7 @@ def test_settings_changed_by_a_function_apply_to_each_read(cluster):
                     # After a function that leaves no state, reads still go to the standby.
                     for sql in (*before, "SELECT harmless()"):
                         client.run(sql)
-                    assert client.one(PORT) == cluster.standbys[0].port, f"{mode}, {before}"
+                    assert client.one(PORT_QUERY) == cluster.standbys[0].port, f"{mode}, {before}"
 
 
 def test_settings_changed_by_a_function_survive_a_failed_query(cluster):
@@ -132,7 +133,7 @@ def test_settings_changed_by_a_function_survive_a_failed_query(cluster):
 def test_a_long_transaction_does_not_pin_its_session(cluster):
     """Programs set a savepoint, or the tenant, for each row."""
     each_row = ("SAVEPOINT a", "SET LOCAL shop.tenant = '1'", "SELECT set_config('work_mem', '7MB', true)")
-    with Gate(cluster, **ONE_SLOT) as gate, clients(gate) as (client, other):
+    with Gate(cluster, **POOL_OF_ONE) as gate, clients(gate) as (client, other):
         for end in ("COMMIT", "ROLLBACK"):
             for sql in each_row:
                 client.run("BEGIN")
@@ -142,7 +143,7 @@ def test_a_long_transaction_does_not_pin_its_session(cluster):
                 client.run(end)
                 other.run("SET statement_timeout = 0")
                 assert client.one("SHOW work_mem") == "4MB"
-                assert client.one(PORT) == cluster.standbys[0].port
+                assert client.one(PORT_QUERY) == cluster.standbys[0].port
 
 
 # Settings that cannot be replayed ------------------------------------------------------------------------------------
@@ -151,7 +152,7 @@ def test_a_setting_that_has_become_invalid_is_reported_once(cluster):
     failing = ("SELECT 1", "BEGIN", "RESET work_mem")
     for next_sql in (*failing, "RESET ALL", "DISCARD ALL", "RESET default_text_search_config"):
         cluster.run("CREATE TEXT SEARCH CONFIGURATION public.gone (COPY = simple)")
-        with Gate(cluster, **ONE_SLOT, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
+        with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
             client.run("SET work_mem = '7MB'")
             client.run("SET default_text_search_config = 'gone'")
             other.run("SELECT 1")
@@ -170,7 +171,7 @@ def test_a_setting_that_has_become_invalid_is_reported_once(cluster):
 def test_a_session_whose_role_was_dropped_fails_until_it_resets_the_role(cluster):
     for reset in ("RESET ROLE", "DISCARD ALL", "RESET SESSION AUTHORIZATION"):
         cluster.run("CREATE ROLE gone; GRANT gone TO app")
-        with Gate(cluster, **ONE_SLOT, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
+        with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, clients(gate, user="app") as (client, other):
             client.run("SET ROLE gone")
             other.run("SELECT 1")
             cluster.run("DROP ROLE gone")
@@ -184,7 +185,7 @@ def test_a_session_whose_role_was_dropped_fails_until_it_resets_the_role(cluster
 
 def test_temp_buffers_is_replayed_after_another_session_used_temporary_tables(cluster):
     """PostgreSQL lets temp_buffers be set only before a connection's first temporary table."""
-    with Gate(cluster, **ONE_SLOT, weights=(1, 0)) as gate, clients(gate) as (client, other):
+    with Gate(cluster, **POOL_OF_ONE, weights=(1, 0)) as gate, clients(gate) as (client, other):
         client.run("SET temp_buffers = 200")
         other.run("CREATE TEMP TABLE t AS SELECT 1")
         other.run("DISCARD ALL")
@@ -193,44 +194,45 @@ def test_temp_buffers_is_replayed_after_another_session_used_temporary_tables(cl
 
 # Custom settings -----------------------------------------------------------------------------------------------------
 
-TENANT = "SELECT current_setting('shop.tenant', true) FROM place"
-DEFINING = ("SET LOCAL shop.tenant = '1'", "SET shop.tenant = '1'; RESET shop.tenant",
-            "SELECT set_config('shop.tenant', '1', true)", "SELECT set_config('shop.tenant', name, true) FROM place",
-            "SELECT set_config('shop.' || 'tenant', '1', true)",
-            "SET \"Shop\".Tenant = '1'; ROLLBACK",
-            "SELECT tell()", "DO $$ BEGIN PERFORM tell(); END $$", "INSERT INTO telling VALUES (1)")
+READ_TENANT = "SELECT current_setting('shop.tenant', true) FROM place"
+DEFINE_CUSTOM_SETTING = ("SET LOCAL shop.tenant = '1'", "SET shop.tenant = '1'; RESET shop.tenant",
+                         "SELECT set_config('shop.tenant', '1', true)",
+                         "SELECT set_config('shop.tenant', name, true) FROM place",
+                         "SELECT set_config('shop.' || 'tenant', '1', true)",
+                         "SET \"Shop\".Tenant = '1'; ROLLBACK",
+                         "SELECT tell()", "DO $$ BEGIN PERFORM tell(); END $$", "INSERT INTO telling VALUES (1)")
 
 
 def test_other_sessions_do_not_see_the_name_of_a_custom_setting(cluster):
     for mode in MODES:
-        for sql in DEFINING:
+        for sql in DEFINE_CUSTOM_SETTING:
             with Gate(cluster, **mode) as gate:
                 with gate.session() as first:
                     first.run("BEGIN")
                     first.run(sql)
                     first.run("ROLLBACK")
-                    assert first.one(f"{TENANT} FOR UPDATE") == "", f"{mode}, {sql}"
+                    assert first.one(f"{READ_TENANT} FOR UPDATE") == "", f"{mode}, {sql}"
                 with gate.session() as other:
-                    assert other.one(f"{TENANT} FOR UPDATE") is None, f"{mode}, {sql}"
-                    assert other.one(TENANT) is None, f"{mode}, {sql}"
+                    assert other.one(f"{READ_TENANT} FOR UPDATE") is None, f"{mode}, {sql}"
+                    assert other.one(READ_TENANT) is None, f"{mode}, {sql}"
 
 
 def test_a_custom_setting_after_a_rollback_to_a_savepoint_is_tracked(cluster):
     """The transaction is aborted when the query begins, but the SET after ROLLBACK TO still runs."""
-    with Gate(cluster, **ONE_SLOT) as gate, clients(gate) as (client, other):
+    with Gate(cluster, **POOL_OF_ONE) as gate, clients(gate) as (client, other):
         for sql in ("BEGIN", "SAVEPOINT a"):
             client.run(sql)
         client.fails("22012", "SELECT 1/0")
         client.run("ROLLBACK TO a; SET LOCAL shop.tenant = '1'")
         client.run("COMMIT")
-        assert other.one(f"{TENANT} FOR UPDATE") is None
-        assert client.one(f"{TENANT} FOR UPDATE") == ""
+        assert other.one(f"{READ_TENANT} FOR UPDATE") is None
+        assert client.one(f"{READ_TENANT} FOR UPDATE") == ""
 
 
 def test_no_plan_keeps_the_tenant_of_another_session(cluster):
     """An IMMUTABLE function that reads a setting becomes a constant in the plan. That is harmless on a dedicated
     connection, as long as the setting does not change."""
-    with Gate(cluster, **ONE_SLOT, worker_threads=1) as gate:
+    with Gate(cluster, **POOL_OF_ONE, worker_threads=1) as gate:
         by_tenant = {tenant: gate.wire(user="app") for tenant in "12"}
         for tenant, client in by_tenant.items():
             assert client.query(f"SET shop.tenant = '{tenant}'").error is None
@@ -255,7 +257,7 @@ def test_an_open_transaction_sees_no_custom_setting_of_another_session(cluster):
                 for part in begin:
                     other.run(part)
                 other.run("SET LOCAL work_mem = '7MB'")
-                assert other.one(TENANT) is None
+                assert other.one(READ_TENANT) is None
                 assert other.one("SELECT pg_backend_pid() + 0") != pid
                 assert other.one("SHOW work_mem") == "7MB"
                 names = ("transaction_isolation", "transaction_read_only", "transaction_deferrable")
@@ -266,10 +268,10 @@ def test_an_open_transaction_sees_no_custom_setting_of_another_session(cluster):
 
 def test_portals_do_not_keep_a_connection_that_has_a_foreign_custom_setting(cluster):
     """Covers the statement's own portal, and an earlier portal that the statement closes."""
-    tenant = wire.parse(TENANT) + wire.bind() + wire.execute() + wire.SYNC
+    tenant = wire.parse(READ_TENANT) + wire.bind() + wire.execute() + wire.SYNC
     before = wire.parse("SHOW work_mem") + wire.bind() + wire.execute() + wire.SYNC
     for mode in MODES:
-        for requests in ((tenant,), (before, wire.query(TENANT)), (before, tenant)):
+        for requests in ((tenant,), (before, wire.query(READ_TENANT)), (before, tenant)):
             with Gate(cluster, **mode, weights=(1, 0)) as gate:
                 with gate.session() as first:
                     first.run("SET shop.tenant = '1'")
@@ -283,26 +285,26 @@ def test_a_transaction_on_a_standby_sees_no_custom_setting_of_another_session(cl
         with Gate(cluster, **mode) as gate:
             with gate.session() as first:
                 first.run("SET shop.tenant = '1'")
-                assert first.one(TENANT) == "1"
+                assert first.one(READ_TENANT) == "1"
             with gate.session() as other:
                 other.run("BEGIN")
                 assert other.one("SHOW work_mem") == "4MB"  # on a standby connection that has shop.tenant defined
-                assert other.one(TENANT) is None
-                assert other.one(PORT) == cluster.standbys[0].port
+                assert other.one(READ_TENANT) is None
+                assert other.one(PORT_QUERY) == cluster.standbys[0].port
                 other.run("COMMIT")
 
 
 def test_a_custom_setting_replayed_on_a_standby_for_a_state_check_does_not_leak(cluster):
-    with Gate(cluster, **ONE_SLOT) as gate:
+    with Gate(cluster, **POOL_OF_ONE) as gate:
         with gate.session() as first:
             first.run("SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")  # a query for new names releases connections
             first.run("BEGIN")  # holds the standby's connection during the state check
-            assert first.one(PORT) == cluster.standbys[0].port
+            assert first.one(PORT_QUERY) == cluster.standbys[0].port
             mark = cluster.standbys[0].log.mark()
             first.run("COMMIT; SET shop.tenant = '1'; SELECT pg_advisory_lock(1), pg_advisory_unlock(1)")
             cluster.standbys[0].log.wait_for("SET shop.tenant", mark)
         with gate.session() as other:
-            assert other.one(TENANT) is None
+            assert other.one(READ_TENANT) is None
 
 
 def test_sessions_with_the_same_custom_settings_share_connections(cluster):
@@ -315,7 +317,7 @@ def test_sessions_with_the_same_custom_settings_share_connections(cluster):
                     client.one("SELECT version()")
                     client.run("BEGIN")
                     client.run(f"SET LOCAL shop.tenant = '{number}'")
-                    assert client.one(TENANT) == str(number)
+                    assert client.one(READ_TENANT) == str(number)
                     pids.add(client.one("SELECT pg_backend_pid() + 0"))
                     client.run("COMMIT")
             assert len(pids) < 4  # a catalog lookup may have opened an extra connection
@@ -331,8 +333,8 @@ def test_a_custom_setting_is_defined_for_its_session_on_each_connection(cluster)
             each.run("BEGIN")
             each.run("SELECT FROM place FOR SHARE")
         cluster.standbys[0].terminate(f"SELECT {pid} AS pid")  # the others hold only connections to the primary
-        assert client.one(f"{TENANT} FOR SHARE") == ""
-        assert client.one(TENANT) == ""
+        assert client.one(f"{READ_TENANT} FOR SHARE") == ""
+        assert client.one(READ_TENANT) == ""
         assert client.one("SELECT pg_backend_pid() + 0") != pid
 
 
@@ -349,7 +351,7 @@ def test_a_transaction_has_the_same_characteristics_on_a_standby(cluster):
                     ("BEGIN ISOLATION LEVEL READ UNCOMMITTED, READ WRITE, DEFERRABLE", "read uncommitted", "on"),
                     ("START TRANSACTION READ ONLY, NOT DEFERRABLE", "read committed", "off")):
                 client.run(begin)
-                assert client.one(PORT) == standby
+                assert client.one(PORT_QUERY) == standby
                 assert client.rows(read) == [tuple(shown)], begin
                 assert [client.one(f"SHOW transaction_{name}") for name in ("isolation", "deferrable")] == shown, begin
                 client.run("COMMIT AND CHAIN")
@@ -363,7 +365,7 @@ def test_setting_transaction_read_only_does_not_pin_the_session(cluster):
             client.run("BEGIN")
             client.run("SET transaction_read_only = off")
             client.run("COMMIT")
-            assert client.one(PORT) == cluster.standbys[0].port
+            assert client.one(PORT_QUERY) == cluster.standbys[0].port
 
 
 # Commands that need exclusive access to a database -------------------------------------------------------------------

@@ -10,7 +10,7 @@ import harness
 import replies
 import wire
 from application_forms import round_trip, shown
-from gate import NEVER, Gate, keeps_link
+from gate import NEVER, Gate, is_pinned
 from sharing_requests import Requests
 from wire import FLUSH, SYNC, bind, close_statement, execute, parse, query
 
@@ -402,7 +402,7 @@ def keeps(cluster, *texts: str, **settings) -> bool:
         with gate.wire() as first, gate.wire() as second:
             for text in texts:
                 first.query(text)
-            return keeps_link(first, second, PRIMARY_PID)
+            return is_pinned(first, second, PRIMARY_PID)
 
 
 def test_what_keeps_a_session_on_its_link(cluster):

@@ -20,11 +20,11 @@ from tenant_roads import WRITE_FUNCTION_LIST
 from tenant_scripts import CLIENTS, Step
 
 STANDBYS = 0  # the module's cluster is the oracle: no pgtorii uses it
-COUNT = int(os.environ.get("PGTORII_SCRIPTS", 360))
+SCRIPT_COUNT = int(os.environ.get("PGTORII_SCRIPTS", 360))
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
 FAILURES_MAX = int(os.environ.get("PGTORII_FAILURES", 1))
 TRIES = 5  # to make a script fail again: which connection a client gets depends on timing
-TEST_LIMIT = 180 + COUNT + 120 * FAILURES_MAX  # seconds
+TEST_LIMIT = 180 + SCRIPT_COUNT + 120 * FAILURES_MAX  # seconds
 
 
 @dataclass(frozen=True)
@@ -82,7 +82,7 @@ def version_of(cluster: harness.Cluster) -> int:
 
 
 def seeds(share: int = 1) -> range:
-    return range(FIRST_SEED, FIRST_SEED + max(COUNT // share, 1))
+    return range(FIRST_SEED, FIRST_SEED + max(SCRIPT_COUNT // share, 1))
 
 
 class Trial:
@@ -169,4 +169,4 @@ def test_scripts_through_pgtorii_match_a_direct_connection(cluster):
                 break
     assert not failed, f"{len(failed)} scripts were answered wrongly, as printed above: seeds {failed}"
     print(f"{hits} reads were answered from the cache")
-    assert hits > 0 or COUNT < 4 * len(CONFIGURATIONS)
+    assert hits > 0 or SCRIPT_COUNT < 4 * len(CONFIGURATIONS)

@@ -13,8 +13,8 @@ from gate import Gate
 from wire import FLUSH, SYNC, bind, close_statement, describe_statement, execute, message, parse
 
 STANDBYS = 1
-SHARING = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1}
-PREPARED = "SELECT name FROM pg_prepared_statements ORDER BY prepare_time"
+SMALL_POOL = {"pool_mode": "transaction", "num_init_children": 2, "max_pool": 1}
+LIST_PREPARED = "SELECT name FROM pg_prepared_statements ORDER BY prepare_time"
 
 
 def prepare(cluster):
@@ -26,7 +26,7 @@ def prepare(cluster):
 
 
 def in_both_modes(cluster, check):
-    for mode in ({}, SHARING):
+    for mode in ({}, SMALL_POOL):
         with Gate(cluster, **mode) as gate:
             check(gate)
 
@@ -59,7 +59,7 @@ def test_a_large_object_is_written_in_one_call(cluster):
 
 def test_large_objects_do_not_pin_the_session(cluster):
     """Large object descriptors are closed at the end of their transaction."""
-    with Gate(cluster, **{**SHARING, "num_init_children": 1}) as gate, gate.session() as other:
+    with Gate(cluster, **{**SMALL_POOL, "num_init_children": 1}) as gate, gate.session() as other:
         connection = psycopg2.connect(**gate.parameters())
         large = connection.lobject(0, "wb")
         large.write(b"x")
@@ -181,7 +181,7 @@ def test_a_changed_result_type_does_not_affect_a_session_that_prepares_later(clu
                 describe_statement("all") + bind(statement="all") + execute())
     prepared = parse("SELECT * FROM growing", "all") + describe_statement("all") + SYNC
     for request in requests:
-        with Gate(cluster, **SHARING, worker_threads=1, weights=(1, 0)) as gate, direct(cluster) as server:
+        with Gate(cluster, **SMALL_POOL, worker_threads=1, weights=(1, 0)) as gate, direct(cluster) as server:
             server.query("CREATE TABLE growing (a int)")
             with gate.wire() as older, gate.wire() as client, gate.wire() as first, gate.wire() as second:
                 assert older.ask(prepared).error is None
@@ -195,7 +195,7 @@ def test_a_changed_result_type_does_not_affect_a_session_that_prepares_later(clu
 
 
 def test_an_error_of_a_statement_that_is_prepared_again_has_all_its_fields(cluster):
-    with Gate(cluster, **SHARING) as gate, gate.wire() as client, gate.wire() as other, direct(cluster) as server:
+    with Gate(cluster, **SMALL_POOL) as gate, gate.wire() as client, gate.wire() as other, direct(cluster) as server:
         server.query("CREATE TABLE fading (a int)")
         for each in (client, server):
             assert each.ask(parse("SELECT a FROM fading", "all") + describe_statement("all") + SYNC).error is None
@@ -286,7 +286,7 @@ def test_the_cpu_time_of_a_pipeline_grows_linearly(cluster):
                 pass
             return cpu_time(gate) - before
 
-    with Gate(cluster, **SHARING) as gate:
+    with Gate(cluster, **SMALL_POOL) as gate:
         for case, make in kinds.items():
             short, long = (time_of(gate, make, count) for count in (1500, 6000))
             assert long < 8 * short + 0.3, f"{case}: {short} s, {long} s"
@@ -299,17 +299,17 @@ def test_prepared_statements_are_listed_in_their_order(cluster):
         with gate.wire() as client, gate.wire() as other:
             # The list includes the statements that the same request has prepared.
             request = b"".join(parse(f"SELECT {number}", name) for number, name in enumerate(names))
-            listed = client.ask(request + parse(PREPARED) + bind() + execute() + SYNC)
+            listed = client.ask(request + parse(LIST_PREPARED) + bind() + execute() + SYNC)
             assert [name for name, in listed.rows] == names
             use_connections(gate, other)
-            assert [name for name, in client.query(PREPARED).rows] == names
+            assert [name for name, in client.query(LIST_PREPARED).rows] == names
             use_connections(gate, other)
             client.query("PREPARE last AS SELECT 1")
             use_connections(gate, other)
-            assert [name for name, in client.ask(wire.ask(PREPARED)).rows] == [*names, "last"]
-            assert [name for name, in client.ask(close_statement(names[2]) + wire.ask(PREPARED)).rows] == [
+            assert [name for name, in client.ask(wire.ask(LIST_PREPARED)).rows] == [*names, "last"]
+            assert [name for name, in client.ask(close_statement(names[2]) + wire.ask(LIST_PREPARED)).rows] == [
                 *names[:2], *names[3:], "last"]
-            assert other.query(PREPARED).rows == []
+            assert other.query(LIST_PREPARED).rows == []
             # Each statement of a request sees those that were prepared before it.
             count = "SELECT count(*) FROM pg_prepared_statements WHERE name IN ('sixth', 'last')"
             unnamed = parse(count) + bind() + execute()
@@ -322,7 +322,7 @@ def test_prepared_statements_are_listed_in_their_order(cluster):
 def test_a_close_that_was_skipped_leaves_the_statement(cluster):
     """An internal query of pgtorii precedes the request, and succeeds."""
     listing = parse("SELECT count(*) FROM pg_prepared_statements WHERE name = 's'", "s")
-    with Gate(cluster, **{**SHARING, "num_init_children": 1}) as gate:
+    with Gate(cluster, **{**SMALL_POOL, "num_init_children": 1}) as gate:
         with gate.wire(application_name="one") as client, gate.wire(application_name="another") as other:
             assert client.ask(listing + SYNC).kinds == "1Z"
             use_connections(gate, other)

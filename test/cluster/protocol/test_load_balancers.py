@@ -16,10 +16,10 @@ from gate import Gate
 from web import Web
 
 STANDBYS = 0
-LOGIN = wire.start_up(user="postgres", database="postgres")
-NAME = "SHOW application_name"
-SIGNATURE = b"\r\n\r\n\0\r\nQUIT\n"
-LOCAL = (b"PROXY UNKNOWN\r\n", SIGNATURE + b"\x20\0\0\0")
+STARTUP = wire.start_up(user="postgres", database="postgres")
+SHOW_NAME = "SHOW application_name"
+V2_SIGNATURE = b"\r\n\r\n\0\r\nQUIT\n"
+LOCAL_HEADERS = (b"PROXY UNKNOWN\r\n", V2_SIGNATURE + b"\x20\0\0\0")
 
 
 def text_header(host: str) -> bytes:
@@ -28,7 +28,7 @@ def text_header(host: str) -> bytes:
 
 def binary_header(host: str, tlvs: bytes = b"") -> bytes:
     body = 2 * ipaddress.ip_address(host).packed + struct.pack("!HH", 4711, 5432) + tlvs
-    return SIGNATURE + struct.pack("!BBH", 0x21, 0x21 if ":" in host else 0x11, len(body)) + body
+    return V2_SIGNATURE + struct.pack("!BBH", 0x21, 0x21 if ":" in host else 0x11, len(body)) + body
 
 
 def admitting(*networks: str) -> dict:
@@ -67,12 +67,12 @@ def test_haproxy_passes_on_addresses_and_cancel_requests(cluster):
         with Gate(cluster, port=ports[0], **settings) as first, Gate(cluster, port=ports[1], **settings) as second, \
                 haproxy.HAProxy([first, second], version) as balancer:
             with balancer.session(sslmode="require") as session:
-                assert session.one(NAME).startswith("test - 127.0.0.1:")
+                assert session.one(SHOW_NAME).startswith("test - 127.0.0.1:")
                 for _ in range(4):  # leastconn prefers the other instance
                     cancel_by_libpq(cluster, session)
             assert any("forwarded" in results(each, "cancel_requests") for each in (first, second))
             with socket.create_connection(("127.0.0.1", balancer.port), harness.WAIT_LIMIT, ("127.0.0.9", 0)) as other:
-                other.sendall(LOGIN)
+                other.sendall(STARTUP)
                 assert b'entry for host "127.0.0.9"' in other.recv(1000)
             assert not re.search("PROXY|cancel key|startup packet", first.log.since() + second.log.since())
 
@@ -99,27 +99,27 @@ def test_the_address_applies_however_the_header_arrives(cluster):
                              (binary_header("2001:db8::2", endpoint), "2001:db8::2"),
                              (binary_header("::ffff:192.0.2.2"), "192.0.2.2"),
                              (binary_header("192.0.2.3", b"\4\xff\xf0" + bytes(0xfff0)), "192.0.2.3")):
-            plain = wire.Wire(gate.port, "::1" if harness.HAS_IPV6 else "127.0.0.1").send(header, LOGIN)
+            plain = wire.Wire(gate.port, "::1" if harness.HAS_IPV6 else "127.0.0.1").send(header, STARTUP)
             split = wire.Wire(gate.port)
             for byte in header[:70]:
                 split.send(bytes([byte]))
                 plain.query("")  # lets the worker read it
-            split.send(header[70:], LOGIN)
+            split.send(header[70:], STARTUP)
             clients = [plain, split]
             for direct in (False, True):
                 client = wire.Wire(gate.port)
                 client.socket.sendall(header, socket.MSG_MORE)  # in one segment with what follows
-                clients.append(client.encrypt(context, direct=direct).send(LOGIN))
+                clients.append(client.encrypt(context, direct=direct).send(STARTUP))
             for client in clients:
                 assert client.answer().kinds.endswith("Z")
-                assert re.fullmatch(rf"app - \[?{host}\]?:4711", client.query(NAME).one)
+                assert re.fullmatch(rf"app - \[?{host}\]?:4711", client.query(SHOW_NAME).one)
             assert Web(gate).get("/api/sessions").text.count(f'"{host}"') == len(clients)
             gate.log.wait_for(f"connecting host={host} port=4711")
             for client in clients:
                 client.close()
         assert results(gate, "proxy_headers") == {"proxied": 20}
         gate.reload(log_hostname="on")
-        wire.Wire(gate.port).ask(text_header("127.0.0.1"), LOGIN)
+        wire.Wire(gate.port).ask(text_header("127.0.0.1"), STARTUP)
         gate.log.wait_for(r"connecting host=localhost\S* port=4711")
 
 
@@ -127,17 +127,17 @@ def test_the_proxy_header_is_required_from_listed_networks_and_rejected_from_oth
     tls, context = make_tls()
     header = text_header("192.0.2.1")
     with Gate(cluster, **tls, proxy_protocol_networks="127.0.0.100") as gate, gate.wire() as early:
-        assert wire.Wire(gate.port).send(header, LOGIN).read_to_end() == b""
+        assert wire.Wire(gate.port).send(header, STARTUP).read_to_end() == b""
         gate.log.wait_for("(?s)not expected from this host.*proxy_protocol_networks")
         gate.reload(proxy_protocol_networks="0.0.0.0/0")
         assert early.query("SELECT 1").one == "1" and gate.one("SELECT 1", host=str(gate.directory)) == 1
-        for packet in (LOGIN, wire.cancel_request(early.pid, early.secret)):
+        for packet in (STARTUP, wire.cancel_request(early.pid, early.secret)):
             for client in (wire.Wire(gate.port), wire.Wire(gate.port).encrypt(context)):
                 assert client.ask(packet).error["M"] == "PROXY protocol header is required"
         # A client cannot add a header of its own.
-        assert wire.Wire(gate.port).send(header, header, LOGIN).read_to_end() == b""
-        assert wire.Wire(gate.port).encrypt(context).send(header, LOGIN).read_to_end() == b""
-        assert wire.Wire(gate.port).send(b"PROXY TCP4 [local] 192.0.2.1 1 2\r\n", LOGIN).read_to_end() == b""
+        assert wire.Wire(gate.port).send(header, header, STARTUP).read_to_end() == b""
+        assert wire.Wire(gate.port).encrypt(context).send(header, STARTUP).read_to_end() == b""
+        assert wire.Wire(gate.port).send(b"PROXY TCP4 [local] 192.0.2.1 1 2\r\n", STARTUP).read_to_end() == b""
         gate.log.wait_for("invalid PROXY protocol header: malformed address")
         assert results(gate, "proxy_headers") == {"proxied": 1, "missing": 4, "invalid": 1, "unexpected": 3}
         gate.write_conf(proxy_protocol_networks="10.0.0.0/33", peer_hosts="a:b")
@@ -150,15 +150,15 @@ def test_health_checks_are_not_logged_and_gain_no_access(cluster):
     with Gate(cluster, **admitting("192.0.2.0/24"), proxy_protocol_networks="127.0.0.1", log_connections="on",
               log_disconnections="on", log_line_prefix="%h ") as gate:
         with_address = binary_header("192.0.2.1").replace(b"\x21", b"\x20", 1)
-        for header in (*LOCAL, with_address, SIGNATURE + b"\x21\x31\0\xd8" + bytes(0xd8)):
-            assert 'entry for host "127.0.0.1"' in wire.Wire(gate.port).ask(header, LOGIN).error["M"]
+        for header in (*LOCAL_HEADERS, with_address, V2_SIGNATURE + b"\x21\x31\0\xd8" + bytes(0xd8)):
+            assert 'entry for host "127.0.0.1"' in wire.Wire(gate.port).ask(header, STARTUP).error["M"]
         assert re.search(r"(?m)^127\.0\.0\.1 ", gate.log.since())
         gate.stop()
         gate.write_conf(authentication_timeout=1)
         gate.start()
         mark = gate.log.mark()
-        stalled = [wire.Wire(gate.port).send(each) for each in (b"PROXY TCP4", SIGNATURE + b"\x20\0\1\0")]
-        for header in (b"", *LOCAL, text_header("127.0.0.1")):
+        stalled = [wire.Wire(gate.port).send(each) for each in (b"PROXY TCP4", V2_SIGNATURE + b"\x20\0\1\0")]
+        for header in (b"", *LOCAL_HEADERS, text_header("127.0.0.1")):
             with wire.Wire(gate.port).send(header) as check:
                 check.socket.shutdown(socket.SHUT_WR)
                 assert check.read_to_end() == b""

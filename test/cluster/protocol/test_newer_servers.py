@@ -3,9 +3,9 @@
 import harness
 import postgres_versions
 import stage as stages
-from stage import (CACHED, COUNTER, DIRECT, ON_PRIMARY, PINNING, READ, READS, TENANTS,
-                   TOO_DEEP, TRANSACTIONS, UNCACHED, Stage, ask, expect, outcome, play, reads, reset_holds,
-                   revoke_is_seen, run, state_is_private, tenant_function, tenants_are_isolated, write_is_seen)
+from stage import (CACHED, COUNTER_TABLE, DIRECT, ON_PRIMARY, PINNING, READ, READ_COUNT, TENANTS, TOO_DEEP,
+                   TRANSACTIONS, UNCACHED, Stage, ask, expect, outcome, play, reads, reset_applies, revoke_is_seen, run,
+                   state_is_private, tenant_function, tenants_are_isolated, write_is_seen)
 
 prepare = stages.prepare
 
@@ -16,20 +16,20 @@ def make_cluster() -> harness.Cluster:
 
 # Newer grammar -------------------------------------------------------------------------------------------------------
 
-ROWS = """CREATE TABLE t AS SELECT 1 AS id, text '{}' AS j;"""
+JSON_TABLE = """CREATE TABLE t AS SELECT 1 AS id, text '{}' AS j;"""
 DOCUMENTS = """
 CREATE TABLE doc AS SELECT '7' AS tenant, 'of seven' AS body;
 ALTER TABLE doc ENABLE ROW LEVEL SECURITY;
 CREATE POLICY own ON doc USING (tenant = current_setting('app.tenant', true));
 CREATE FUNCTION login_as(j jsonb) RETURNS text LANGUAGE sql AS $$ SELECT set_config('app.tenant', j->>'t', false) $$;
 """
-ROLE = "set_config('role', 'seller', false)"
-SELLER = ("SELECT current_user", "seller", "member")
+SET_ROLE = "set_config('role', 'seller', false)"
+ROLE_PROBE = ("SELECT current_user", "seller", "member")
 STATEFUL = {
     "what a policy reads": (DOCUMENTS, "SELECT login_as(json_object('t':7 returning jsonb))", "SELECT body FROM doc",
                             "of seven", ""),
-    "a role": ("", f"SELECT {ROLE} WHERE '1' IS JSON", *SELLER),
-    "an advisory lock": (ROWS, "SELECT pg_try_advisory_lock(id) FROM t WHERE j IS JSON OBJECT AND id = 1",
+    "a role": ("", f"SELECT {SET_ROLE} WHERE '1' IS JSON", *ROLE_PROBE),
+    "an advisory lock": (JSON_TABLE, "SELECT pg_try_advisory_lock(id) FROM t WHERE j IS JSON OBJECT AND id = 1",
                          "SELECT pg_try_advisory_xact_lock(1)", "t", "f"),
     "a temporary table": ("", "SELECT * INTO TEMP tt FROM json_table('[4]', '$[*]' COLUMNS (n int PATH '$'))",
                           "SELECT * FROM tt", "4", "42P01"),
@@ -42,18 +42,19 @@ def test_a_statement_in_new_syntax_leaks_no_state(cluster):
 
 def test_set_config_in_new_syntax_does_not_leak(cluster):
     play(cluster, state_is_private, DIRECT | TRANSACTIONS, variants={
-        "by the extended protocol": ("", (f"SELECT {ROLE} WHERE $1::text IS JSON", "1"), *SELLER),
-        "within SQL/JSON": ("", f"SELECT json_array({ROLE})", *SELLER),
-        "in words of version 18": (ROWS, f"UPDATE t SET id = 1 RETURNING WITH (OLD AS o) {ROLE}", *SELLER),
+        "by the extended protocol": ("", (f"SELECT {SET_ROLE} WHERE $1::text IS JSON", "1"), *ROLE_PROBE),
+        "within SQL/JSON": ("", f"SELECT json_array({SET_ROLE})", *ROLE_PROBE),
+        "in words of version 18": (JSON_TABLE, f"UPDATE t SET id = 1 RETURNING WITH (OLD AS o) {SET_ROLE}",
+                                   *ROLE_PROBE),
     })
 
 
 def test_reset_all_after_new_syntax_stays_in_effect(cluster):
-    play(cluster, reset_holds, DIRECT | UNCACHED | PINNING, {"RESET ALL": ("SELECT 1_0; RESET ALL",)})
+    play(cluster, reset_applies, DIRECT | UNCACHED | PINNING, {"RESET ALL": ("SELECT 1_0; RESET ALL",)})
 
 
 def test_a_reset_by_name_or_after_version_18_syntax_stays_in_effect(cluster):
-    play(cluster, reset_holds, DIRECT | TRANSACTIONS, variants={
+    play(cluster, reset_applies, DIRECT | TRANSACTIONS, variants={
         "by their names": ("SELECT '1' IS JSON; RESET app.u; RESET search_path",),
         "in words of version 18": ("UPDATE t SET v = v RETURNING WITH (OLD AS o) o.v; RESET ALL",),
     })
@@ -117,7 +118,7 @@ def test_reads_are_balanced_after_an_explain_in_new_syntax(cluster):
 
 def test_newer_built_in_functions_invalidate_no_results_of_other_tables(cluster):
     def run_case(stage: Stage):
-        stage.define(COUNTER + "CREATE TABLE ids (id uuid); CREATE TABLE made (n int, id uuid DEFAULT uuidv7())")
+        stage.define(COUNTER_TABLE + "CREATE TABLE ids (id uuid); CREATE TABLE made (n int, id uuid DEFAULT uuidv7())")
         reader, other = stage.client(), stage.client()
         costly = []
         for sql in ("INSERT INTO ids VALUES (gen_random_uuid())", "INSERT INTO ids VALUES (uuidv7())",
@@ -144,11 +145,11 @@ def test_system_user_is_not_cached(cluster):
         def verdict(sql: str) -> list[str]:
             return [line for line, in client.query(f"EXPLAIN (ROUTE) {sql}").rows if line.startswith("Cache: ")]
 
-        stage.define(COUNTER)
+        stage.define(COUNTER_TABLE)
         client = stage.client()
         assert verdict("SELECT system_user") != verdict("SELECT 1"), verdict("SELECT system_user")
         stage.warm_up(client, READ)
-        assert not any(stage.is_hit(client, "SELECT system_user, v FROM t") for _ in range(2 * READS))
+        assert not any(stage.is_hit(client, "SELECT system_user, v FROM t") for _ in range(2 * READ_COUNT))
 
     play(cluster, run_case, CACHED)
 
@@ -167,17 +168,17 @@ def test_revoking_inherit_in_another_database_invalidates_results(cluster):
 
 # transaction_timeout -------------------------------------------------------------------------------------------------
 
-AN_HOUR = ("SELECT current_setting('transaction_timeout')", "1h", "0")
+TIMEOUT_PROBE = ("SELECT current_setting('transaction_timeout')", "1h", "0")
 
 
 def test_transaction_timeout_is_a_setting_of_its_session(cluster):
     play(cluster, state_is_private, DIRECT | UNCACHED, {
-        "SET": ("", "SET transaction_timeout = '1h'", *AN_HOUR),
-        "in DO": ("", "DO $$ BEGIN SET transaction_timeout = '1h'; END $$", *AN_HOUR),
+        "SET": ("", "SET transaction_timeout = '1h'", *TIMEOUT_PROBE),
+        "in DO": ("", "DO $$ BEGIN SET transaction_timeout = '1h'; END $$", *TIMEOUT_PROBE),
     }, variants={
-        "set_config()": ("", "SELECT set_config('transaction_timeout', '1h', false)", *AN_HOUR),
+        "set_config()": ("", "SELECT set_config('transaction_timeout', '1h', false)", *TIMEOUT_PROBE),
         "in a function": ("CREATE FUNCTION hurry() RETURNS void LANGUAGE sql AS $$ SET transaction_timeout = '1h' $$",
-                          "SELECT hurry()", *AN_HOUR),
+                          "SELECT hurry()", *TIMEOUT_PROBE),
     })
 
 
@@ -218,7 +219,7 @@ def test_transaction_timeout_on_a_standby_terminates_the_session(cluster):
 
 # Settings made at login ----------------------------------------------------------------------------------------------
 
-LOGIN = TENANTS + """
+LOGIN_TRIGGER = TENANTS + """
 CREATE FUNCTION welcome() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
     IF session_user = 'member' THEN SET search_path = s1; SET app.u = '33'; SET ROLE seller; END IF;
 END $$;
@@ -228,7 +229,7 @@ CREATE EVENT TRIGGER welcome ON login EXECUTE FUNCTION welcome();
 
 def test_the_settings_of_a_login_trigger_apply_to_every_client(cluster):
     def run_case(stage: Stage):
-        stage.define(LOGIN)
+        stage.define(LOGIN_TRIGGER)
         for number in range(4):
             client = stage.client(user="member")
             for request in (READ, f"{READ} FOR UPDATE", (READ,)):
@@ -246,7 +247,7 @@ def test_the_settings_of_a_login_trigger_apply_to_every_client(cluster):
 
 def test_a_client_undoes_what_a_login_trigger_sets_only_for_itself(cluster):
     def run_case(stage: Stage, sql: str, wanted: str):
-        stage.define(LOGIN)
+        stage.define(LOGIN_TRIGGER)
         client, other = stage.client(user="member"), stage.client(user="member")
         run(client, sql)
         for request in (READ, f"{READ} FOR UPDATE"):

@@ -3,8 +3,8 @@
 import harness
 import postgres_versions
 import stage as stages
-from stage import (CACHED, COUNTER, DIRECT, READS, TRANSACTIONS, UNCACHED, Stage, expect, play, read_is_fresh, reads,
-                   run, state_is_private, write_is_seen)
+from stage import (CACHED, COUNTER_TABLE, DIRECT, READ_COUNT, TRANSACTIONS, UNCACHED, Stage, expect, play,
+                   read_is_fresh, reads, run, state_is_private, write_is_seen)
 
 prepare = stages.prepare
 
@@ -55,8 +55,8 @@ CALLS = {
 
 def test_reading_functions_named_like_new_keywords_return_no_stale_rows(cluster):
     def run_case(stage: Stage):
-        stage.define(COUNTER + "".join(f"CREATE FUNCTION {name}({types}) RETURNS int LANGUAGE sql STABLE AS "
-                                       "'SELECT v FROM t';" for name, (types, _) in CALLS.items()))
+        stage.define(COUNTER_TABLE + "".join(f"CREATE FUNCTION {name}({types}) RETURNS int LANGUAGE sql STABLE AS "
+                                             "'SELECT v FROM t';" for name, (types, _) in CALLS.items()))
         reader, writer = stage.client(), stage.client()
         for name, (_, values) in CALLS.items():
             sql = f"SELECT {name}({values})"
@@ -69,11 +69,12 @@ def test_reading_functions_named_like_new_keywords_return_no_stale_rows(cluster)
 
 def test_writing_functions_named_like_new_keywords_invalidate_results(cluster):
     def run_case(stage: Stage):
-        stage.define(COUNTER + "".join(f"CREATE FUNCTION {name}({types}) RETURNS int LANGUAGE sql AS "
-                                       "'UPDATE t SET v = v + 1 RETURNING v';" for name, (types, _) in CALLS.items()))
+        stage.define(COUNTER_TABLE + "".join(f"CREATE FUNCTION {name}({types}) RETURNS int LANGUAGE sql AS "
+                                             "'UPDATE t SET v = v + 1 RETURNING v';" for name,
+                                             (types, _) in CALLS.items()))
         reader, writer = stage.client(), stage.client()
         for name, (_, values) in CALLS.items():
-            stages.follow_writes(stage, reader, writer, stages.READ, [f"SELECT {name}({values})"])
+            stages.check_freshness(stage, reader, writer, stages.READ, [f"SELECT {name}({values})"])
 
     play(cluster, run_case, CACHED)
 
@@ -85,19 +86,19 @@ def test_a_table_or_a_column_may_be_named_system_user(cluster):
     })
 
     def table(stage: Stage, kind: str):
-        stage.define(f"{COUNTER} CREATE {kind} system_user AS SELECT 1 AS v")
-        stages.follow_writes(stage, stage.client(), stage.client(), "SELECT * FROM system_user",
-                             ["UPDATE system_user SET v = v + 1"], is_cached=False)
+        stage.define(f"{COUNTER_TABLE} CREATE {kind} system_user AS SELECT 1 AS v")
+        stages.check_freshness(stage, stage.client(), stage.client(), "SELECT * FROM system_user",
+                               ["UPDATE system_user SET v = v + 1"], is_cached=False)
 
     play(cluster, table, stages.SESSIONS | CACHED, {"a table": ("TABLE",), "an unlogged table": ("UNLOGGED TABLE",)})
 
 
 def test_an_unlogged_table_named_system_user_is_not_cached(cluster):
     def run_case(stage: Stage):
-        stage.define(COUNTER + "CREATE UNLOGGED TABLE system_user AS SELECT 1 AS v")
+        stage.define(COUNTER_TABLE + "CREATE UNLOGGED TABLE system_user AS SELECT 1 AS v")
         client = stage.client()
         stage.warm_up(client, stages.READ)
-        assert not any(stage.is_hit(client, "SELECT * FROM system_user") for _ in range(2 * READS))
+        assert not any(stage.is_hit(client, "SELECT * FROM system_user") for _ in range(2 * READ_COUNT))
 
     play(cluster, run_case, CACHED)
 

@@ -13,14 +13,14 @@ import wire
 from certificates import Authority
 from gate import NEVER, Gate
 from mounts import mounted
-from test_load_balancers import LOGIN, make_tls, results, text_header
-from test_watchdog import COUNT, Trio
+from test_load_balancers import STARTUP, make_tls, results, text_header
+from test_watchdog import NODE_COUNT, Trio
 from web import Web
 
 STANDBYS = 1
-PATIENT = {"limits": {"peer_cancel": NEVER}}
+NO_TIMEOUT = {"limits": {"peer_cancel": NEVER}}
 USER = {"user": "postgres", "database": "postgres"}
-UNKNOWN_KEY = wire.cancel_request(5_000_001, b"junk")
+UNKNOWN_CANCEL = wire.cancel_request(5_000_001, b"junk")
 
 
 def prepare(cluster):
@@ -30,7 +30,8 @@ def prepare(cluster):
 @contextlib.contextmanager
 def pair(cluster, *more_peers: int, **settings):
     ports = [harness.hold_port() for _ in range(2)]
-    settings = {**PATIENT, "peer_hosts": ", ".join(f"127.0.0.1:{each}" for each in (*more_peers, *ports)), **settings}
+    settings = {**NO_TIMEOUT, "peer_hosts": ", ".join(f"127.0.0.1:{each}" for each in (*more_peers, *ports)),
+                **settings}
     with Gate(cluster, port=ports[0], **settings) as owner, Gate(cluster, port=ports[1], **settings) as other:
         yield owner, other
 
@@ -63,7 +64,7 @@ def test_only_the_right_key_cancels_at_a_full_instance(cluster):
     with pair(cluster, **tls, max_client_connections=2) as (owner, other):
         clients = [owner.wire(), owner.wire(version=wire.PROTOCOL_3_0 + 2)]
         assert [len(each.secret) for each in clients] == [4, 32]
-        assert wire.Wire(owner.port).ask(LOGIN).error["C"] == "53300"
+        assert wire.Wire(owner.port).ask(STARTUP).error["C"] == "53300"
         for client in clients:
             cancel(cluster, client, wire.Wire(other.port))
             cancel(cluster, client, wire.Wire(other.port).encrypt(context))
@@ -129,7 +130,7 @@ def test_neither_hung_peers_nor_another_clients_invalid_keys_delay_a_request(clu
         junk = []
         while "throttled" not in results(other, "cancel_requests"):
             assert len(junk) < 800
-            junk += [wire.Wire(other.port).send(text_header("192.0.2.66"), UNKNOWN_KEY) for _ in range(100)]
+            junk += [wire.Wire(other.port).send(text_header("192.0.2.66"), UNKNOWN_CANCEL) for _ in range(100)]
         for _ in range(6):
             cancel(cluster, client, wire.Wire(other.port).send(text_header("192.0.2.1")))
         connections = []
@@ -157,7 +158,7 @@ def test_a_stopping_instance_gets_requests_until_its_last_client_leaves(cluster)
         with pair(cluster, shutdown_timeout=600) as (owner, other), owner.wire() as client:
             client.query("BEGIN; SAVEPOINT s")
             owner.process.send_signal(stop_signal)
-            harness.wait_until(lambda: b"C57P03" in wire.Wire(owner.port).send(LOGIN, wire.TERMINATE).read_to_end(),
+            harness.wait_until(lambda: b"C57P03" in wire.Wire(owner.port).send(STARTUP, wire.TERMINATE).read_to_end(),
                                "logins are refused")
             for gate in (other, owner):
                 cancel(cluster, client, wire.Wire(gate.port))
@@ -174,7 +175,7 @@ def test_a_new_address_is_found_and_outlasts_a_failed_lookup(cluster):
     sources.write_text("hosts: files\n")
     with mounted("/etc/hosts", "--bind", hosts), mounted("/etc/nsswitch.conf", "--bind", sources), \
             socket.create_server(("127.0.0.3", port)) as replaced, \
-            Gate(cluster, port=port, **PATIENT, files={"pcp.conf": pcp.CONF}) as other:
+            Gate(cluster, port=port, **NO_TIMEOUT, files={"pcp.conf": pcp.CONF}) as other:
         other.reload(peer_hosts="pods.test")
         with Gate(cluster, port=port, listen_addresses="127.0.0.2") as owner:
             client = wire.Wire(owner.port, "127.0.0.2").log_in(**USER)
@@ -182,7 +183,7 @@ def test_a_new_address_is_found_and_outlasts_a_failed_lookup(cluster):
             cancel(cluster, client, wire.Wire(port))
             replaced.close()
             hosts.write_text("127.0.0.1 localhost\n")
-            wire.Wire(port).send(UNKNOWN_KEY).read_to_end()
+            wire.Wire(port).send(UNKNOWN_CANCEL).read_to_end()
             assert "peer_unresolved" in Web(other).get("/api/problems").text
             cancel(cluster, client, wire.Wire(port))
         checked = subprocess.run([other.program, "check", "-f", other.conf, *other.arguments], text=True,
@@ -214,20 +215,20 @@ def test_sql_functions_signal_nothing_for_an_id_of_another_instance(cluster):
 
 
 def watchdog_nodes(cluster, **settings) -> Trio:
-    ports = {f"pgpool_port{number}": harness.hold_port() for number in range(COUNT)}
+    ports = {f"pgpool_port{number}": harness.hold_port() for number in range(NODE_COUNT)}
     return Trio(cluster, own=tuple({**ports, "port": each} for each in ports.values()), **settings)
 
 
 def test_watchdog_nodes_forward_cancel_requests_without_peer_hosts(cluster):
     tls, context = make_tls()
-    with watchdog_nodes(cluster, **tls, **PATIENT) as trio:
+    with watchdog_nodes(cluster, **tls, **NO_TIMEOUT) as trio:
         leader = trio.wait_for_leader()
         owner, other = trio.others(leader)
         with owner.wire(version=wire.PROTOCOL_3_0 + 2) as client:
             for gate in (leader, other):
                 cancel(cluster, client, wire.Wire(gate.port))
                 cancel(cluster, client, wire.Wire(gate.port).encrypt(context))
-            wire.Wire(other.port).send(UNKNOWN_KEY).read_to_end()
+            wire.Wire(other.port).send(UNKNOWN_CANCEL).read_to_end()
             assert results(other, "cancel_requests") == {"forwarded": 2, "unknown": 1}
             owner.process.send_signal(signal.SIGTERM)
             harness.wait_until(lambda: not (owner.directory / f".s.PGSQL.{owner.port}").exists(), "it does not listen")
@@ -240,9 +241,9 @@ def test_encrypted_requests_use_the_watchdog_with_wd_ssl(cluster):
     authority, (_, context) = Authority(), make_tls()
     own = authority.issue("localhost", "IP:127.0.0.1", "DNS:localhost")
     context.load_verify_locations(authority.root)
-    closed = {f"pgpool_port{number}": harness.hold_port() for number in range(COUNT)}
-    with Trio(cluster, own=(closed,) * COUNT, ssl="on", wd_ssl="on", ssl_cert=own.certificate, ssl_key=own.key,
-              ssl_ca_cert=authority.root, **PATIENT) as trio:
+    closed = {f"pgpool_port{number}": harness.hold_port() for number in range(NODE_COUNT)}
+    with Trio(cluster, own=(closed,) * NODE_COUNT, ssl="on", wd_ssl="on", ssl_cert=own.certificate, ssl_key=own.key,
+              ssl_ca_cert=authority.root, **NO_TIMEOUT) as trio:
         other = trio.wait_for_leader()
         with trio.others(other)[0].wire() as client:
             cancel(cluster, client, wire.Wire(other.port).encrypt(context))
@@ -267,4 +268,4 @@ def test_the_life_check_sends_a_proxy_header_where_one_is_required(cluster):
             mark = gate.log.mark()
             harness.wait_until(lambda: gate.log.since(mark).count("SELECT 4711") >= 5, "the checks succeed")
         counted = results(gate, "proxy_headers")
-        assert counted["missing"] < counted["local"] and counted["unexpected"] <= COUNT
+        assert counted["missing"] < counted["local"] and counted["unexpected"] <= NODE_COUNT

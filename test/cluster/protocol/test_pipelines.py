@@ -14,12 +14,12 @@ from web import ACCESS, Web
 from wire import SYNC, ask, bind, describe_portal, execute, parse, query
 
 STANDBYS = 1
-MARK = "/* counted */"
+COUNT_MARKER = "/* counted */"
 MODES = ("session", "transaction")
 ONE_SERVER = {f"backend_{each}1": None for each in ("hostname", "port", "weight", "application_name")}
 INIT_CONF = {"causal_reads": "global", "load_balance_read_write_transactions": "off", "backend_pid_source": "session",
              "causal_reads_by_table": "on"}
-COUNT = "SELECT count(*) FROM items"
+COUNT_ITEMS = "SELECT count(*) FROM items"
 
 
 def prepare(cluster):
@@ -43,7 +43,7 @@ class HoldingRelay(Relay):
         self._sent: dict[socket.socket, bytes] = {}
 
     def count(self) -> int:
-        return sum(each.count(MARK.encode()) for each in list(self._sent.values()))
+        return sum(each.count(COUNT_MARKER.encode()) for each in list(self._sent.values()))
 
     def wait_for(self, count: int) -> None:
         harness.wait_until(lambda: self.count() >= count, f"{count} requests are sent before any reply", 10)
@@ -60,7 +60,7 @@ class HoldingRelay(Relay):
     def lose(self) -> None:
         """Closes the connections whose replies are held, which are then lost."""
         for near, sent in list(self._sent.items()):
-            if MARK.encode() in sent:
+            if COUNT_MARKER.encode() in sent:
                 near.shutdown(socket.SHUT_RDWR)
 
     def _forward(self, one, other, _observer) -> None:
@@ -69,7 +69,7 @@ class HoldingRelay(Relay):
                 if one.getsockname()[1] == self.port:
                     if not self._open.is_set():
                         self._sent[one] = self._sent.get(one, b"") + data
-                elif MARK.encode() in self._sent.get(other, b""):
+                elif COUNT_MARKER.encode() in self._sent.get(other, b""):
                     self._open.wait()
                 other.sendall(data)
         with contextlib.suppress(OSError):
@@ -87,7 +87,7 @@ def with_relay(cluster, node: int = 0, **settings):
 
 
 def marked(*texts: str) -> list[bytes]:
-    return [query(f"{each} {MARK}") for each in texts]
+    return [query(f"{each} {COUNT_MARKER}") for each in texts]
 
 
 def insert(n: int) -> str:
@@ -111,9 +111,9 @@ def forms_of(client, *texts: str) -> list[list[bytes]]:
     """Returns the statements, each with one text parameter, as the three kinds of requests that drivers send."""
     for each in texts:
         assert not client.ask(parse(each, each), SYNC).error
-    return [[bind(MARK, statement=each) + execute() + SYNC for each in texts],
-            [ask(each, MARK) for each in texts],
-            [query(each.replace("$1", f"'{MARK}'")) for each in texts]]
+    return [[bind(COUNT_MARKER, statement=each) + execute() + SYNC for each in texts],
+            [ask(each, COUNT_MARKER) for each in texts],
+            [query(each.replace("$1", f"'{COUNT_MARKER}'")) for each in texts]]
 
 
 def assert_one_round_trip(relay, client, requests: list[bytes]) -> None:
@@ -141,7 +141,7 @@ def test_reads_and_writes_take_one_round_trip(cluster):
                         client.send(*blocks)
                         relay.wait_for(len(blocks))
                     assert outcomes(client, len(blocks)) == (["ok T"] * 5 + ["ok I"]) * 10
-                    assert client.query(COUNT).one == "110"
+                    assert client.query(COUNT_ITEMS).one == "110"
 
 
 def test_calls_with_known_effects_take_one_round_trip(cluster):
@@ -149,7 +149,7 @@ def test_calls_with_known_effects_take_one_round_trip(cluster):
         for requests in forms_of(client, "SELECT add_item($1)", "SELECT key_count(length($1))"):
             warm_up(cluster, client, requests)
             assert_one_round_trip(relay, client, requests * 10)
-            assert client.query(COUNT).one == "10"
+            assert client.query(COUNT_ITEMS).one == "10"
 
 
 def test_reads_on_a_standby_take_one_round_trip(cluster):
@@ -166,12 +166,12 @@ def test_reads_on_a_standby_take_one_round_trip(cluster):
 
 def test_reads_see_pipelined_writes(cluster):
     with with_relay(cluster, weights=(0, 1), causal_reads="global") as (relay, gate, client):
-        requests = marked("UPDATE fixed SET n = 1", insert(1), COUNT)
+        requests = marked("UPDATE fixed SET n = 1", insert(1), COUNT_ITEMS)
         warm_up(cluster, client, requests)
         cluster.standbys[0].pause_replay()
         try:
             assert_one_round_trip(relay, client, requests)
-            assert gate.one(COUNT) == 1
+            assert gate.one(COUNT_ITEMS) == 1
         finally:
             cluster.standbys[0].run("SELECT pg_wal_replay_resume()")
 
@@ -184,20 +184,21 @@ def test_cache_is_not_stale_while_a_committed_write_is_queued(cluster):
             client.query("DELETE FROM items")
             for each in before:
                 client.query(each)
-            assert [other.query(COUNT).one for _ in range(3)] == ["0"] * 3
+            assert [other.query(COUNT_ITEMS).one for _ in range(3)] == ["0"] * 3
             with relay.holding():
                 client.send(*requests)
-                harness.wait_until(lambda: cluster.primary.one(COUNT) == 1, "the write is committed", 10)
-                assert other.query(COUNT).one == "1"
+                harness.wait_until(lambda: cluster.primary.one(COUNT_ITEMS) == 1, "the write is committed", 10)
+                assert other.query(COUNT_ITEMS).one == "1"
             outcomes(client, 2)
-            assert other.query(COUNT).one == "1"
+            assert other.query(COUNT_ITEMS).one == "1"
 
 
 def test_each_request_of_a_lost_connection_gets_its_outcome(cluster):
     cases = [  # statements with their outcomes, and the rows committed
-        ([(COUNT, "08006 I"), (insert(1), "08007 I"), (COUNT, "08006 I"), (insert(2), "08007 I"), (COUNT, "ok I")], 2),
-        ([("BEGIN", "08007 E"), (insert(1), "08007 E"), ("COMMIT", "08007 I"), (COUNT, "ok I")], 1),
-        ([(insert(1), "08007 I"), ("BEGIN", "40001 E"), (insert(2), "40001 E"), (COUNT, "25P02 E"),
+        ([(COUNT_ITEMS, "08006 I"), (insert(1), "08007 I"), (COUNT_ITEMS, "08006 I"), (insert(2), "08007 I"),
+          (COUNT_ITEMS, "ok I")], 2),
+        ([("BEGIN", "08007 E"), (insert(1), "08007 E"), ("COMMIT", "08007 I"), (COUNT_ITEMS, "ok I")], 1),
+        ([(insert(1), "08007 I"), ("BEGIN", "40001 E"), (insert(2), "40001 E"), (COUNT_ITEMS, "25P02 E"),
           ("ROLLBACK", "ok I")], 1),
     ]
     for mode in MODES:
@@ -208,11 +209,11 @@ def test_each_request_of_a_lost_connection_gets_its_outcome(cluster):
                 with relay.holding():
                     client.send(*requests)
                     relay.wait_for(len(requests))
-                    harness.wait_until(lambda rows=rows: cluster.primary.one(COUNT) == rows, "the writes commit")
+                    harness.wait_until(lambda rows=rows: cluster.primary.one(COUNT_ITEMS) == rows, "the writes commit")
                     relay.lose()
                 found = outcomes(client, len(case))
                 assert found == [outcome for _, outcome in case], found
-                assert client.query(COUNT).one == str(rows)
+                assert client.query(COUNT_ITEMS).one == str(rows)
 
 
 def test_reads_after_one_that_the_standby_refuses_are_answered_in_order(cluster):
@@ -242,14 +243,15 @@ def blocked(cluster, relay, client, requests: list[bytes]):
         yield
 
 
-BLOCKED = "UPDATE blocker SET n = 1"
+BLOCKED_WRITE = "UPDATE blocker SET n = 1"
 
 
 def test_writes_that_were_sent_finish_after_a_disconnect(cluster):
     with with_relay(cluster, pool_mode="transaction", num_init_children=1) as (relay, gate, client):
-        with blocked(cluster, relay, client, marked(BLOCKED, insert(1), insert(2), "BEGIN", insert(3), COUNT)):
+        with blocked(cluster, relay, client,
+                     marked(BLOCKED_WRITE, insert(1), insert(2), "BEGIN", insert(3), COUNT_ITEMS)):
             client.send(wire.TERMINATE).close()
-        assert gate.one(COUNT) == 2
+        assert gate.one(COUNT_ITEMS) == 2
 
 
 def blocked_pid(cluster) -> int:
@@ -272,16 +274,16 @@ def test_reads_of_a_client_that_is_gone_leave_no_server_process_behind(cluster):
             pid = blocked_pid(cluster)
             client.close()
             wait_for_exit(cluster, pid)
-            assert cluster.primary.one(COUNT) == len(first)
+            assert cluster.primary.one(COUNT_ITEMS) == len(first)
 
 
 def test_queued_writes_of_a_terminated_session_do_not_start(cluster):
-    requests = marked(BLOCKED, insert(1), insert(2))
+    requests = marked(BLOCKED_WRITE, insert(1), insert(2))
     for by_shutdown in (False, True):
         with (Gate(cluster, **ONE_SERVER, **ACCESS) as gate, gate.wire() as client,
               cluster.primary.session() as holder):
             warm_up(cluster, client, requests)
-            holder.run(f"BEGIN; {BLOCKED}")
+            holder.run(f"BEGIN; {BLOCKED_WRITE}")
             client.send(*requests)
             pid = blocked_pid(cluster)
             if by_shutdown:
@@ -290,7 +292,7 @@ def test_queued_writes_of_a_terminated_session_do_not_start(cluster):
                 Web(gate).post(f"/api/sessions/{client.pid}/terminate")
             assert client.answer().error["C"] == "08007"
             wait_for_exit(cluster, pid)
-            assert cluster.primary.one(COUNT) == 0
+            assert cluster.primary.one(COUNT_ITEMS) == 0
 
 
 @contextlib.contextmanager
@@ -310,14 +312,15 @@ def crashed_during(cluster, relay, client, requests: list[bytes], sent_count: in
 
 def test_a_block_of_reads_outlasts_a_restart(cluster):
     with with_relay(cluster, pool_mode="transaction", **ONE_SERVER) as (relay, gate, client):
-        with crashed_during(cluster, relay, client, marked("BEGIN", COUNT, "COMMIT"), 3):
+        with crashed_during(cluster, relay, client, marked("BEGIN", COUNT_ITEMS, "COMMIT"), 3):
             gate.log.wait_for("node 0 .* is down")
         assert outcomes(client, 3) == ["ok T", "ok T", "ok I"]
 
 
 def test_writes_after_a_begin_that_cannot_be_repeated_do_not_commit(cluster):
     with (with_relay(cluster, pool_mode="transaction", failover_hold_timeout=1, **ONE_SERVER) as (relay, _, client),
-          crashed_during(cluster, relay, client, marked("BEGIN", COUNT, "SAVEPOINT s", insert(1), "ROLLBACK"), 2)):
+          crashed_during(cluster, relay, client, marked("BEGIN", COUNT_ITEMS, "SAVEPOINT s", insert(1), "ROLLBACK"),
+                         2)):
         assert [client.read().fields()["C"] for _ in range(2)] == ["57P03", "08006"]
         assert client.is_closed()
 
@@ -335,7 +338,7 @@ def test_an_invalid_length_after_a_begin_ends_only_its_session(cluster):
 
 def test_shutdown_reports_queued_writes_as_unknown(cluster):
     with (with_relay(cluster) as (relay, gate, client),
-          blocked(cluster, relay, client, marked("BEGIN", BLOCKED, "COMMIT"))):
+          blocked(cluster, relay, client, marked("BEGIN", BLOCKED_WRITE, "COMMIT"))):
         assert client.answer().status == "T"
         gate.stop(signal.SIGINT)
         assert client.answer().error["C"] == "08007"
@@ -355,11 +358,11 @@ def test_resolve_commits_holds_back_a_pipelined_commit(cluster):
 
 def test_each_commit_with_a_canceled_wait_is_reported(cluster):
     cluster.run("DELETE FROM items")
-    requests = marked("BEGIN", insert(1), "COMMIT", insert(2), COUNT)
+    requests = marked("BEGIN", insert(1), "COMMIT", insert(2), COUNT_ITEMS)
     cluster.primary.set("synchronous_standby_names", "absent")
     try:
         with Gate(cluster, weights=(1, 0)) as gate, gate.wire() as client:
-            for each in ("BEGIN", insert(0), COUNT, "ROLLBACK"):
+            for each in ("BEGIN", insert(0), COUNT_ITEMS, "ROLLBACK"):
                 client.query(each)
             client.send(*requests)
             assert outcomes(client, 2) == ["ok T"] * 2
@@ -396,7 +399,7 @@ def test_endless_pipeline_yields_to_waiters_and_to_shutdown(cluster):
     cluster.run("DELETE FROM items")
     with (Gate(cluster, pool_mode="transaction", num_init_children=1, shutdown_timeout=600, **ONE_SERVER) as gate,
           gate.wire() as client, gate.wire() as other, flooding(client, query(insert(1)), reads=True)):
-        harness.wait_until(lambda: int(other.query(COUNT).one) > 3000, "both clients are served")
+        harness.wait_until(lambda: int(other.query(COUNT_ITEMS).one) > 3000, "both clients are served")
         gate.stop(signal.SIGINT)
 
 
@@ -417,23 +420,25 @@ def cancel(port: int, client) -> None:
         canceler.send(wire.cancel_request(client.pid, client.secret)).read_to_end()
 
 
-NAMED = {"put": "INSERT INTO keys VALUES ($1, 0)", "add": "UPDATE keys SET v = v + 1 WHERE k <= $1",
-         "get": "SELECT k, v FROM keys WHERE k >= $1 ORDER BY 1, 2", "drop": "DELETE FROM keys WHERE k = $1",
-         "divide": "SELECT 12 / ($1 * n) FROM fixed", "time": "SELECT '2020-01-01 0:0+0'::timestamptz, $1 + 0",
-         "call": "SELECT key_count($1)", "wide": "SELECT repeat('x', $1 * 9000)"}
-RARE = ["SET TimeZone = 'Asia/Tokyo'", "SET LOCAL TimeZone = 'America/Lima'", "RESET TimeZone", "SAVEPOINT s",
-        "ROLLBACK TO s", "SELECT missing FROM fixed", "SELEC", "SELECT 1; SELECT 2", "BEGIN READ ONLY", ""]
+NAMED_STATEMENTS = {"put": "INSERT INTO keys VALUES ($1, 0)", "add": "UPDATE keys SET v = v + 1 WHERE k <= $1",
+                    "get": "SELECT k, v FROM keys WHERE k >= $1 ORDER BY 1, 2", "drop": "DELETE FROM keys WHERE k = $1",
+                    "divide": "SELECT 12 / ($1 * n) FROM fixed",
+                    "time": "SELECT '2020-01-01 0:0+0'::timestamptz, $1 + 0",
+                    "call": "SELECT key_count($1)", "wide": "SELECT repeat('x', $1 * 9000)"}
+RARE_STATEMENTS = ["SET TimeZone = 'Asia/Tokyo'", "SET LOCAL TimeZone = 'America/Lima'", "RESET TimeZone",
+                   "SAVEPOINT s",
+                   "ROLLBACK TO s", "SELECT missing FROM fixed", "SELEC", "SELECT 1; SELECT 2", "BEGIN READ ONLY", ""]
 
 
 def random_request(rng: random.Random, names: list[str]) -> bytes:
     name, value, draw = rng.choice(names), rng.randrange(9), rng.random()
     if draw < 0.22:
-        return rng.choice((query, ask))(rng.choice(RARE if draw < 0.07 else ["BEGIN", "COMMIT", "ROLLBACK"]))
+        return rng.choice((query, ask))(rng.choice(RARE_STATEMENTS if draw < 0.07 else ["BEGIN", "COMMIT", "ROLLBACK"]))
     if draw < 0.28:
         return bind(str(value)) + execute() + SYNC
     return rng.choice([bind(str(value), statement=name) + rng.choice((b"", describe_portal())) + execute() + SYNC,
-                       ask(NAMED[name], rng.choice((str(value), value.to_bytes(4, "big")))),
-                       query(NAMED[name].replace("$1", str(value)))])
+                       ask(NAMED_STATEMENTS[name], rng.choice((str(value), value.to_bytes(4, "big")))),
+                       query(NAMED_STATEMENTS[name].replace("$1", str(value)))])
 
 
 def play_once(cluster, port: int, seed: int) -> list:
@@ -448,14 +453,14 @@ def play_once(cluster, port: int, seed: int) -> list:
 
     with wire.Wire(port).log_in(user="postgres", database="postgres") as client, cluster.primary.session() as holder:
         client.query("DELETE FROM keys")
-        client.query(BLOCKED)
-        client.ask(*(parse(text, name) for name, text in NAMED.items()), SYNC)
-        holder.run(f"BEGIN; {BLOCKED}")
+        client.query(BLOCKED_WRITE)
+        client.ask(*(parse(text, name) for name, text in NAMED_STATEMENTS.items()), SYNC)
+        holder.run(f"BEGIN; {BLOCKED_WRITE}")
         for event in (None, "cancel", None, None, "terminate"):
-            names = rng.choice((list(NAMED), list(NAMED), ["get", "divide", "time"]))
+            names = rng.choice((list(NAMED_STATEMENTS), list(NAMED_STATEMENTS), ["get", "divide", "time"]))
             requests = [random_request(rng, names) for _ in range(60)]
             if event:
-                requests[28:31] = query("COMMIT"), query(rng.choice(("BEGIN", "SELECT 1"))), query(BLOCKED)
+                requests[28:31] = query("COMMIT"), query(rng.choice(("BEGIN", "SELECT 1"))), query(BLOCKED_WRITE)
             data = b"".join(requests)
             cuts = sorted(rng.sample(range(len(data)), 3))
             for start, end in zip([0, *cuts], [*cuts, None], strict=True):

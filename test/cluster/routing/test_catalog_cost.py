@@ -7,16 +7,16 @@ import urllib.request
 import harness
 import stage as stages
 import wire
-from server_cost import LOOKUP, Meter
-from stage import (CACHED, COUNTER, NO_CATALOG_CHECKS, ON_PRIMARY, READ, SESSIONS, TRANSACTIONS, UNCACHED, Stage,
+from server_cost import LOOKUP_ROUND_TRIPS, Meter
+from stage import (CACHED, COUNTER_TABLE, NO_CATALOG_CHECKS, ON_PRIMARY, READ, SESSIONS, TRANSACTIONS, UNCACHED, Stage,
                    expect, outcome, play, run)
 
 STANDBYS = 1
 prepare = stages.prepare
 
 WRITE = "UPDATE t SET v = v + 1"
-OTHERS = "CREATE TABLE staging (v int); CREATE MATERIALIZED VIEW summary AS SELECT count(*) FROM staging;"
-DYNAMIC = "CREATE FUNCTION dynamic(s text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END';"
+OTHER_RELATIONS = "CREATE TABLE staging (v int); CREATE MATERIALIZED VIEW summary AS SELECT count(*) FROM staging;"
+DYNAMIC_FUNCTION = "CREATE FUNCTION dynamic(s text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END';"
 DYNAMIC_CALL = f"SELECT dynamic('{WRITE}')"
 TEMPORARY = ("CREATE TEMP TABLE staged (v int) ON COMMIT DROP", "INSERT INTO staged VALUES (1), (2)")
 JOIN = "SELECT count(*) FROM staged JOIN t USING (v)"
@@ -60,7 +60,7 @@ def connected(stage: Stage, **startup) -> wire.Wire:
 # The steady state ----------------------------------------------------------------------------------------------------
 
 def check_no_overhead(stage: Stage, definitions: str, *requests: str | tuple) -> None:
-    stage.define(COUNTER + definitions)
+    stage.define(COUNTER_TABLE + definitions)
     meter = Meter(stage)
     clients = [stage.client(user="app") for _ in range(2)]
     cost = meter.steady_cost(lambda: [meter.run(client, *requests, READ) for client in clients])
@@ -83,8 +83,9 @@ def test_password_hashing_adds_no_statement(cluster):
 
 def test_truncate_and_refresh_add_no_statement(cluster):
     play(cluster, check_no_overhead, UNCACHED, {
-        "TRUNCATE": (OTHERS, "TRUNCATE staging"),
-        "REFRESH": (OTHERS + "ALTER MATERIALIZED VIEW summary OWNER TO app", "REFRESH MATERIALIZED VIEW summary")})
+        "TRUNCATE": (OTHER_RELATIONS, "TRUNCATE staging"),
+        "REFRESH": (OTHER_RELATIONS + "ALTER MATERIALIZED VIEW summary OWNER TO app",
+                    "REFRESH MATERIALIZED VIEW summary")})
 
 
 def test_tables_dropped_on_commit_add_no_statement(cluster):
@@ -96,7 +97,7 @@ def test_tables_dropped_on_commit_add_no_statement(cluster):
 
 def test_one_server_with_session_pooling_gets_no_catalog_query(cluster):
     def run_case(stage):
-        stage.define(COUNTER + OTHERS + DYNAMIC + audit())
+        stage.define(COUNTER_TABLE + OTHER_RELATIONS + DYNAMIC_FUNCTION + audit())
         meter = Meter(stage)
         client = connected(stage)
         with meter.counting() as cost:
@@ -112,7 +113,7 @@ def test_one_server_with_session_pooling_gets_no_catalog_query(cluster):
 
 def test_dynamic_sql_adds_one_round_trip(cluster):
     def run_case(stage):
-        stage.define(COUNTER + DYNAMIC)
+        stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION)
         meter = Meter(stage)
         client = stage.client(user="app")
         cost = meter.steady_cost(lambda: meter.run(client, DYNAMIC_CALL, READ), times=5)
@@ -123,7 +124,7 @@ def test_dynamic_sql_adds_one_round_trip(cluster):
 
 def test_repeated_dynamic_sql_does_not_read_pg_settings_but_finds_changed_settings(cluster):
     def run_case(stage, settings, change, name, wanted):
-        stage.define(COUNTER + DYNAMIC + "CREATE EXTENSION pg_trgm")
+        stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION + "CREATE EXTENSION pg_trgm")
         meter = Meter(stage)
         client, other = stage.client(user="app"), stage.client(user="app")
         show = ON_PRIMARY + f"SELECT current_setting('{name}', true) IS NOT DISTINCT FROM '{wanted}'"
@@ -144,7 +145,7 @@ def test_repeated_dynamic_sql_does_not_read_pg_settings_but_finds_changed_settin
 
 def test_a_setting_that_code_gives_the_value_of_the_primary_applies_to_later_reads(cluster):
     def run_case(stage, change):
-        stage.define(COUNTER + DYNAMIC + "CREATE FUNCTION prepare() RETURNS void LANGUAGE plpgsql AS"
+        stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION + "CREATE FUNCTION prepare() RETURNS void LANGUAGE plpgsql AS"
                      " $$BEGIN SET work_mem = '4MB'; END$$")
         client = stage.client()
         run(client, *[DYNAMIC_CALL] * 3, change)
@@ -166,13 +167,13 @@ def test_clients_that_disconnect_at_once_cost_no_connections(cluster):
             meter.run(client, request)
             client.close()
 
-        stage.define(COUNTER + definitions)
+        stage.define(COUNTER_TABLE + definitions)
         meter = Meter(stage)
         cost = meter.steady_cost(run_client, times=12)
         assert not cost.connections and not cost.cancels, cost
 
     play(cluster, run_case, TRANSACTIONS,
-         {"an audit trigger": (audit(), WRITE), "dynamic SQL": (DYNAMIC, DYNAMIC_CALL)},
+         {"an audit trigger": (audit(), WRITE), "dynamic SQL": (DYNAMIC_FUNCTION, DYNAMIC_CALL)},
          num_init_children=1)
 
 
@@ -187,7 +188,7 @@ def test_workers_and_users_share_lookups(cluster):
         with meter.counting() as cost:
             for client in others:
                 meter.run(client, *reads)
-        assert cost.round_trips <= lookups * LOOKUP, cost
+        assert cost.round_trips <= lookups * LOOKUP_ROUND_TRIPS, cost
 
     play(cluster, run_case, SESSIONS, {"workers": (["app"] * 8, 0), "users": (["postgres", "app", "member"], 2)},
          worker_threads=4)
@@ -208,7 +209,7 @@ def test_a_new_tenant_costs_one_lookup_and_then_nothing(cluster):
         with meter.counting() as cold:
             run_client(others * 2)
         warm = meter.steady_cost(lambda: run_client(others), times=2)
-        assert cold.round_trips <= warm.round_trips + len(others) * LOOKUP, (cold, warm)
+        assert cold.round_trips <= warm.round_trips + len(others) * LOOKUP_ROUND_TRIPS, (cold, warm)
         assert not warm.statements, warm
 
     play(cluster, run_case, TRANSACTIONS, load_balance_after_set_config="on", defer_begin="off")
@@ -247,7 +248,7 @@ def test_more_tables_than_the_cache_holds_cost_lookups_but_no_checks(cluster):
 def check_reader_cost(stage: Stage, changes: dict, tables: int, lookups: int) -> None:
     """Counts from before each change until all tables have been read again."""
     reads = make_tables(stage, tables)
-    stage.define(OTHERS)
+    stage.define(OTHER_RELATIONS)
     meter = Meter(stage)
     reader, changer = connected(stage), connected(stage)
     meter.run(reader, *reads)
@@ -257,7 +258,8 @@ def check_reader_cost(stage: Stage, changes: dict, tables: int, lookups: int) ->
             expect(changer, request, wanted)
         with meter.counting() as cost:
             meter.run(reader, *reads)
-        if cost.round_trips > lookups * LOOKUP or change.round_trips + cost.round_trips > (lookups + 2) * LOOKUP:
+        if (cost.round_trips > lookups * LOOKUP_ROUND_TRIPS
+                or change.round_trips + cost.round_trips > (lookups + 2) * LOOKUP_ROUND_TRIPS):
             too_high[name] = (change.round_trips, cost.round_trips)
     assert not too_high, f"round trips for the change, and for the reads: {too_high}"
 
@@ -272,8 +274,8 @@ def test_tables_in_use_are_read_again_in_batches_after_ddl(cluster):
 
 def test_cached_results_survive_changes_of_other_objects(cluster):
     def run_case(stage, database):
-        stage.define(COUNTER + OTHERS)
-        run(stage.direct(database="other"), stages.DROP_ALL + OTHERS)
+        stage.define(COUNTER_TABLE + OTHER_RELATIONS)
+        run(stage.direct(database="other"), stages.DROP_ALL + OTHER_RELATIONS)
         reader, changer = stage.client(), stage.client(database=database)
         run(changer, "TABLE staging", "TABLE summary")
         invalidated_by = []
@@ -291,7 +293,7 @@ def test_cached_results_survive_changes_of_other_objects(cluster):
 
 def test_lookups_start_no_parallel_workers(cluster):
     def run_case(stage):
-        stage.define(COUNTER + "ANALYZE")
+        stage.define(COUNTER_TABLE + "ANALYZE")
         mark = cluster.primary.log.mark()
         run(stage.client(options="-c session_preload_libraries=auto_explain -c auto_explain.log_min_duration=0"), WRITE)
         assert "Append" in (plans := cluster.primary.log.since(mark)) and "Gather" not in plans
@@ -304,7 +306,7 @@ def test_a_slow_lookup_finishes_in_the_background(cluster):
         def wait_for_balancing(read):
             harness.wait_until(lambda: outcome(client, read) == str(cluster.standbys[0].port), f"{read} is balanced")
 
-        stage.define(COUNTER + "CREATE FUNCTION one() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
+        stage.define(COUNTER_TABLE + "CREATE FUNCTION one() RETURNS int STABLE LANGUAGE sql AS 'SELECT 1'")
         meter = Meter(stage)
         client, locker = connected(stage), stage.direct(application_name="harness")
         wait_for_balancing("SELECT inet_server_port() FROM t")
@@ -331,7 +333,7 @@ def test_lookups_that_keep_failing_back_off_and_end_in_a_warning(cluster):
             expect(client, read, str(cluster.primary.port))
             return bool(re.search("WARNING: +catalog lookup failed on node 0", stage.gate.log.since()))
 
-        stage.define(COUNTER + "REVOKE SELECT ON pg_attribute FROM PUBLIC")
+        stage.define(COUNTER_TABLE + "REVOKE SELECT ON pg_attribute FROM PUBLIC")
         try:
             client, read = stage.client(user="app"), "SELECT inet_server_port() FROM t"
             harness.wait_until(has_warned, "the failures are logged as a warning")
@@ -352,12 +354,13 @@ def test_the_periodic_check_does_not_read_unused_objects(cluster):
 
         def run_checks() -> None:
             with meter.counting() as cost:
-                harness.wait_until(lambda: outcome(client, READ) and cost.round_trips >= 2 * LOOKUP, "checks have run")
+                harness.wait_until(lambda: outcome(client, READ) and cost.round_trips >= 2 * LOOKUP_ROUND_TRIPS,
+                                   "checks have run")
             # A backend reports its counters when it ends.
             cluster.primary.terminate("SELECT pid FROM pg_stat_activity"
                                       " WHERE datname = 'postgres' AND pid <> pg_backend_pid()")
 
-        stage.define(COUNTER + "".join(
+        stage.define(COUNTER_TABLE + "".join(
             f"CREATE FUNCTION who{n}() RETURNS text LANGUAGE plpgsql AS 'BEGIN RETURN current_user; END';"
             for n in range(functions)))
         stage.define("CREATE FUNCTION slug(s text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT lower(s)'")
@@ -381,7 +384,7 @@ def test_the_periodic_check_opens_no_second_connection_for_one_slow_client(clust
             time.sleep(0.25)
             meter.run(client, ON_PRIMARY + READ)
 
-        stage.define(COUNTER)
+        stage.define(COUNTER_TABLE)
         meter = Meter(stage)
         client = stage.client(user="app")
         meter.run(client, READ)
@@ -403,10 +406,10 @@ def test_periodic_checks_of_many_databases_displace_no_connection(cluster):
             for client in clients:
                 meter.run(client, ON_PRIMARY + READ)
 
-        stage.define(COUNTER)
+        stage.define(COUNTER_TABLE)
         for name in databases:
             stage.define(f"CREATE DATABASE {name} TEMPLATE template0")
-            run(stage.direct(database=name), COUNTER)
+            run(stage.direct(database=name), COUNTER_TABLE)
         meter = Meter(stage)
         clients = [stage.client(database=name) for name in databases]
         cost = meter.steady_cost(read_all)
@@ -428,7 +431,7 @@ def test_metrics_count_internal_queries_by_purpose(cluster):
                 run(client, READ, DYNAMIC_CALL)
             return purposes <= {purpose for purpose, value in values(name).items() if value > 0}
 
-        stage.define(COUNTER + DYNAMIC)
+        stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION)
         clients = [stage.client(), stage.client()]
         run(clients[0], "SET work_mem = '5MB'")
         for name in ("pgtorii_internal_queries_total", "pgtorii_internal_query_seconds_total"):

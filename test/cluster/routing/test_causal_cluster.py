@@ -10,18 +10,18 @@ import wire
 from gate import Gate
 from name_server import name_server
 from relay import Relay
-from scenario import PORT, AdminGate, prepared
+from scenario import PORT_QUERY, AdminGate, prepared
 from stage import Memcached
 from test_atomicity import meanwhile
 from test_causal import READS, is_seen, marks_of, paused, resume, served
-from test_discovery import BY_DNS, NAME, PODS, Discovering, pods
+from test_discovery import BY_DNS, DNS_NAME, PODS, Discovering, pods
 from wire import FLUSH, SYNC, bind, describe_statement, execute, parse, query
 
 STANDBYS = 2
 TEST_LIMIT = 60
 # A read that waits in vain hangs its test.
 LONG_WAIT = {"causal_reads": "cluster", "causal_reads_timeout": "3600s"}
-SAMPLE = "pg_current_wal_insert_lsn() l"
+LSN_SAMPLE_SQL = "pg_current_wal_insert_lsn() l"
 _numbers = itertools.count(1)
 
 
@@ -36,7 +36,7 @@ def insert(writer) -> int:
 
 
 def port_that_shows(reader: harness.Session, number: int) -> int:
-    return reader.one(f"{PORT} FROM seen WHERE n = {number}")
+    return reader.one(f"{PORT_QUERY} FROM seen WHERE n = {number}")
 
 
 def ports_of(servers) -> set[int]:
@@ -116,7 +116,8 @@ def stale_forms(cluster, gate: Gate, writer: harness.Session) -> set[str]:
     for name, form in READ_FORMS.items():
         with gate.wire() as client, contextlib.ExitStack() as stack:
             insert(cluster)
-            harness.wait_until(lambda c=client: int(c.query(PORT).one) != cluster.primary.port, "a standby serves")
+            harness.wait_until(lambda c=client: int(c.query(PORT_QUERY).one) != cluster.primary.port,
+                               "a standby serves")
             if form(client, commit) != "1":
                 stale.add(name)
     return stale
@@ -146,14 +147,14 @@ def test_a_pipeline_shares_an_lsn_sample_but_not_with_later_requests(cluster):
         mark = cluster.primary.log.mark()
         client.send(wire.ask(is_seen(0)) * 50)
         assert {client.answer().one for _ in range(50)} == {"0"}
-        assert len(cluster.primary.statements(mark, SAMPLE)) < 25
+        assert len(cluster.primary.statements(mark, LSN_SAMPLE_SQL)) < 25
 
         pid = standby.one("SELECT pid FROM pg_stat_activity WHERE query LIKE 'SELECT count%'"
                           " ORDER BY query_start DESC LIMIT 1")
         with paused(standby):
             with harness.stalled(pid), gate.session() as other:
                 harness.wait_until_read(client.send(query(is_seen(0)) * 2).socket)
-                other.one(PORT)  # its sample covers the first two reads
+                other.one(PORT_QUERY)  # its sample covers the first two reads
                 harness.wait_until_read(client.send(query(is_seen(insert(cluster.primary)))).socket)
             assert [client.answer().one for _ in range(2)] == ["0", "0"]
         assert client.answer().one == "1"
@@ -193,7 +194,7 @@ def test_wal_without_commits_holds_no_read_back(cluster):
         cluster.primary.run("SELECT pg_switch_wal()")
         for standby in cluster.standbys:
             gate.reload(database_redirect_preference_list=f"postgres:{cluster.servers.index(standby)}")
-            assert gate.one(PORT) == standby.port
+            assert gate.one(PORT_QUERY) == standby.port
         with paused(*cluster.standbys):
             insert(unfinished)
             assert port_that_shows(reader, number) != cluster.primary.port
@@ -225,7 +226,8 @@ def test_reloads_apply_to_open_sessions(cluster):
             with paused(*cluster.standbys):
                 assert reader.one(is_seen(insert(cluster.primary))) == 1
             gate.reload(causal_reads=mode)
-            harness.wait_until(lambda: insert(cluster) and reader.one(PORT) != cluster.primary.port, "a standby serves")
+            harness.wait_until(lambda: insert(cluster) and reader.one(PORT_QUERY) != cluster.primary.port,
+                               "a standby serves")
             with paused(*cluster.standbys):
                 assert reader.one(is_seen(insert(cluster.primary))) == 0, mode
 
@@ -242,14 +244,14 @@ def test_concurrent_reads_share_lsn_samples(cluster):
                             f"-c{clients}", f"-t{960 // clients}", "-f", gate.directory / "read.sql", "postgres"],
                            check=True, capture_output=True)
             assert served(cluster.standbys, marks[1:], "FROM seen") == 960
-            ratios[clients] = len(cluster.primary.statements(marks[0], SAMPLE)) / 960
+            ratios[clients] = len(cluster.primary.statements(marks[0], LSN_SAMPLE_SQL)) / 960
             assert served(cluster.standbys, marks[1:], "txid_snapshot_xmin") < 10
         print(f"samples of the primary for each read, by clients: {ratios}")
         assert 1 <= ratios[1] < 1.01 and ratios[32] < 0.75
         mark = cluster.primary.log.mark()
         gate.reload(causal_reads_poll="1ms")
         gate.until_probed(cluster.primary, 2)
-        assert not cluster.primary.statements(mark, SAMPLE)
+        assert not cluster.primary.statements(mark, LSN_SAMPLE_SQL)
 
 
 # The query cache -----------------------------------------------------------------------------------------------------
@@ -332,11 +334,12 @@ def test_reads_need_a_primary():
                 resume(standby)
                 gate.wait_for_primary(0, reader)
                 harness.wait_until(lambda: port_that_shows(reader, number) == standby.port, "the standby serves")
-                sampler = primary.one(f"SELECT pid FROM pg_stat_activity WHERE query LIKE 'SELECT p.*%{SAMPLE}%'")
+                sampler = primary.one(
+                    f"SELECT pid FROM pg_stat_activity WHERE query LIKE 'SELECT p.*%{LSN_SAMPLE_SQL}%'")
                 with harness.stalled(sampler):
                     assert port_that_shows(reader, insert(primary)) == primary.port
-                harness.wait_until(lambda: reader.one(PORT) == standby.port, "the standby serves again")
-            with gate.wire() as client, meanwhile(lambda: client.query(PORT)):
+                harness.wait_until(lambda: reader.one(PORT_QUERY) == standby.port, "the standby serves again")
+            with gate.wire() as client, meanwhile(lambda: client.query(PORT_QUERY)):
                 primary.stop(signal.SIGTERM)  # a smart shutdown waits for the sampler's connection
 
 
@@ -356,7 +359,7 @@ def test_a_standby_that_keeps_the_sampler_awake_does_not_hide_writes_from_it(clu
         mark = primary.log.mark()
         insert(writer)
         # The primary's task would sleep for 30 seconds.
-        harness.wait_until(lambda: primary.statements(mark, SAMPLE), "the primary is sampled", seconds=20)
+        harness.wait_until(lambda: primary.statements(mark, LSN_SAMPLE_SQL), "the primary is sampled", seconds=20)
 
 
 def test_the_sampler_follows_the_address_of_the_primary():
@@ -383,14 +386,14 @@ def test_a_discovered_standby_does_not_inherit_the_lsn_of_its_node_id():
         primary, first, second = cluster.servers
         second.pause_replay()
         number = insert(primary)
-        names.publish(NAME, *PODS[:2])
+        names.publish(DNS_NAME, *PODS[:2])
         with Discovering(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="cluster") as gate, \
                 gate.session() as reader:
             gate.until(lambda: port_that_shows(reader, number) == first.port, "the first standby serves")
             node = gate.servers()["standby1"]["id"]
-            names.publish(NAME, PODS[0])
+            names.publish(DNS_NAME, PODS[0])
             gate.until_serving("127.0.0.1")
-            names.publish(NAME, PODS[0], PODS[2])
+            names.publish(DNS_NAME, PODS[0], PODS[2])
             gate.until_serving("127.0.0.1", "standby2")
             assert gate.servers()["standby2"]["id"] == node
             assert gate.read_ports() == {primary.port}

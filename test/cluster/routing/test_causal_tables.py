@@ -64,7 +64,7 @@ READS = [f"SELECT max(n) FROM {table}"
                        "guarded_view", "role_limit", "constant", "blob_pages")] + [
     "SELECT top()", "SELECT blob()", "SELECT last_value FROM counter",
     "SELECT obj_description('quiet'::regclass, 'pg_class')"]
-QUIET = "SELECT current_setting('port') FROM quiet"
+READ_UNWRITTEN = "SELECT current_setting('port') FROM quiet"
 
 
 def by_table(cluster, **settings) -> Gate:
@@ -91,23 +91,24 @@ def read_prepared(client, sql):
 
 
 def read_after_flush(client, sql):
-    client.send(step(QUIET), FLUSH).answer(until="C")
+    client.send(step(READ_UNWRITTEN), FLUSH).answer(until="C")
     return client.ask(step(sql), SYNC).rows[0]
 
 
 # Most of these forms begin with a read that any standby may serve.
 READ_FORMS = (lambda client, sql: run(client, sql)[0],
               lambda client, sql: client.ask(wire.ask(sql)).rows[0],
-              lambda client, sql: client.ask(step(QUIET), step(sql), step(QUIET), SYNC).rows[1],
-              lambda client, sql: run(client, f"{QUIET}; {sql}")[-1],
-              lambda client, sql: run(client, "BEGIN READ ONLY", QUIET, sql, "COMMIT")[-1],
+              lambda client, sql: client.ask(step(READ_UNWRITTEN), step(sql), step(READ_UNWRITTEN), SYNC).rows[1],
+              lambda client, sql: run(client, f"{READ_UNWRITTEN}; {sql}")[-1],
+              lambda client, sql: run(client, "BEGIN READ ONLY", READ_UNWRITTEN, sql, "COMMIT")[-1],
               lambda client, sql: run(client, "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY",
-                                      QUIET, sql, "COMMIT")[-1],
-              lambda client, sql: run(client, "BEGIN", QUIET, f"DECLARE c CURSOR FOR {sql}", "FETCH c", "COMMIT")[-1],
+                                      READ_UNWRITTEN, sql, "COMMIT")[-1],
+              lambda client,
+              sql: run(client, "BEGIN", READ_UNWRITTEN, f"DECLARE c CURSOR FOR {sql}", "FETCH c", "COMMIT")[-1],
               read_prepared, read_after_flush)
 
 
-def is_on_standby(cluster, client, sql=QUIET) -> bool:
+def is_on_standby(cluster, client, sql=READ_UNWRITTEN) -> bool:
     return client.query(sql).one != str(cluster.primary.port)
 
 
@@ -167,19 +168,19 @@ def test_a_request_goes_to_the_standby_that_suits_all_its_reads(cluster):
                   user_redirect_preference_list="postgres:1") as gate, gate.wire() as client:
         run(client, READS[0])
         catch_up(cluster, client)
-        harness.wait_until(lambda: client.query(QUIET).one == own, "its own standby is current")
+        harness.wait_until(lambda: client.query(READ_UNWRITTEN).one == own, "its own standby is current")
         with paused(cluster.standbys[0]):
             number = client.query(f"INSERT INTO plain VALUES ({next(_numbers)}) RETURNING n").one
-            rows = client.ask(step(QUIET), step(READS[0]), step(QUIET), SYNC).rows
+            rows = client.ask(step(READ_UNWRITTEN), step(READS[0]), step(READ_UNWRITTEN), SYNC).rows
             assert rows == [(other,), (number,), (other,)]
-            assert client.query(QUIET).one == own
+            assert client.query(READ_UNWRITTEN).one == own
 
 
 def test_an_open_pipeline_sees_later_writes(cluster):
     with by_table(cluster, causal_reads="global") as gate, gate.wire() as reader, gate.wire() as writer:
         catch_up(cluster, reader)
         with paused(*cluster.standbys):
-            reader.send(step(QUIET), FLUSH).answer(until="C")
+            reader.send(step(READ_UNWRITTEN), FLUSH).answer(until="C")
             number = run(writer, f"INSERT INTO plain VALUES ({next(_numbers)}) RETURNING n")
             assert reader.ask(step(READS[0]), SYNC).rows == number
 

@@ -3,15 +3,15 @@
 import harness
 import stage as stages
 import wire
-from gate import keeps_link
+from gate import is_pinned
 from server_cost import Meter
-from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER, NO_CATALOG_CHECKS, ON_PRIMARY, READ, TRANSACTIONS, expect,
-                   follow_writes, outcome, play, run)
+from stage import (CACHED, CACHED_TRANSACTIONS, COUNTER_TABLE, NO_CATALOG_CHECKS, ON_PRIMARY, READ, TRANSACTIONS,
+                   check_freshness, expect, outcome, play, run)
 
 STANDBYS = 1
 prepare = stages.prepare
 
-SCHEMA = COUNTER + """
+SCHEMA = COUNTER_TABLE + """
 CREATE TABLE log (v int);
 CREATE FUNCTION logged(int) RETURNS int LANGUAGE sql AS 'INSERT INTO log VALUES ($1) RETURNING v';
 CREATE FUNCTION fired() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM logged(1); RETURN NEW; END';
@@ -37,7 +37,7 @@ PROBES = [READ, "UPDATE t SET v = 1", "SELECT logged(1)", "INSERT INTO prices DE
           "SELECT 1::checked", "SELECT '{1}'::_checked",
           "INSERT INTO typed VALUES (1)", "SELECT NULL::typed", "SELECT NULL::part1", "INSERT INTO guarded VALUES (1)"]
 # Each step changes the effects of a probe.
-STEPS = [
+DDL_STEPS = [
     "ALTER FUNCTION spare OWNER TO app", "ALTER FUNCTION spare RENAME TO gone", "ALTER ROUTINE gone RENAME TO spare",
     "ALTER FUNCTION spare SET SCHEMA closed", "ALTER FUNCTION closed.spare SET SCHEMA public", "DROP ROUTINE spare",
     "ALTER DOMAIN checked RENAME TO gone", "ALTER TYPE gone RENAME TO checked",
@@ -80,9 +80,9 @@ STEPS = [
     "CREATE TABLE app.pg_class ()", "DROP SCHEMA app CASCADE",
 ]
 INVALIDATE_ALL = "DO 'BEGIN CREATE SCHEMA scratch; DROP SCHEMA scratch; END'"
-DYNAMIC = "CREATE FUNCTION dynamic(s text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END';"
+DYNAMIC_FUNCTION = "CREATE FUNCTION dynamic(s text) RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END';"
 MIGRATION = [f"CREATE TABLE step{n} ()" for n in range(20)]
-NEVER = {"ddl_pause": 3_600_000}
+ENDLESS_DDL_PAUSE = {"ddl_pause": 3_600_000}
 
 
 def test_effects_after_ddl_match_those_after_a_full_invalidation(cluster):
@@ -97,7 +97,7 @@ def test_effects_after_ddl_match_those_after_a_full_invalidation(cluster):
                     for each in PROBES}
 
         before = effects()
-        for step in STEPS:
+        for step in DDL_STEPS:
             run(changer, step if int(stage.oracle("SHOW server_version_num")) >= 140000
                 else step.removesuffix(" CONCURRENTLY"))
             after = effects()
@@ -134,7 +134,7 @@ def test_a_function_analyzed_by_its_old_source_leaks_no_state(cluster):
                 f" $$ BEGIN PERFORM {expression}; RETURN 1; END $$;")
 
     def run_case(stage, directly, *requests):
-        stage.define(COUNTER + source("1") + """CREATE TABLE other ();
+        stage.define(COUNTER_TABLE + source("1") + """CREATE TABLE other ();
             CREATE FUNCTION g() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN PERFORM f(); RETURN NEW; END';
             CREATE CONSTRAINT TRIGGER g AFTER INSERT ON t INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION g()""")
         client = stage.client()
@@ -156,7 +156,7 @@ def test_a_function_analyzed_by_its_old_source_leaks_no_state(cluster):
 
 def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster):
     def run_case(stage, *requests):
-        stage.define(COUNTER + "CREATE TABLE u AS SELECT 2 AS v; CREATE VIEW shown AS TABLE t;"
+        stage.define(COUNTER_TABLE + "CREATE TABLE u AS SELECT 2 AS v; CREATE VIEW shown AS TABLE t;"
                      f"CREATE PROCEDURE replace_view() LANGUAGE plpgsql AS 'BEGIN {replace}; COMMIT; END'")
         reader, changer = stage.client(), stage.client()
         stage.warm_up(reader, "TABLE shown")
@@ -164,7 +164,7 @@ def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster
             outcome(changer, each)
         assert "public.u" in outcome(reader, "EXPLAIN (ROUTE) TABLE shown")
         expect(reader, "TABLE shown", "2")
-        follow_writes(stage, reader, stage.client(), "TABLE shown", ["UPDATE u SET v = v + 1"])
+        check_freshness(stage, reader, stage.client(), "TABLE shown", ["UPDATE u SET v = v + 1"])
 
     replace = "CREATE OR REPLACE VIEW shown AS TABLE u"
     call = wire.parse("CALL replace_view()") + wire.bind() + wire.execute()
@@ -177,7 +177,7 @@ def test_ddl_that_has_committed_before_an_error_or_a_rollback_is_noticed(cluster
 
 def test_failed_ddl_and_ddl_on_other_objects_cost_a_reader_nothing(cluster):
     def run_case(stage):
-        stage.define(COUNTER + "CREATE TABLE heir () INHERITS (t); CREATE TABLE staging ();"
+        stage.define(COUNTER_TABLE + "CREATE TABLE heir () INHERITS (t); CREATE TABLE staging ();"
                      "CREATE TYPE mood AS ENUM ('ok'); CREATE DOMAIN amount int")
         meter = Meter(stage)
         reader, changer = stage.client(user="app"), stage.client()
@@ -216,8 +216,8 @@ def test_the_owners_and_privileges_of_a_restore_invalidate_no_other_table(cluste
 
 def test_a_revoked_privilege_invalidates_results(cluster):
     def run_case(stage, privilege):
-        stage.define(COUNTER + "CREATE FUNCTION same(int) RETURNS int IMMUTABLE LANGUAGE plpgsql"
-                               " AS 'BEGIN RETURN $1; END'; GRANT ALL ON FUNCTION abs(int) TO PUBLIC")
+        stage.define(COUNTER_TABLE + "CREATE FUNCTION same(int) RETURNS int IMMUTABLE LANGUAGE plpgsql"
+                     " AS 'BEGIN RETURN $1; END'; GRANT ALL ON FUNCTION abs(int) TO PUBLIC")
         reader = stage.client(user="app")
         read = "SELECT same(abs(v)) FROM t"
         stage.warm_up(reader, read)
@@ -235,27 +235,28 @@ def test_a_migration_keeps_its_connection_and_its_state_to_itself(cluster):
         migration, other = stage.client(), stage.client()
         pid = ON_PRIMARY + "SELECT pg_backend_pid() + 0"
         run(migration, *MIGRATION, "DO 'BEGIN SET search_path = s1; SET work_mem = 777; END'")
-        for _ in range(stages.READS):
+        for _ in range(stages.READ_COUNT):
             expect(migration, READ, "s1")
             expect(other, READ, "public")
         run(migration, "DO 'BEGIN RESET search_path; END'")
         expect(migration, "SELECT v, current_setting('work_mem') FROM t", "public,777kB")
         run(migration, "DO 'BEGIN RESET work_mem; END'")
-        assert keeps_link(migration, other, pid)
+        assert is_pinned(migration, other, pid)
         run(migration, *[pid] * 300)
-        assert not keeps_link(migration, other, pid)
+        assert not is_pinned(migration, other, pid)
 
-    play(cluster, run_case, TRANSACTIONS | CACHED_TRANSACTIONS, limits=NEVER, worker_threads=1, **NO_CATALOG_CHECKS)
+    play(cluster, run_case, TRANSACTIONS | CACHED_TRANSACTIONS, limits=ENDLESS_DDL_PAUSE, worker_threads=1,
+         **NO_CATALOG_CHECKS)
 
 
 def test_a_write_to_many_partitions_invalidates_only_their_results(cluster):
     def run_case(stage, parent, child):
-        stage.define(COUNTER + f"CREATE TABLE big (k int, v int) {parent};"
+        stage.define(COUNTER_TABLE + f"CREATE TABLE big (k int, v int) {parent};"
                      + "".join(f"CREATE TABLE part{n} {child.format(n)};" for n in range(1010))
                      + "INSERT INTO part1009 VALUES (1009, 0); CREATE TABLE small (k int) PARTITION BY LIST (k)")
         reader, writer = stage.client(), stage.client()
         write = "UPDATE big SET v = v + 1 WHERE k = 1009"
-        follow_writes(stage, reader, writer, "TABLE part1009", [write])
+        check_freshness(stage, reader, writer, "TABLE part1009", [write])
         for read in (READ, "TABLE small"):
             stage.warm_up(reader, read)
             run(writer, write)
@@ -282,7 +283,7 @@ def test_attaching_many_partitions_does_not_read_all_of_them_each_time(cluster):
 
 def test_frequent_ddl_elsewhere_does_not_read_many_partitions_each_time(cluster):
     def run_case(stage):
-        stage.define(SCHEMA + DYNAMIC + "DROP FOREIGN DATA WRAPPER wrapper CASCADE;"
+        stage.define(SCHEMA + DYNAMIC_FUNCTION + "DROP FOREIGN DATA WRAPPER wrapper CASCADE;"
                      "CREATE TABLE big (k int, v int) PARTITION BY LIST (k);"
                      + "".join(f"CREATE TABLE big{n} PARTITION OF big FOR VALUES IN ({n});" for n in range(900))
                      + "INSERT INTO big VALUES (1, 0); CREATE VIEW all_of_big AS TABLE big")
@@ -299,8 +300,8 @@ def test_frequent_ddl_elsewhere_does_not_read_many_partitions_each_time(cluster)
         # A real change takes effect while lookups are postponed, and they resume by themselves.
         run(client, "SELECT dynamic('CREATE TRIGGER g AFTER UPDATE ON big1 FOR EACH ROW EXECUTE FUNCTION fired()')")
         assert "Writes: unknown" in outcome(client, f"EXPLAIN (ROUTE) {write}")
-        follow_writes(stage, reader, client, "SELECT count(*) FROM log", [write])
-        follow_writes(stage, reader, client, "SELECT v FROM all_of_big WHERE k = 1", [write])
+        check_freshness(stage, reader, client, "SELECT count(*) FROM log", [write])
+        check_freshness(stage, reader, client, "SELECT v FROM all_of_big WHERE k = 1", [write])
         assert "Writes: public.big" in outcome(client, f"EXPLAIN (ROUTE) {write}")
 
     play(cluster, run_case, CACHED_TRANSACTIONS, catalog_wait_timeout="10s")
@@ -316,11 +317,11 @@ def test_cached_plans_do_not_keep_an_object_that_a_new_one_hides(cluster):
         run(changer, hiding)
         cluster.wait_for_replay()
         before = stage.oracle("TABLE b.t")
-        for _ in range(stages.READS):
+        for _ in range(stages.READ_COUNT):
             assert int(outcome(first, execution)) >= 100
         first.close()
         second = stage.client(options=path)
-        for _ in range(stages.READS):
+        for _ in range(stages.READ_COUNT):
             assert int(outcome(second, (request,))) >= 100
         assert stage.oracle("TABLE b.t") == before
 
@@ -386,7 +387,7 @@ def test_a_burst_of_lookups_sees_the_ddl_between_them(cluster):
 
 def test_known_catalog_writes_are_not_mistaken_for_ddl_of_unknown_code(cluster):
     def run_case(stage, *known):
-        stage.define(COUNTER + DYNAMIC + "CREATE TABLE staging (v int); CREATE VIEW shown AS TABLE t")
+        stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION + "CREATE TABLE staging (v int); CREATE VIEW shown AS TABLE t")
         meter = Meter(stage)
         reader, changer = stage.client(user="app"), stage.client()
         read = ON_PRIMARY + "SELECT v, now() FROM shown"
@@ -411,7 +412,7 @@ def test_known_catalog_writes_are_not_mistaken_for_ddl_of_unknown_code(cluster):
 
 def test_a_cancel_request_reaches_unknown_code_that_waits_behind_a_check(cluster):
     def run_case(stage):
-        stage.define(COUNTER + DYNAMIC)
+        stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION)
         client, locker = stage.client(), stage.direct(application_name="harness")
         call = "SELECT dynamic('SELECT pg_sleep({})')"
         run(client, call.format(0), call.format(0), "TRUNCATE t")
@@ -430,7 +431,7 @@ def test_a_cancel_request_reaches_unknown_code_that_waits_behind_a_check(cluster
 
 def test_state_is_found_although_its_code_replaces_the_prepared_check(cluster):
     def run_case(stage, tampering):
-        stage.define(COUNTER + DYNAMIC)
+        stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION)
         client, other = stage.client(), stage.client()
         mark = cluster.primary.log.mark()
         harness.wait_until(lambda: outcome(client, "SELECT dynamic('SELECT 1')") == ""
@@ -447,7 +448,8 @@ def test_state_is_found_although_its_code_replaces_the_prepared_check(cluster):
 
 def test_ddl_is_noticed_although_its_code_replaces_the_prepared_check(cluster):
     def run_case(stage, tampering):
-        stage.define(COUNTER + "CREATE TABLE u (v int); CREATE VIEW shown AS TABLE t; CREATE FUNCTION dynamic(s text)"
+        stage.define(COUNTER_TABLE + "CREATE TABLE u (v int); CREATE VIEW shown AS TABLE t; "
+                     "CREATE FUNCTION dynamic(s text)"
                      " RETURNS void LANGUAGE plpgsql AS 'BEGIN EXECUTE s; END'")
         client = stage.client()
         run(client, "TABLE shown", "SELECT dynamic('SELECT 1')",

@@ -12,7 +12,7 @@ import wire
 from application_forms import round_trip
 from gate import NEVER, Gate
 from relay import Relay
-from scenario import DONE, scenario
+from scenario import PCP_DONE, scenario
 from stage import CACHED, CACHED_TRANSACTIONS, ON_PRIMARY, TRANSACTIONS, UNCACHED, Stage, ask, expect, run
 
 STANDBYS = 1
@@ -272,7 +272,7 @@ def test_transactions_survive_a_switchover_and_begin_on_the_next_primary_after_a
         def switch() -> None:
             try:
                 harness.wait_until(lambda: len(committed) > 30, "transactions are deferred")
-                assert gate.ask("J", 1) == DONE
+                assert gate.ask("J", 1) == PCP_DONE
             finally:
                 stop.set()
 

@@ -3,9 +3,9 @@
 import harness
 import stage as stages
 import wire
-from gate import Gate, keeps_link
-from stage import (CACHED, COUNTER, DIRECT, NO_CATALOG_CHECKS, ON_PRIMARY, READ, SESSIONS, TRANSACTIONS, UNCACHED,
-                   expect, follow_writes, outcome, play, run)
+from gate import Gate, is_pinned
+from stage import (CACHED, COUNTER_TABLE, DIRECT, NO_CATALOG_CHECKS, ON_PRIMARY, READ, SESSIONS, TRANSACTIONS, UNCACHED,
+                   check_freshness, expect, outcome, play, run)
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -56,8 +56,9 @@ def test_an_implicit_currval_never_returns_another_sessions_value(cluster):
 
 def test_refresh_inside_a_function_invalidates_cached_results(cluster):
     def run_case(stage, definitions, *more):
-        stage.define(COUNTER + "CREATE MATERIALIZED VIEW m AS TABLE t; CREATE UNIQUE INDEX ON m (v);" + definitions)
-        follow_writes(stage, stage.client(), stage.client(), "TABLE m", [WRITE, *more])
+        stage.define(COUNTER_TABLE + "CREATE MATERIALIZED VIEW m AS TABLE t; CREATE UNIQUE INDEX ON m (v);"
+                     + definitions)
+        check_freshness(stage, stage.client(), stage.client(), "TABLE m", [WRITE, *more])
 
     refresh = function("renew() RETURNS void", "REFRESH MATERIALIZED VIEW m")
     play(cluster, run_case, DIRECT | CACHED, variants={
@@ -70,7 +71,8 @@ def test_refresh_inside_a_function_invalidates_cached_results(cluster):
 
 def test_a_function_that_is_never_called_pins_no_session(cluster):
     def run_case(stage, unused, logging):
-        stage.define(COUNTER + "CREATE TABLE audit (v int);" + function("unused(a text, b text) RETURNS void", unused)
+        stage.define(COUNTER_TABLE + "CREATE TABLE audit (v int);" + function("unused(a text, b text) RETURNS void",
+                                                                              unused)
                      + trigger("AFTER UPDATE ON t FOR EACH ROW", logging, "SECURITY DEFINER"))
         client = stage.client(user="app")
         for _ in range(3):
@@ -78,7 +80,7 @@ def test_a_function_that_is_never_called_pins_no_session(cluster):
             expect(client, "SELECT inet_server_port() FROM t", str(cluster.standbys[0].port))
         expect(client, "SHOW POOL_PINS", "")
         if "pool_mode" in stage.settings:
-            assert not keeps_link(client, stage.client(user="app"), ON_PRIMARY + "SELECT pg_backend_pid() + 0")
+            assert not is_pinned(client, stage.client(user="app"), ON_PRIMARY + "SELECT pg_backend_pid() + 0")
 
     update, insert = "EXECUTE format('UPDATE %I SET %I = 1', a, b)", "INSERT INTO audit VALUES (NEW.v)"
     play(cluster, run_case, UNCACHED, {"a dynamic UPDATE": (update, insert)}, variants={
@@ -122,8 +124,8 @@ def test_a_write_in_another_encoding_invalidates_cached_results(cluster):
 
 def test_a_write_on_a_replication_connection_invalidates_cached_results(cluster):
     def run_case(stage, *writing):
-        stage.define(COUNTER)
-        follow_writes(stage, stage.client(), stage.client(replication="database"), READ, list(writing))
+        stage.define(COUNTER_TABLE)
+        check_freshness(stage, stage.client(), stage.client(replication="database"), READ, list(writing))
 
     play(cluster, run_case, DIRECT | CACHED,
          variants={"alone": (WRITE,), "in a transaction": ("BEGIN", WRITE, "COMMIT")},
@@ -132,7 +134,7 @@ def test_a_write_on_a_replication_connection_invalidates_cached_results(cluster)
 
 def test_explain_route_hides_what_the_catalog_hides_from_the_user(cluster):
     def run_case(stage, catalog, request):
-        stage.define("CREATE TABLE payroll (v int); CREATE VIEW front AS TABLE payroll;" + COUNTER
+        stage.define("CREATE TABLE payroll (v int); CREATE VIEW front AS TABLE payroll;" + COUNTER_TABLE
                      + trigger("AFTER UPDATE ON t", "INSERT INTO payroll VALUES (1)")
                      + f"REVOKE SELECT ON {catalog} FROM PUBLIC")
         stage.callback(stage.define, f"GRANT SELECT ON {catalog} TO PUBLIC")
@@ -185,7 +187,7 @@ def test_ddl_around_a_write_leaves_no_stale_result(cluster):
     writing = function("f() RETURNS trigger", "UPDATE public.t SET v = v + 1; RETURN NEW")
 
     def run_case(stage, definitions, read, *steps):
-        stage.define(COUNTER + "CREATE TABLE a (v int); CREATE TABLE k (v int PRIMARY KEY, w int);"
+        stage.define(COUNTER_TABLE + "CREATE TABLE a (v int); CREATE TABLE k (v int PRIMARY KEY, w int);"
                      "INSERT INTO k VALUES (1, 1);" + definitions)
         reader, writer = stage.client(), stage.client()
         run(writer, insert, insert)
@@ -220,8 +222,8 @@ def test_ddl_around_a_write_leaves_no_stale_result(cluster):
 
 def test_a_setting_with_a_constant_name_pins_nothing(cluster):
     def run_case(stage, request):
-        stage.define(COUNTER + function("unused(p text) RETURNS void",
-                                        "EXECUTE format('SELECT set_config(%L, %L, false)', 'search_path', p)"))
+        stage.define(COUNTER_TABLE + function("unused(p text) RETURNS void",
+                                              "EXECUTE format('SELECT set_config(%L, %L, false)', 'search_path', p)"))
         client, other = stage.client(), stage.client()
         run(client, request)
         expect(client, "SHOW work_mem", "9MB")
@@ -248,7 +250,8 @@ def test_set_config_without_a_lookup_shows_no_custom_setting_of_an_earlier_sessi
 
 def test_code_that_ddl_runs_implicitly_invalidates_cached_results(cluster):
     def run_case(stage, definitions, *requests):
-        stage.define(COUNTER + "CREATE TABLE other (k int PRIMARY KEY); INSERT INTO other VALUES (1);" + definitions)
+        stage.define(COUNTER_TABLE + "CREATE TABLE other (k int PRIMARY KEY); INSERT INTO other VALUES (1);"
+                     + definitions)
         reader, changer = stage.client(), stage.client()
         for each in requests:
             stage.warm_up(reader, READ)

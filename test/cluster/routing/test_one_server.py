@@ -12,10 +12,10 @@ from wire import FLUSH, SYNC, bind, close_portal, describe_statement, execute, p
 
 STANDBYS = 1
 MODES = ("session", "transaction")
-SERVER = "SELECT current_setting('test.server')"
+SERVER_QUERY = "SELECT current_setting('test.server')"
 # A standby rejects each of these at a different place in PostgreSQL's source.
-REFUSED = ("SELECT nextval(''s'')", "TABLE u", "SELECT pg_current_wal_lsn()", "SELECT txid_current()",
-           "SELECT lo_create(0)", "LOCK t IN SHARE MODE", "SELECT pg_walfile_name(''1/1'')")
+REJECTED_ON_STANDBY = ("SELECT nextval(''s'')", "TABLE u", "SELECT pg_current_wal_lsn()", "SELECT txid_current()",
+                       "SELECT lo_create(0)", "LOCK t IN SHARE MODE", "SELECT pg_walfile_name(''1/1'')")
 _numbers = itertools.count(1)
 
 
@@ -81,7 +81,7 @@ def paused_replay(cluster):
 
 def test_a_read_that_needs_a_primary_runs_there(cluster):
     for client in clients(cluster, read_only_function_list="run,unlogged,guarded,current_schema"):
-        for call in ("unlogged()", "guarded()", *(f"run('{each}')" for each in REFUSED)):
+        for call in ("unlogged()", "guarded()", *(f"run('{each}')" for each in REJECTED_ON_STANDBY)):
             for request in (wire.query, wire.ask):
                 assert client.ask(request(f"SELECT {call} AS n{next(_numbers)}")).rows == [("7",)], call
 
@@ -90,7 +90,7 @@ def test_a_function_that_would_catch_the_refusal_runs_on_the_primary(cluster):
     for name, call in (("inserts", "add_job(7)"), ("counts", "nextval('s')"), ("executes", "run('TRUNCATE jobs')"),
                        ("reads", "random()")):
         cluster.run(f"CREATE FUNCTION {name}() RETURNS text STABLE LANGUAGE plpgsql AS $$ BEGIN PERFORM {call};"
-                    f" RETURN ({SERVER}); EXCEPTION WHEN OTHERS THEN RETURN SQLSTATE; END $$")
+                    f" RETURN ({SERVER_QUERY}); EXCEPTION WHEN OTHERS THEN RETURN SQLSTATE; END $$")
     for client in clients(cluster):
         servers = [client.query(f"SELECT {name}()").one for name in ("reads", "inserts", "counts", "executes")]
         assert servers == ["standby", "primary", "primary", "primary"]
@@ -110,7 +110,7 @@ def test_a_refused_read_is_retried_on_the_primary_inside_a_transaction(cluster):
             for _ in ("refused", "remembered"):
                 job = next(_numbers)
                 stage.run(client, "BEGIN")
-                assert client.query(SERVER).one == "standby"
+                assert client.query(SERVER_QUERY).one == "standby"
                 answer = client.ask(request(f"SELECT hidden_job({job}) AS {name}"))
                 assert (answer.rows, answer.status) == ([(str(job),)], "T"), answer.error
                 assert client.query(f"SELECT count(*) FROM jobs WHERE i = {job}").one == "1"
@@ -152,7 +152,8 @@ def test_a_read_survives_the_replay_that_ends_the_sessions_of_its_database(clust
             cluster.primary.run("DROP DATABASE renewed")
             cluster.primary.run("CREATE DATABASE renewed")
             client = stack.enter_context(gate.wire(database="renewed"))
-            client.send(wire.query(f"{SERVER} FROM pg_sleep(CASE ({SERVER}) WHEN 'standby' THEN 600 ELSE 0 END)"))
+            client.send(wire.query(
+                f"{SERVER_QUERY} FROM pg_sleep(CASE ({SERVER_QUERY}) WHEN 'standby' THEN 600 ELSE 0 END)"))
             cluster.standbys[0].wait_for_backends("wait_event = 'PgSleep'")
         assert client.answer().rows == [("primary",)]
 
@@ -164,7 +165,7 @@ def test_a_conflict_after_the_first_row_gives_its_reason(cluster):
         conflict(cluster)
         error = client.answer().error
         assert error["C"] == "40001" and "conflict with recovery" in error["D"], error
-        assert client.query(SERVER).one == "standby"
+        assert client.query(SERVER_QUERY).one == "standby"
 
 
 def test_a_lost_portal_asks_for_a_retry_on_the_primary(cluster):
@@ -172,7 +173,7 @@ def test_a_lost_portal_asks_for_a_retry_on_the_primary(cluster):
             ("p", execute("p") + close_portal("p") + SYNC))
     for client in clients(cluster):
         for name, use in uses:
-            opening = parse(f"{SERVER} AS n{next(_numbers)} FROM t") + bind(portal=name) + execute(name, 1) + SYNC
+            opening = parse(f"{SERVER_QUERY} AS n{next(_numbers)} FROM t") + bind(portal=name) + execute(name, 1) + SYNC
             stage.run(client, "BEGIN")
             assert client.ask(opening).one == "standby"
             conflict(cluster)
@@ -204,13 +205,13 @@ def test_now_is_the_same_throughout_a_transaction(cluster):
                 stage.run(client, "COMMIT")
             assert client.send(read, FLUSH).answer(until="C").one == client.ask(on_primary).one, read
 
-        assert client.query(f"{SERVER} FROM by_call").one == "standby"
-        client.send(parse(f"{SERVER} FROM by_call"), describe_statement(), FLUSH).answer(until="T")
+        assert client.query(f"{SERVER_QUERY} FROM by_call").one == "standby"
+        client.send(parse(f"{SERVER_QUERY} FROM by_call"), describe_statement(), FLUSH).answer(until="T")
         assert client.ask(bind(), execute(), SYNC).one == "standby"
         stage.run(client, "BEGIN")
-        assert client.query(f"{SERVER} FROM secured").one == "primary"
+        assert client.query(f"{SERVER_QUERY} FROM secured").one == "primary"
         assert "start time of its transaction" in route(client, "SELECT CURRENT_DATE")
-        assert client.query(f"{SERVER} FROM who WHERE statement_timestamp()::text <> 'unknown'").one == "standby"
+        assert client.query(f"{SERVER_QUERY} FROM who WHERE statement_timestamp()::text <> 'unknown'").one == "standby"
 
 
 def test_a_transaction_that_may_write_can_hold_its_locks_on_the_primary(cluster):
@@ -223,9 +224,9 @@ def test_a_transaction_that_may_write_can_hold_its_locks_on_the_primary(cluster)
             stage.run(client, "COMMIT")
         for start in ((), ("BEGIN READ ONLY",), ("BEGIN", "SET TRANSACTION READ ONLY")):
             stage.run(client, *start)
-            assert client.query(SERVER).one == "standby", start
+            assert client.query(SERVER_QUERY).one == "standby", start
             stage.run(client, "COMMIT")
-        assert client.send(parse(SERVER), bind(), execute(), FLUSH).answer(until="C").one == "primary"
+        assert client.send(parse(SERVER_QUERY), bind(), execute(), FLUSH).answer(until="C").one == "primary"
         client.ask(SYNC)
 
 
@@ -237,7 +238,7 @@ def test_reads_after_a_local_setting_are_balanced_on_request(cluster):
         for client in clients(cluster, load_balance_after_set_config=choice):
             for sql, (name, value) in [*settings.items()] * 2:
                 stage.run(client, "BEGIN", sql)
-                assert client.query(f"{SERVER}, current_setting('{name}')").rows == [(server, value)], sql
+                assert client.query(f"{SERVER_QUERY}, current_setting('{name}')").rows == [(server, value)], sql
                 assert choice or "has changed a setting" in route(client, "TABLE t")
                 stage.run(client, "DELETE FROM t WHERE false", "SET LOCAL work_mem = '8MB'")
                 assert "has written" in route(client, "TABLE t")
@@ -264,7 +265,7 @@ def cache_result(client, sql: str) -> None:
 
 
 def wait_for_standby(client) -> None:
-    harness.wait_until(lambda: client.query(SERVER).one == "standby", "the standby serves reads")
+    harness.wait_until(lambda: client.query(SERVER_QUERY).one == "standby", "the standby serves reads")
 
 
 def test_a_notified_row_is_readable(cluster):

@@ -3,7 +3,7 @@
 import stage as stages
 import wire
 from server_cost import Meter
-from stage import CACHED, COUNTER, ON_PRIMARY, READ, expect, follow_writes, play, run, write_is_seen
+from stage import CACHED, COUNTER_TABLE, ON_PRIMARY, READ, check_freshness, expect, play, run, write_is_seen
 
 STANDBYS = 1
 prepare = stages.prepare
@@ -26,7 +26,7 @@ def domain(base: str) -> str:
 
 def test_an_overload_for_other_types_leaves_reads_cached(cluster):
     def run_case(stage, definitions):
-        stage.define(COUNTER + definitions)
+        stage.define(COUNTER_TABLE + definitions)
         stage.warm_up(stage.client(), "SELECT other.counted FROM other WHERE other.counted = 1")
 
     play(cluster, run_case, CACHED, variants={
@@ -67,10 +67,10 @@ def test_a_writing_operator_of_an_enum_invalidates_results(cluster):
 
 def test_a_type_that_only_a_parse_message_declares_runs_its_code(cluster):
     def run_case(stage, definitions, name, sql):
-        stage.define(COUNTER + definitions)
+        stage.define(COUNTER_TABLE + definitions)
         oid = int(stage.direct().query(f"SELECT '{name}'::regtype::oid").one)
         request = wire.parse(sql, types=(oid,)) + wire.bind("ok") + wire.execute() + wire.SYNC
-        follow_writes(stage, stage.client(), stage.client(user="app"), READ, [request])
+        check_freshness(stage, stage.client(), stage.client(user="app"), READ, [request])
 
     play(cluster, run_case, CACHED, variants={
         "a domain": (domain("text"), "counted", "SELECT $1"),
@@ -99,10 +99,10 @@ def test_a_writing_cast_from_an_inferred_type_invalidates_results(cluster):
 
 def test_an_operator_writes_for_a_type_that_an_earlier_statement_named(cluster):
     def run_case(stage, *requests):
-        stage.define(COUNTER + operator("=", "int"))
+        stage.define(COUNTER_TABLE + operator("=", "int"))
         client = stage.client()
         run(client, *requests[:-1])
-        follow_writes(stage, stage.client(), client, READ, [requests[-1]])
+        check_freshness(stage, stage.client(), client, READ, [requests[-1]])
 
     play(cluster, run_case, CACHED, {
         "a temporary table": ("CREATE TEMP TABLE staged AS TABLE moods", "SELECT m = 1 FROM staged"),
@@ -134,7 +134,8 @@ def test_domain_constraints_leave_reads_balanced_and_cached(cluster):
 
 def test_casts_of_an_extension_do_not_affect_comparisons_of_other_types(cluster):
     def run_case(stage, source, target, clause, body, read):
-        stage.define(COUNTER + f"""CREATE EXTENSION hstore; CREATE TYPE handle AS (id int); ALTER TABLE t ADD h hstore;
+        stage.define(COUNTER_TABLE
+                     + f"""CREATE EXTENSION hstore; CREATE TYPE handle AS (id int); ALTER TABLE t ADD h hstore;
             CREATE TABLE plain (v int);
             CREATE FUNCTION convert({source}) RETURNS {target} LANGUAGE plpgsql AS $$BEGIN {body}; END$$;
             CREATE CAST ({source} AS {target}) WITH FUNCTION convert({source}) {clause}""")

@@ -6,7 +6,7 @@ import wire
 from gate import Gate
 from wire import SYNC, bind, execute, parse
 
-PORT = "SELECT inet_server_port()"
+PORT_QUERY = "SELECT inet_server_port()"
 
 
 def standby_setting(cluster) -> str:
@@ -47,7 +47,7 @@ def each_client(cluster, **settings):
     """Yields a client in each pool mode, whose reads go to a standby."""
     for mode in ("session", "transaction"):
         with Gate(cluster, pool_mode=mode, **settings) as gate, gate.wire() as client:
-            assert client.query(PORT).one != str(cluster.primary.port)
+            assert client.query(PORT_QUERY).one != str(cluster.primary.port)
             yield client
 
 
@@ -82,7 +82,7 @@ def test_clients_that_look_for_the_primary_find_it(cluster):
         client.query("BEGIN")
         assert client.query("SHOW transaction_read_only").one == "off"
         assert client.query(f"SELECT current_setting('{setting}')").one == "off"
-        assert client.query(PORT).one != str(cluster.primary.port)
+        assert client.query(PORT_QUERY).one != str(cluster.primary.port)
         client.query("COMMIT")
         client.query("BEGIN READ ONLY")
         assert client.query("SHOW transaction_read_only").one == "on"
@@ -209,7 +209,8 @@ def test_an_unknown_portal_is_no_reason_to_retry(cluster):
     for client in each_client(cluster):
         for request in (wire.query("FETCH nowhere"), execute("nowhere") + SYNC):
             client.query("BEGIN")
-            assert client.ask(parse(PORT), bind(portal="p"), execute("p", 1), SYNC).one != str(cluster.primary.port)
+            assert client.ask(parse(PORT_QUERY), bind(portal="p"), execute("p", 1),
+                              SYNC).one != str(cluster.primary.port)
             assert client.ask(request).error["C"] == "34000"
             client.query("ROLLBACK")
 
@@ -217,7 +218,8 @@ def test_an_unknown_portal_is_no_reason_to_retry(cluster):
 def test_fetch_move_and_close_find_a_protocol_level_portal(cluster):
     for client in each_client(cluster):
         client.ask(wire.ask("BEGIN"))
-        answer = client.ask(parse(f"SELECT i, ({PORT}) FROM t ORDER BY i"), bind(portal="P 1"), execute("P 1", 2), SYNC)
+        answer = client.ask(parse(f"SELECT i, ({PORT_QUERY}) FROM t ORDER BY i"), bind(portal="P 1"), execute("P 1", 2),
+                            SYNC)
         assert [row[0] for row in answer.rows] == ["1", "2"]
         assert answer.rows[0][1] != str(cluster.primary.port)
         assert client.query("FETCH 2 FROM \"P 1\"").rows[-1][0] == "4"

@@ -17,9 +17,9 @@ from verdict_schemas import Chain, Generator, script_of
 from verdicts import Verdict, effects_gate, unknown_shares, verdict_of
 
 STANDBYS = 0
-COUNT = int(os.environ.get("PGTORII_SCHEMAS", 300))
+SCHEMA_COUNT = int(os.environ.get("PGTORII_SCHEMAS", 300))
 FIRST_SEED = int(os.environ.get("PGTORII_SEED", 1))
-TEST_LIMIT = 180 + COUNT // 4
+TEST_LIMIT = 180 + SCHEMA_COUNT // 4
 BATCH = 50  # schemas; after each batch, VACUUM runs and new backends replace those with plans of dropped functions
 USER = "app"  # no superuser, so that policies apply
 
@@ -47,7 +47,7 @@ def check_variety(observations: list[Observation]) -> None:
         counts.update(seen.state, writes=int(bool(seen.writes)), catalog=int(seen.changes_catalog),
                       errors=int(bool(seen.error)))
     print("observed:", ", ".join(f"{name} {count}" for name, count in counts.most_common()))
-    if COUNT >= 100:
+    if SCHEMA_COUNT >= 100:
         assert all(counts[name] for name in (*SESSION_STATE, "sequence values", "writes", "catalog"))
         assert counts["errors"] < len(observations) / 20
 
@@ -76,9 +76,9 @@ def run_batch(cluster, gate, seeds: range) -> list[tuple[Verdict, Observation]]:
 
 
 def test_verdicts_cover_observed_effects(cluster):
-    seeds = range(FIRST_SEED, FIRST_SEED + COUNT)
+    seeds = range(FIRST_SEED, FIRST_SEED + SCHEMA_COUNT)
     with effects_gate(cluster) as gate:
-        results = [each for i in range(0, COUNT, BATCH) for each in run_batch(cluster, gate, seeds[i:i + BATCH])]
+        results = [each for i in range(0, SCHEMA_COUNT, BATCH) for each in run_batch(cluster, gate, seeds[i:i + BATCH])]
     print("all statements:", unknown_shares([verdict for verdict, _ in results]))
     print("those that left no session state:",
           unknown_shares([verdict for verdict, seen in results if not seen.state and not seen.error]))

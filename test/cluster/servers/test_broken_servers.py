@@ -8,7 +8,7 @@ import signal
 import harness
 import wire
 from mounts import mounted
-from scenario import PROMOTES, AdminGate, is_standby, prepared, scenario
+from scenario import PROMOTE_COMMAND, AdminGate, is_standby, prepared, scenario
 from test_watchdog import writes
 from test_watchdog_record import OperatedTrio
 
@@ -73,7 +73,8 @@ def write_failure(gate: AdminGate) -> str:
 def test_a_primary_that_cannot_read_its_files_is_replaced():
     for damage, settings in ((lambda path: path.unlink(), {}),
                              (lambda path: path.write_bytes(bytes(1024)), {"health_check_period": 0}),
-                             (lambda path: path.chmod(0), {"auto_promote": "off", "failover_command": PROMOTES})):
+                             (lambda path: path.chmod(0),
+                              {"auto_promote": "off", "failover_command": PROMOTE_COMMAND})):
         with scenario(1, **settings) as (servers, gate):
             damage(servers[0].directory / FILE_MAP)
             gate.until_primary(1)

@@ -12,7 +12,7 @@ import harness
 import wire
 from gate import Gate
 
-PORT = "SELECT inet_server_port()"
+PORT_QUERY = "SELECT inet_server_port()"
 MODES = ("session", "transaction")
 
 
@@ -66,7 +66,7 @@ def check_reader(gate: Gate, **parameters) -> None:
         assert client.parameters.get("in_hot_standby") == expected
         assert client.parameters.get("default_transaction_read_only") == expected
         for _ in range(3):
-            assert client.query(PORT).one in [str(server.port) for server in gate.cluster.standbys]
+            assert client.query(PORT_QUERY).one in [str(server.port) for server in gate.cluster.standbys]
             assert client.query("SELECT count(*) FROM t").rows
 
 
@@ -123,7 +123,7 @@ def test_idle_server_connections_do_not_block_a_smart_shutdown():
     for mode in MODES:
         with new_cluster() as cluster, Gate(cluster, weights=(1, 0, 0), pool_mode=mode) as gate:
             for number in range(3):
-                assert gate.one(PORT, options=f"-c work_mem={number + 1}MB") == cluster.primary.port
+                assert gate.one(PORT_QUERY, options=f"-c work_mem={number + 1}MB") == cluster.primary.port
             cluster.primary.process.send_signal(signal.SIGTERM)
             harness.wait_for_end(cluster.primary.process)
 
@@ -132,15 +132,16 @@ def test_idle_clients_do_not_block_the_smart_shutdown_of_a_standby():
     with new_cluster() as cluster, Gate(cluster, weights=(0, 1, 0)) as gate, gate.wire() as client, \
             gate.wire() as busy:
         standby = cluster.standbys[0]
-        assert client.query(PORT).one == busy.query(PORT).one == str(standby.port)
+        assert client.query(PORT_QUERY).one == busy.query(PORT_QUERY).one == str(standby.port)
         busy.query("BEGIN")
-        assert busy.query(PORT).one == str(standby.port)
+        assert busy.query(PORT_QUERY).one == str(standby.port)
         standby.process.send_signal(signal.SIGTERM)
-        harness.wait_until(lambda: client.query(PORT).one == str(cluster.primary.port), "the idle client has moved")
-        assert busy.query(PORT).one == str(standby.port)
+        harness.wait_until(lambda: client.query(PORT_QUERY).one == str(cluster.primary.port),
+                           "the idle client has moved")
+        assert busy.query(PORT_QUERY).one == str(standby.port)
         busy.query("COMMIT")
         harness.wait_for_end(standby.process)
-        assert client.query(PORT).one == busy.query(PORT).one == str(cluster.primary.port)
+        assert client.query(PORT_QUERY).one == busy.query(PORT_QUERY).one == str(cluster.primary.port)
 
 
 def test_a_starting_standby_disturbs_no_client():
@@ -156,7 +157,7 @@ def test_a_starting_standby_disturbs_no_client():
             with Gate(cluster, waits=False, weights=(0, 1, 1), pool_mode=mode) as gate:
                 gate.wait_for_primary(0)
                 for number in range(10):
-                    assert gate.one(PORT, user="reader", application_name=f"{number}") == other.port
+                    assert gate.one(PORT_QUERY, user="reader", application_name=f"{number}") == other.port
                 assert gate.log.since().count("failed to create a backend 1 connection") <= 1
 
 
@@ -172,7 +173,7 @@ def test_a_primary_that_is_full_keeps_no_reader_out():
                 assert refusal_of(cluster.primary, user="reader") == "53300"
                 for number in range(5):
                     with gate.wire(user="reader", application_name=f"{number}") as client:
-                        assert client.query(PORT).one in [str(server.port) for server in cluster.standbys]
+                        assert client.query(PORT_QUERY).one in [str(server.port) for server in cluster.standbys]
                 writer = gate.wire(user="writer")
                 writer.send(wire.query("INSERT INTO t VALUES (1)"))
                 check_reader(gate)
@@ -207,6 +208,6 @@ def test_auth_query_runs_on_a_standby_while_the_primary_rejects_connections():
             with Gate(cluster, files={"pool_hba.conf": hba}, enable_pool_hba="on", auth_query=query, auth_delay=0,
                       pool_mode=mode) as gate, shutting_down(cluster.primary):
                 with gate.session(user="salted", password="right") as conn:
-                    assert conn.one(PORT) != cluster.primary.port
+                    assert conn.one(PORT_QUERY) != cluster.primary.port
                 with wire.Wire(gate.port) as client:
                     assert client.prove("wrong", user="salted", database="postgres").error["C"] == "28P01"

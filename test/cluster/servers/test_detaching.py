@@ -5,8 +5,8 @@ import pcp
 import wire
 from gate import Gate
 
-PORT = "SELECT inet_server_port()"
-ON_PRIMARY = "SELECT inet_server_port() FROM t WHERE i = 1 FOR UPDATE"
+PORT_QUERY = "SELECT inet_server_port()"
+PRIMARY_PORT_QUERY = "SELECT inet_server_port() FROM t WHERE i = 1 FOR UPDATE"
 FILES = {"pcp.conf": pcp.CONF}
 DONE = ["CommandComplete"]
 
@@ -56,7 +56,7 @@ def test_nothing_is_written_while_the_primary_is_detached():
         assert (shown["status"], shown["pg_status"], shown["role"], shown["pg_role"]) == \
             ("down", "up", "standby", "primary"), shown
         client.send(wire.query("INSERT INTO t VALUES (2)"))
-        assert reader.one(PORT) == cluster.standbys[0].port
+        assert reader.one(PORT_QUERY) == cluster.standbys[0].port
         assert cluster.primary.one("SELECT count(*) FROM t") == 1
         # The detached primary may even be stopped: no other server replaces it.
         cluster.primary.stop()
@@ -71,7 +71,7 @@ def test_a_standby_that_is_promoted_takes_the_place_of_a_detached_primary():
         gate.detach(0)
         cluster.standbys[0].promote()
         gate.wait_for_primary(1, conn)
-        assert conn.one(ON_PRIMARY) == cluster.standbys[0].port
+        assert conn.one(PRIMARY_PORT_QUERY) == cluster.standbys[0].port
         assert "former primary on an old timeline" in " ".join(gate.ask("C", 0))
         assert gate.nodes(conn)[0]["status"] == "down"
 
@@ -84,6 +84,6 @@ def test_a_node_stays_detached_across_a_restart():
         gate.stop()
         gate.start()
         assert gate.nodes()[1]["status"] == "down"
-        assert gate.one(PORT) == cluster.primary.port
+        assert gate.one(PORT_QUERY) == cluster.primary.port
         gate.attach(1)
-        harness.wait_until(lambda: gate.one(PORT) == cluster.standbys[0].port, "the standby gets reads again")
+        harness.wait_until(lambda: gate.one(PORT_QUERY) == cluster.standbys[0].port, "the standby gets reads again")

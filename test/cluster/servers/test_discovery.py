@@ -15,17 +15,17 @@ from certificates import Authority
 from name_server import name_server
 from patroni import PatroniCluster
 from relay import Relay
-from scenario import DONE, PORT, AdminGate, kill, point, prepared
+from scenario import PCP_DONE, PORT_QUERY, AdminGate, kill, prepared, stream_from
 from web import Web
 from wire import SYNC, bind, execute, parse
 
 TEST_LIMIT = 180  # seconds
 AURORA = Path(__file__).resolve().parents[3] / "packaging/aurora/pgpool.conf"
-NAME = "pods.test"
+DNS_NAME = "pods.test"
 PODS = [f"127.0.1.{number}" for number in range(1, 5)]
-WRITER = {"cluster_manager": "none", "backend_hostname0": "127.0.0.1", "backend_weight0": 0,
-          "backend_flag0": "ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER", "sr_check_user": "monitor"}
-BY_DNS = {**WRITER, "backend_discovery": "dns", "backend_discovery_hostname": NAME}
+FIXED_PRIMARY = {"cluster_manager": "none", "backend_hostname0": "127.0.0.1", "backend_weight0": 0,
+                 "backend_flag0": "ALWAYS_PRIMARY|DISALLOW_TO_FAILOVER", "sr_check_user": "monitor"}
+BY_DNS = {**FIXED_PRIMARY, "backend_discovery": "dns", "backend_discovery_hostname": DNS_NAME}
 READ = "SELECT count(*), inet_server_port() FROM t"
 
 
@@ -114,7 +114,7 @@ def foreign_standby(cluster: harness.Cluster, sql: str = "") -> harness.Server:
 
 def by_query(primary: harness.Server, port: int) -> dict:
     """Returns settings whose discovery query lists one server, at `port`."""
-    return {**WRITER, "backend_port0": primary.port, "backend_discovery": "query",
+    return {**FIXED_PRIMARY, "backend_port0": primary.port, "backend_discovery": "query",
             "backend_discovery_query": f"SELECT '127.0.0.1' AS host, {port} AS port"}
 
 
@@ -142,11 +142,11 @@ def test_standbys_come_and_go_under_load():
     with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster):
         primary, first, second = cluster.servers
         authority = Authority()
-        issued = authority.issue("pods", f"DNS:{NAME}", "DNS:rw.test", "IP:127.0.0.1")
+        issued = authority.issue("pods", f"DNS:{DNS_NAME}", "DNS:rw.test", "IP:127.0.0.1")
         for server in cluster.servers:
             for name, value in (("ssl_cert_file", issued.certificate), ("ssl_key_file", issued.key), ("ssl", "on")):
                 server.set(name, value)
-        names.publish(NAME, *PODS[:2])
+        names.publish(DNS_NAME, *PODS[:2])
         with Discovering(cluster, **BY_DNS, backend_port0=primary.port, causal_reads="session", num_init_children=30,
                          backend_ssl_mode="verify-full", backend_ssl_ca_cert=authority.root) as gate:
             gate.until_serving("127.0.0.1", "standby1")
@@ -154,8 +154,8 @@ def test_standbys_come_and_go_under_load():
                 conn.run("PGPOOL SET log_statement = on")
                 gate.until(lambda: first.port in ports, "the first standby serves")
                 conn.run("BEGIN")
-                assert conn.one(PORT) == first.port
-                names.publish(NAME, *PODS[:3])
+                assert conn.one(PORT_QUERY) == first.port
+                names.publish(DNS_NAME, *PODS[:3])
                 gate.until(lambda: second.port in ports, "open sessions read from the new standby")
                 assert [(each["hostname"], each["pg_status"]) for each in gate.nodes()] == [
                     (host, "up") for host in ("127.0.0.1", *PODS[1:3])]
@@ -164,10 +164,10 @@ def test_standbys_come_and_go_under_load():
                 checked = gate.command("check")
                 assert checked.returncode == 0 and "lists 3 servers" in checked.stdout, checked
 
-                names.publish(NAME, PODS[0], PODS[2])
+                names.publish(DNS_NAME, PODS[0], PODS[2])
                 gate.log.wait_for("is being drained", alive=gate.process)
-                names.wait_for_queries(NAME, 4)
-                assert conn.one(PORT) == first.port
+                names.wait_for_queries(DNS_NAME, 4)
+                assert conn.one(PORT_QUERY) == first.port
                 conn.run("COMMIT")
                 gate.until_serving("127.0.0.1", "standby2")
                 gate.until(lambda: first.count_backends() == 0, "the removed standby has no connections")
@@ -188,17 +188,17 @@ def test_failures_of_the_name_server_and_reloads_remove_nothing():
     with name_server() as names, prepared(harness.Cluster(2)) as cluster, pods(cluster), \
             Discovering(cluster, **BY_DNS, backend_port0=cluster.primary.port) as gate:
         primary, first, second = cluster.servers
-        names.publish(NAME, PODS[1])
+        names.publish(DNS_NAME, PODS[1])
         gate.until_reads(first)
-        for name, addresses, words in ((NAME, (), "not known"), ("empty.test", (), "No address"),
-                                       (NAME, [f"127.0.2.{n}" for n in range(1, 200)], "more than 128")):
-            names.publish(NAME, *addresses)
+        for name, addresses, words in ((DNS_NAME, (), "not known"), ("empty.test", (), "No address"),
+                                       (DNS_NAME, [f"127.0.2.{n}" for n in range(1, 200)], "more than 128")):
+            names.publish(DNS_NAME, *addresses)
             gate.reload(backend_discovery_hostname=name)
             gate.until_problem("discovery_failed", words)
             names.wait_for_queries(name, 5)
             assert gate.read_ports() == {first.port} and words in gate.command("check").stdout
         # A long answer comes by TCP, where the resolver has no timeout.
-        names.publish(NAME)
+        names.publish(DNS_NAME)
         gate.until_problem("discovery_failed", "not known")
         with harness.stalled(names.process.pid):
             gate.until_problem("discovery_failed", "Temporary failure")
@@ -206,15 +206,15 @@ def test_failures_of_the_name_server_and_reloads_remove_nothing():
         assert "was removed" not in gate.log.since()
 
         # A backend takes the ID, without the counts and the detached state of the discovered node.
-        names.publish(NAME, PODS[1])
-        assert gate.ask("D", 1) == DONE
+        names.publish(DNS_NAME, PODS[1])
+        assert gate.ask("D", 1) == PCP_DONE
         gate.reload(backend_hostname1="127.0.0.1", backend_port1=second.port, backend_weight1=1,
                     backend_application_name1="fixed")
         gate.until(lambda: gate.servers().get("standby1", {}).get("id") == 2, "the standby has another ID")
         assert gate.servers()["fixed"]["statements"]["select"] == 0
         gate.until_reads(first, second)
 
-        assert gate.ask("D", 2) == DONE
+        assert gate.ask("D", 2) == PCP_DONE
         gate.restart()
         gate.until_reads(first, second)
         gate.reload(backend_discovery="off")
@@ -227,7 +227,7 @@ def test_another_cluster_at_a_reused_address_gets_no_client():
                         failover_on_backend_error="off") as gate:
         primary, standby = cluster.servers
         foreign = foreign_standby(cluster)
-        names.publish(NAME, PODS[1])
+        names.publish(DNS_NAME, PODS[1])
         gate.until_reads(standby)
         kill(standby)
         gate.log.wait_for("health check failed on node 1", alive=gate.process)
@@ -262,7 +262,7 @@ def test_new_connections_to_a_silently_replaced_server_are_not_used():
                 address.target = target.port
                 with gate.session(user=user) as conn:
                     conn.run("SET default_transaction_isolation = 'read committed'")
-                    assert conn.one(PORT) == serving.port, user
+                    assert conn.one(PORT_QUERY) == serving.port, user
                 if target is foreign:
                     gate.until_down(1)
 
@@ -296,7 +296,7 @@ def test_the_cache_discards_the_replay_position_when_a_node_id_is_reused():
             with gate.session() as owner:
                 owner.run("REVOKE readers FROM ann")
             with gate.wire(user="ann") as ann:
-                for sql in ("SELECT now() FROM t", "BEGIN", PORT, "COMMIT") * 2:
+                for sql in ("SELECT now() FROM t", "BEGIN", PORT_QUERY, "COMMIT") * 2:
                     ann.query(sql)
             gate.reload(backend_discovery="off")
             gate.reload(**by_query(primary, second.port))
@@ -344,7 +344,7 @@ def test_discovery_follows_a_failover_behind_the_service_of_the_primary():
             Discovering(cluster, **BY_DNS, backend_port0=service.port, causal_reads="session",
                         memory_cache_enabled="on", causal_reads_timeout="10s") as gate, gate.session() as conn:
         old, new, other = cluster.servers
-        names.publish(NAME, *PODS[:3])
+        names.publish(DNS_NAME, *PODS[:3])
         gate.until_serving("127.0.0.1", "standby1", "standby2")
         gate.until_reads(new, other)
         new.promote()
@@ -352,11 +352,11 @@ def test_discovery_follows_a_failover_behind_the_service_of_the_primary():
         gate.until_reason(PODS[0], "stale timeline")
         assert gate.write() == new.port and gate.read_ports() == {new.port}
         gate.until_problem("node_unverified", "timeline 1")
-        point(other, new.port)
+        stream_from(other, new.port)
         old.rejoin(new)
         gate.until_serving("127.0.0.1", "primary", "standby2")
         gate.until_reads(old, other)
-        gate.until(lambda: conn.one(PORT) != new.port, "the open session returns to a standby")
+        gate.until(lambda: conn.one(PORT_QUERY) != new.port, "the open session returns to a standby")
         for count in range(2, 5):
             conn.run("INSERT INTO t VALUES (1)")
             assert conn.rows(READ)[0] in ((count, old.port), (count, other.port))
@@ -382,14 +382,15 @@ def test_the_shipped_aurora_query_discovers_readers_and_their_lag():
             INSERT INTO status VALUES ('{PODS[0]}', 'MASTER_SESSION_ID', NULL, NULL);
             CREATE FUNCTION aurora_replica_status() RETURNS SETOF status SECURITY DEFINER LANGUAGE sql
                 AS 'TABLE status'""")
-        with Discovering(cluster, **WRITER, **shipped, backend_port0=writer.port, causal_reads="session") as gate, \
+        with Discovering(cluster, **FIXED_PRIMARY, **shipped, backend_port0=writer.port,
+                         causal_reads="session") as gate, \
                 gate.session() as conn:
-            assert conn.one(PORT) == writer.port
+            assert conn.one(PORT_QUERY) == writer.port
             writer.run(f"INSERT INTO status VALUES ('{PODS[1]}', 'a', 12.5), ('{PODS[2]}', 'b', 20)")
             gate.until_serving("127.0.0.1", *PODS[1:3])
             gate.until_reads(first, second)
             gate.until(lambda: gate.servers()[PODS[1]]["delay_seconds"] == 0.0125, "the lag is shown")
-            gate.until(lambda: conn.one(PORT) != writer.port, "the open session moves to a reader")
+            gate.until(lambda: conn.one(PORT_QUERY) != writer.port, "the open session moves to a reader")
             conn.run("INSERT INTO t VALUES (1)")
             assert conn.rows(READ) == [(1, writer.port)]
             assert len(set(re.findall(r"(\d+)\|.*FROM aurora_replica_status", writer.log.since()))) == 1
@@ -446,10 +447,10 @@ def test_patroni_discovery_needs_no_configured_backend():
         gate.reload(backend_hostname0=None, backend_port0=None)
         assert "reload result: applied" in gate.log.since()
 
-        assert gate.ask("J", 1) == DONE
+        assert gate.ask("J", 1) == PCP_DONE
         assert gate.write() == new.port
         gate.until_reads(old)
-        assert gate.ask("D", 0) == DONE
+        assert gate.ask("D", 0) == PCP_DONE
         gate.restart()  # the leader now gets the ID of the detached node
         gate.until_serving("one", "two")
         assert gate.primary() == 0 and gate.write() == new.port
@@ -485,7 +486,7 @@ def test_a_url_that_leads_to_the_patroni_of_another_cluster_is_reported():
         ours, theirs = (each.servers[each.leader()] for each in (team, other))
         replica = team.servers[1 - team.leader()]
         own_url, other_url = (f"127.0.0.1:{each.api_port}" for each in (replica, theirs))
-        on_primary = f"/*NO LOAD BALANCE*/ {PORT}"
+        on_primary = f"/*NO LOAD BALANCE*/ {PORT_QUERY}"
         with Discovering(team, cluster_manager="patroni", backend_discovery="patroni",
                          patroni_urls=f"{own_url},{other_url}") as gate:
             gate.until_problem("discovery_failed", "different clusters")

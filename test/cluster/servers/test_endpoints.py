@@ -9,7 +9,7 @@ from pathlib import Path
 import harness
 import wire
 from relay import Relay
-from scenario import PORT, AdminGate, kill, prepared, row_count
+from scenario import PORT_QUERY, AdminGate, kill, prepared, row_count
 from test_names import hanging_names
 from web import Web
 
@@ -192,10 +192,10 @@ def test_servers_without_wal_functions_are_rarely_queried_for_an_lsn():
 def test_an_endpoint_that_fails_its_checks_is_not_used():
     with prepared(harness.Cluster(1)) as cluster, Relay(target=cluster.servers[1].port) as readers, \
             AdminGate(cluster, backend_port1=readers.port, **shipped(KUBERNETES)) as gate, gate.session() as conn:
-        gate.until(lambda: conn.one(PORT) == cluster.servers[1].port, "the reader serves")
+        gate.until(lambda: conn.one(PORT_QUERY) == cluster.servers[1].port, "the reader serves")
         readers.cut()
         gate.until(lambda: 'pgtorii_server_up{server="1"} 0' in Web(gate).get("/metrics").text, "it counts as down")
-        assert {conn.one(PORT)} == gate.read_ports() == {cluster.primary.port}
+        assert {conn.one(PORT_QUERY)} == gate.read_ports() == {cluster.primary.port}
         assert "failed to create a backend" not in gate.log.since()
         cluster.primary.stop()
         gate.until(lambda: Web(gate).get("/readyz").status == 503, "/readyz fails")
@@ -209,11 +209,11 @@ def test_reads_leave_a_server_that_the_reader_service_no_longer_leads_to():
             AdminGate(cluster, backend_port0=writer.port, backend_port1=reader.port, **shipped(KUBERNETES)) as gate, \
             gate.session() as conn:
         old, new, other = cluster.servers
-        gate.until(lambda: conn.one(PORT) == new.port, "the reader serves")
+        gate.until(lambda: conn.one(PORT_QUERY) == new.port, "the reader serves")
         assert gate.read_ports() == {new.port}
         kill(old)
         new.promote()
         reader.target = other.port
         writer.target = new.port
         gate.until_probed(new)  # a read that is under way when its connection is closed may fail
-        gate.until(lambda: {conn.one(PORT)} == gate.read_ports() == {other.port}, "reads follow their service")
+        gate.until(lambda: {conn.one(PORT_QUERY)} == gate.read_ports() == {other.port}, "reads follow their service")

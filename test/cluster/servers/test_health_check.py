@@ -11,7 +11,7 @@ from breakages import without_problems
 from gate import Gate
 from scenario import AdminGate
 
-PORT = "SELECT inet_server_port()"
+PORT_QUERY = "SELECT inet_server_port()"
 STANDBYS = 1
 
 
@@ -74,7 +74,7 @@ def test_a_frozen_server_delays_no_other_check():
             harness.wait_until(lambda: count(gate, 2, "success_count", conn) > before + 1, "the other one is checked")
             shown = checks(gate, conn)[1]
             assert int(shown["fail_count"]) == 1 and int(shown["max_duration"]) >= 3000, shown
-            assert conn.one(PORT) == other.port
+            assert conn.one(PORT_QUERY) == other.port
         finally:
             frozen.thaw()
         gate.wait_for_status(1, "up", conn)
@@ -86,7 +86,7 @@ def test_a_dead_server_is_noticed_whatever_the_periods():
         for health, role in itertools.product((0, 3600), repeat=2):
             with Gate(cluster, weights=(1, 0), health_check_period=health, sr_check_period=role) as gate, \
                     gate.session() as conn:
-                assert conn.one(PORT) == cluster.primary.port
+                assert conn.one(PORT_QUERY) == cluster.primary.port
                 for how in (signal.SIGQUIT, signal.SIGINT):
                     cluster.standbys[0].stop(how)
                     gate.wait_for_status(1, "down", conn)
@@ -154,7 +154,7 @@ def test_the_reason_in_the_status_file_decides_whether_a_node_stays_down(cluster
             harness.wait_until(lambda: count(gate, 1, "skip_count", conn) > 1, "the checks of node 1 are skipped")
             shown = gate.nodes(conn)[1]
             assert (shown["status"], shown["pg_status"], shown["pg_role"]) == ("down", "up", "standby"), shown
-            assert conn.one(PORT) == cluster.primary.port
+            assert conn.one(PORT_QUERY) == cluster.primary.port
         gate.log.wait_for("problem node_detached on node 1")
         assert "node 1" not in without_problems(gate.log.since(mark))
         assert (gate.directory / "pgpool_status").read_text() == "up\ndown a\n"
@@ -172,7 +172,7 @@ def test_a_standby_that_pgpool_has_marked_down_stays_down(cluster):
     with AdminGate(cluster, files={"pcp.conf": pcp.CONF, "pgpool_status": "up\ndown\n"}) as gate:
         def stays_down() -> bool:
             gate.until_probed(cluster.standbys[0])
-            return gate.is_down(1) and gate.one(PORT) == cluster.primary.port
+            return gate.is_down(1) and gate.one(PORT_QUERY) == cluster.primary.port
         assert stays_down()
         restart(gate)
         assert stays_down()

@@ -7,7 +7,7 @@ import wire
 from gate import Gate
 from run import Skip
 
-PORT = "SELECT inet_server_port()"
+PORT_QUERY = "SELECT inet_server_port()"
 
 
 def hanging_names():
@@ -26,7 +26,7 @@ def test_a_server_whose_name_hangs_holds_up_no_other(cluster):
                   backend_hostname0="localhost", backend_hostname1="standby.hangs",
                   backend_hostname2="localhost") as gate:
             gate.wait_for_primary(0)
-            harness.wait_until(lambda: gate.one(PORT) == cluster.standbys[1].port, "the other standby serves")
+            harness.wait_until(lambda: gate.one(PORT_QUERY) == cluster.standbys[1].port, "the other standby serves")
             with gate.session() as conn:
                 conn.run("CREATE TEMP TABLE mine (i int)")
 
@@ -39,7 +39,7 @@ def test_a_failed_resolver_takes_no_server_down(cluster):
         harness.wait_until(lambda: "is down" in gate.log.since() or
                            standby.log.since(mark).count("pg_is_in_recovery") > 2, "node 1 is checked three times")
         assert gate.nodes()[1]["status"] in ("up", "waiting")
-        assert gate.one(PORT) == standby.port
+        assert gate.one(PORT_QUERY) == standby.port
 
 
 def test_a_client_whose_name_hangs_holds_up_no_other(cluster):

@@ -16,13 +16,13 @@ from run import Skip
 
 SAMPLES = Path("/usr/share/doc/pgpool2/examples")
 CLIENT_COUNT = 32
-LOST = 1  # the node that is down, and comes back
+DOWN_NODE = 1  # the node that is down, and comes back
 SUCCESS = "pcp_recovery_node -- Command Successful\n"
 
 # Debian's sample scripts reach other hosts through ssh. This replacement runs the command locally.
 SSH = 'ssh() { while [[ "$1" != *@* ]]; do shift; done; shift; bash -c "$*"; }'
 
-LONG_WORK = 'while [ -d "$1" ] && ! [ -e "$1/go" ]; do sleep 0.1; done'
+WAITING_SCRIPT = 'while [ -d "$1" ] && ! [ -e "$1/go" ]; do sleep 0.1; done'
 
 
 class Site:
@@ -31,7 +31,7 @@ class Site:
     def __init__(self, cluster: harness.Cluster, **settings):
         self.cluster = cluster
         self.primary = cluster.primary
-        self.lost = cluster.servers[LOST]
+        self.lost = cluster.servers[DOWN_NODE]
         cluster.run("CREATE EXTENSION IF NOT EXISTS pgpool_recovery; DROP ROLE IF EXISTS boss;"
                     "CREATE ROLE boss LOGIN SUPERUSER PASSWORD 'secret'")
         self.primary.write_hba("host all boss 127.0.0.1/32 scram-sha-256", "host all all 127.0.0.1/32 trust")
@@ -44,7 +44,7 @@ class Site:
 
     def __enter__(self):
         self.gate.__enter__()
-        self.gate.wait_for_status(LOST, "down")
+        self.gate.wait_for_status(DOWN_NODE, "down")
         return self
 
     def __exit__(self, *failure):
@@ -88,7 +88,7 @@ class Site:
         with (self.primary.directory / "postgresql.conf").open("a") as file:
             file.write(f"unix_socket_directories = '{self.cluster.directory}'\n")
 
-    def begin(self, node: int = LOST, program: str = "pcp_recovery_node") -> subprocess.Popen:
+    def begin(self, node: int = DOWN_NODE, program: str = "pcp_recovery_node") -> subprocess.Popen:
         """Starts Debian's PCP program, which runs until the request is complete."""
         return subprocess.Popen([program, "-h", "127.0.0.1", "-p", str(self.gate.pcp_port), "-U", pcp.USER,
                                  "-w", "-n", str(node)], text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
@@ -98,11 +98,11 @@ class Site:
         with self.gate.session() as conn:
             return conn.rows("SHOW POOL_RECOVERY")
 
-    def call(self, program: str, node: int = LOST) -> str:
+    def call(self, program: str, node: int = DOWN_NODE) -> str:
         """Runs a PCP program and returns its output."""
         return self.begin(node, program).communicate(timeout=harness.WAIT_LIMIT)[0]
 
-    def recover(self, node: int = LOST) -> str:
+    def recover(self, node: int = DOWN_NODE) -> str:
         return self.call("pcp_recovery_node", node)
 
 
@@ -155,7 +155,7 @@ def test_a_standby_is_rebuilt_under_load():
                 clients.wait_for_work()
                 output = site.recover()
                 assert output == SUCCESS, output
-                site.gate.wait_for_status(LOST, "up")
+                site.gate.wait_for_status(DOWN_NODE, "up")
                 clients.wait_for_work()
             written = sum(clients.written)
             assert written == cluster.primary.one("SELECT sum(count) FROM work")
@@ -165,7 +165,7 @@ def test_a_standby_is_rebuilt_under_load():
 
 def test_each_recovery_failure_is_reported():
     with harness.Cluster(standbys=2) as cluster, Site(cluster, recovery_timeout=1) as site:
-        def fails(*words, node=LOST):
+        def fails(*words, node=DOWN_NODE):
             output = site.recover(node)
             assert output != SUCCESS and all(word in output for word in words), output
             return output
@@ -179,7 +179,7 @@ def test_each_recovery_failure_is_reported():
         site.write_script("pgpool_remote_start", "exit 0")
         output = fails("recovery is checking if postmaster is started", "failed to start in 1 second")
         (row,) = site.progress()
-        assert row[:2] == (str(LOST), "failed") and row[4] in output.replace("\nDETAIL:  ", ": "), row
+        assert row[:2] == (str(DOWN_NODE), "failed") and row[4] in output.replace("\nDETAIL:  ", ": "), row
         site.primary.run("DROP EXTENSION pgpool_recovery")
         fails("function pgpool_recovery(", "does not exist")
 
@@ -197,10 +197,10 @@ def test_a_server_that_runs_keeps_its_data():
 
 def test_only_one_recovery_runs_at_a_time_and_it_outlives_its_client():
     with harness.Cluster(standbys=1) as cluster, Site(cluster) as site:
-        site.write_script("copy.sh", LONG_WORK)
+        site.write_script("copy.sh", WAITING_SCRIPT)
         site.write_script("pgpool_remote_start", "exit 1")
         requester = site.begin()
-        harness.wait_until(lambda: [row[:2] for row in site.progress()] == [(str(LOST), "1st stage")],
+        harness.wait_until(lambda: [row[:2] for row in site.progress()] == [(str(DOWN_NODE), "1st stage")],
                            "the script is running")
         assert "pgpool-II is already processing another recovery request." in site.recover()
         requester.kill()
@@ -214,11 +214,11 @@ def test_a_shutdown_or_a_failed_primary_ends_the_recovery():
     with harness.Cluster(standbys=1) as cluster:
         for end in (lambda site: site.gate.stop(), lambda site: site.primary.stop(signal.SIGKILL)):
             with Site(cluster) as site:
-                site.write_script("copy.sh", LONG_WORK)
+                site.write_script("copy.sh", WAITING_SCRIPT)
                 requester = site.begin()
                 site.gate.log.wait_for('starting recovery command: "copy.sh"')
                 end(site)
                 output, _ = requester.communicate(timeout=harness.WAIT_LIMIT)
                 assert output != SUCCESS
-                site.gate.log.wait_for(f"recovery of node {LOST} failed")
+                site.gate.log.wait_for(f"recovery of node {DOWN_NODE} failed")
                 (site.primary.directory / "go").touch()

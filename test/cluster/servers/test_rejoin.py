@@ -17,9 +17,9 @@ from rejoining import Outcome, write_private
 
 PASSWORD = "it's a \\ s3cr3t"
 DROP_IN = Path(__file__).parents[3] / "packaging/pgtorii-rejoin.conf"
-KILLS_EVERYWHERE = bool(os.environ.get("PGTORII_EVERY_STEP"))
-TEST_LIMIT = 3000 if KILLS_EVERYWHERE else 180
-CONTENTS = "SELECT md5(string_agg(t::text, ',' ORDER BY id, note)) FROM t"
+KILLS_AT_EVERY_STEP = bool(os.environ.get("PGTORII_EVERY_STEP"))
+TEST_LIMIT = 3000 if KILLS_AT_EVERY_STEP else 180
+CHECKSUM_QUERY = "SELECT md5(string_agg(t::text, ',' ORDER BY id, note)) FROM t"
 
 
 class Server(harness.Server):
@@ -147,7 +147,8 @@ class Cluster(harness.Cluster):
     def start_standby(self, server: Server, primary: Server) -> None:
         server.start()
         primary.run("INSERT INTO t VALUES (0, 'after the start')")
-        harness.wait_until(lambda: server.one(CONTENTS) == primary.one(CONTENTS), "the standby has the same rows")
+        harness.wait_until(lambda: server.one(CHECKSUM_QUERY) == primary.one(CHECKSUM_QUERY),
+                           "the standby has the same rows")
         assert server.one("SELECT pg_is_in_recovery()")
         assert primary.one(f"SELECT count(*) FROM pg_stat_replication WHERE application_name = '{server.name}'") == 1
 
@@ -410,14 +411,14 @@ def test_rejoin_can_be_killed_at_any_step():
         return "strace", "-o/dev/null", f"-etrace={call}", f"-einject={call}:signal=KILL:when={number}"
 
     def numbers(first: int, step: int):
-        return itertools.count(1, step) if KILLS_EVERYWHERE else (first,)
+        return itertools.count(1, step) if KILLS_AT_EVERY_STEP else (first,)
 
     def survives(*options, launcher: tuple = ()) -> bool:
         harness.copy_tree(original, old.directory)
         shutil.rmtree(old.directory.with_suffix(".rejoin"), ignore_errors=True)
         before = old.files()
         outcome = cluster.rejoin(old, *allowed, *options, launcher=launcher)
-        if outcome.status == 0 and KILLS_EVERYWHERE:
+        if outcome.status == 0 and KILLS_AT_EVERY_STEP:
             return False
         assert outcome.status == -signal.SIGKILL, outcome.text
         if not (old.directory / "PG_VERSION").read_text().strip().isdigit():

@@ -10,7 +10,7 @@ import threading
 import harness
 import psycopg2
 from rejoining import write_private
-from test_rejoin import CONTENTS, PASSWORD, Cluster, Server
+from test_rejoin import CHECKSUM_QUERY, PASSWORD, Cluster, Server
 
 FAILOVERS = int(os.environ.get("PGTORII_FAILOVERS", 3))
 TEST_LIMIT = 90 * FAILOVERS
@@ -110,7 +110,7 @@ def test_the_backlog_is_archived_before_a_rewind_and_diverged_wal_is_not():
         assert (common | diverged | backlog(cluster.new)) & set(os.listdir(cluster.archive)) == common
         assert not backlog(old) and b"only on the old primary" in old.saved_wal()
         release_archiver(cluster.new)
-        assert cluster.restore(cluster.new, CONTENTS) == cluster.new.one(CONTENTS)
+        assert cluster.restore(cluster.new, CHECKSUM_QUERY) == cluster.new.one(CHECKSUM_QUERY)
 
 
 def test_wal_that_cannot_be_archived_is_saved_for_the_next_run():
@@ -132,7 +132,7 @@ def test_wal_that_cannot_be_archived_is_saved_for_the_next_run():
             old.configure(archive_library="")
         old.configure(archive_command=cluster.store)
         assert "WARNING" not in cluster.heals(old, "nothing").text and not unarchived(old)
-        assert cluster.restore(cluster.new, CONTENTS) == cluster.new.one(CONTENTS)
+        assert cluster.restore(cluster.new, CHECKSUM_QUERY) == cluster.new.one(CHECKSUM_QUERY)
 
 
 def test_a_server_that_only_follows_archives_its_backlog_despite_an_interruption():
@@ -148,7 +148,7 @@ def test_a_server_that_only_follows_archives_its_backlog_despite_an_interruption
         old.configure(archive_command=cluster.store)
         assert cluster.rejoin(old).actions == ["follow"]
         assert unarchived(old) == {min(pending)}  # the archive has refused it the second time
-        assert cluster.restore(cluster.new, CONTENTS) == cluster.new.one(CONTENTS)
+        assert cluster.restore(cluster.new, CHECKSUM_QUERY) == cluster.new.one(CHECKSUM_QUERY)
 
 
 @contextlib.contextmanager

@@ -10,7 +10,7 @@ import time
 import psycopg2
 
 import harness
-from three_hosts import TLS, Site, printed
+from three_hosts import TLS, Site, manual_block
 
 TEST_LIMIT = 300
 OUTAGE_MAX = 10  # seconds without a write when a host is lost
@@ -30,7 +30,7 @@ def reload_each(site: Site, edit: str) -> None:
 def test_the_site_passes_its_check_and_serves_most_connections_of_the_servers(cluster):
     assert "0 errors" in cluster.init_output and "password=streams" not in cluster.init_output
     for each in cluster.nodes:
-        assert "0 errors" in each.run(printed("pgtorii status"))
+        assert "0 errors" in each.run(manual_block("pgtorii status"))
         each.run("! grep -rqw boss /etc/pgtorii")
     for _ in range(2):  # the second time, the previous leader must have closed its connections
         with contextlib.ExitStack() as sessions:

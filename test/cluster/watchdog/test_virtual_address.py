@@ -8,7 +8,7 @@ from hosts import Host, Lan
 
 ADDRESS = "10.7.0.100"
 LEASE = 3  # seconds; the lease duration in address_holder
-KERNEL_DELAY = 0.3
+EXPIRY_TOLERANCE = 0.3
 OLD_MAC = "02:00:00:00:00:01"  # the MAC address of the previous holder
 
 
@@ -58,11 +58,11 @@ def test_the_virtual_ip_expires_with_the_lease():
     harness.wait_until(lambda: here.has(ADDRESS), "the address is there", alive=leader.process)
     with harness.stalled(leader.process.pid):
         harness.wait_until(lambda: not here.has(ADDRESS), "the virtual IP of a stalled process expires",
-                           LEASE + KERNEL_DELAY)
+                           LEASE + EXPIRY_TOLERANCE)
     harness.wait_until(lambda: here.has(ADDRESS), "a new lease brings it back", alive=leader.process)
     leader.process.kill()
     harness.wait_until(lambda: not here.has(ADDRESS), "the virtual IP of a killed process expires",
-                       LEASE + KERNEL_DELAY)
+                       LEASE + EXPIRY_TOLERANCE)
 
 
 def test_commands_set_the_virtual_ip_if_pgtorii_lacks_the_capability():

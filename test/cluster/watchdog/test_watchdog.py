@@ -15,24 +15,25 @@ from gate import Gate
 from relay import Relay
 from run import Skip
 from test_pcp_programs import DEBIAN_BIN, Target, check_same, run_pcp
-from test_promotion import FAST
+from test_promotion import FAST_FAILOVER
 from web import Web
 
 STANDBYS = 1
-ELECTION = 2  # seconds: wd_heartbeat_deadtime
-COUNT = 3
+DEADTIME = 2  # seconds: wd_heartbeat_deadtime
+NODE_COUNT = 3
 
 
 class Trio:
     """Three watchdog nodes. Keyword settings apply to all of them, and `own` has the settings of each node."""
 
-    def __init__(self, cluster: harness.Cluster, *, own: tuple[dict, ...] = ({},) * COUNT, **settings):
-        self.settings = {**FAST, "use_watchdog": "on", "wd_heartbeat_deadtime": ELECTION, "wd_authkey": "secret",
+    def __init__(self, cluster: harness.Cluster, *, own: tuple[dict, ...] = ({},) * NODE_COUNT, **settings):
+        self.settings = {**FAST_FAILOVER, "use_watchdog": "on", "wd_heartbeat_deadtime": DEADTIME,
+                         "wd_authkey": "secret",
                          "health_check_period": 1, **settings}
-        for number in range(COUNT):
+        for number in range(NODE_COUNT):
             self.settings |= self.place_of(number)
         self.gates: list[Gate] = []
-        for number in range(COUNT):
+        for number in range(NODE_COUNT):
             files = {"pgpool_node_id": f"{number}\n", "pcp.conf": pcp.CONF}
             self.gates.append(self.make_gate(number, cluster, waits=False, files=files,
                                              **{**self.settings, **own[number]}))
@@ -104,7 +105,7 @@ def test_three_nodes_elect_one_leader_and_all_interfaces_show_it(cluster):
             shown = info(gate)
             assert (shown["QuorumStatus"], shown["NodesRequireForQuorum"]) == (1, 2), shown
             assert shown["LeaderNodeName"].startswith(f"127.0.0.1:{9999 - number} Linux "), shown
-            assert [node["ID"] for node in shown["WatchdogNodes"]] == [own, *(n for n in range(COUNT) if n != own)]
+            assert [node["ID"] for node in shown["WatchdogNodes"]] == [own, *(n for n in range(NODE_COUNT) if n != own)]
             assert [node["ID"] for node in info(gate, number)["WatchdogNodes"]] == [number]
 
             rows = table(gate)
@@ -117,7 +118,7 @@ def test_three_nodes_elect_one_leader_and_all_interfaces_show_it(cluster):
             assert (run_pcp["lease_left_seconds"] is not None) == (gate is leader), run_pcp
             metrics = web.get("/metrics").text
             assert f"\npgtorii_watchdog_leader {int(gate is leader)}\n" in metrics
-            assert metrics.count("pgtorii_watchdog_member_up{") == COUNT
+            assert metrics.count("pgtorii_watchdog_member_up{") == NODE_COUNT
             assert "\npgtorii_watchdog_quorum 1\n" in metrics
         assert "I am the cluster leader node. Starting escalation process" in leader.log.since()
         for gate in trio.others(leader):
@@ -253,7 +254,7 @@ def test_the_log_says_why_a_dead_primary_is_not_replaced():
         for gate in trio.gates:
             gate.log.wait_for("building consensus for request")
         marks = [gate.log.mark() for gate in trio.gates]
-        time.sleep(ELECTION)  # twice as long as a node waits for the reports of the others
+        time.sleep(DEADTIME)  # twice as long as a node waits for the reports of the others
         for gate, mark in zip(trio.gates, marks, strict=True):
             assert "quarantine node request" not in gate.log.since(mark), "no node reaches it"
         for gate in trio.gates[1:]:
@@ -273,7 +274,7 @@ def test_a_lost_primary_is_replaced_once_and_all_members_follow():
                 writes(gate, 2)
             promoted = [server for server in cluster.standbys if not server.one("SELECT pg_is_in_recovery()")]
             assert len(promoted) == 1
-            assert promoted[0].one("SELECT count(*) FROM t WHERE i = 2") == COUNT
+            assert promoted[0].one("SELECT count(*) FROM t WHERE i = 2") == NODE_COUNT
             logs = [gate.log.since() for gate in trio.gates]
             assert sorted(log.count("promoting node") for log in logs) == [0, 0, 1]
 
@@ -339,7 +340,7 @@ def test_any_watchdog_node_accepts_a_switchover_request():
                 assert administrator.log_in().ask("J", "1") == ("d", ["CommandComplete"])
             for gate in trio.gates:
                 writes(gate, 2)
-            assert cluster.servers[1].one("SELECT count(*) FROM t WHERE i = 2") == COUNT
+            assert cluster.servers[1].one("SELECT count(*) FROM t WHERE i = 2") == NODE_COUNT
 
 
 def test_a_switchover_that_fails_lets_all_write_again():
@@ -360,7 +361,7 @@ def test_a_switchover_that_fails_lets_all_write_again():
 def test_a_leader_that_alone_cannot_reach_the_primary_steps_down():
     with contextlib.ExitStack() as stack, harness.Cluster(1) as cluster:
         cluster.run("CREATE TABLE t (i int)")
-        relays = [stack.enter_context(Relay()) for _ in range(COUNT)]
+        relays = [stack.enter_context(Relay()) for _ in range(NODE_COUNT)]
         for relay in relays:
             relay.target = cluster.primary.port
         with Trio(cluster, own=tuple({"backend_port0": relay.port} for relay in relays)) as trio:

@@ -11,22 +11,22 @@ import time
 import harness
 from gate import Gate
 from hosts import NETWORK, HostedCluster, HostedGate, Lan
-from test_watchdog import COUNT, Trio
+from test_watchdog import NODE_COUNT, Trio
 from witnesses import SCHEMA, AddressWatch, Writers
 
 ADDRESS = f"{NETWORK}.100"
 PORT = 9999
-ELECTION = 3  # seconds: wd_heartbeat_deadtime
-PAUSE_MAX = 3 * ELECTION  # the longest outage that docs/watchdog.md promises
-STOP = int(os.environ.get("PGTORII_STOP", "10"))  # seconds for which a leader is stalled
+DEADTIME = 3  # seconds: wd_heartbeat_deadtime
+OUTAGE_MAX = 3 * DEADTIME  # the longest outage that docs/watchdog.md promises
+STALL_SECONDS = int(os.environ.get("PGTORII_STOP", "10"))  # seconds for which a leader is stalled
 
 
 class HostedTrio(Trio):
     """Three watchdog nodes on separate hosts, with the same pgpool.conf."""
 
     def __init__(self, lan: Lan, cluster: harness.Cluster, **settings):
-        self.hosts = [lan[f"gate{number}"] for number in range(COUNT)]
-        own = {"wd_heartbeat_deadtime": ELECTION, "port": PORT, "delegate_ip": ADDRESS}
+        self.hosts = [lan[f"gate{number}"] for number in range(NODE_COUNT)]
+        own = {"wd_heartbeat_deadtime": DEADTIME, "port": PORT, "delegate_ip": ADDRESS}
         super().__init__(cluster, **{**own, **settings})
 
     def place_of(self, number: int) -> dict:
@@ -89,7 +89,7 @@ class World:
         assert not self.writers.lost(primaries[0])
 
     @contextlib.contextmanager
-    def fault(self, pause_max: float = PAUSE_MAX):
+    def fault(self, pause_max: float = OUTAGE_MAX):
         """Surrounds a fault. Afterwards, checks that clients write again and waited less than `pause_max` seconds."""
         begun = time.monotonic()
         yield
@@ -131,7 +131,7 @@ def test_only_a_long_stall_replaces_the_leader(cluster):
             time.sleep(1)
         assert world.trio.wait_for_leader() is world.leader, "a stall of one second must cause no election"
         with world.fault(), harness.stalled(world.leader.process.pid):
-            time.sleep(STOP)
+            time.sleep(STALL_SECONDS)
         leader = world.trio.wait_for_leader()
         assert leader is not world.leader
         world.assert_held_by(leader)
@@ -166,7 +166,7 @@ def test_one_host_that_cannot_reach_the_primary_causes_no_failover(cluster):
         assert world.trio.wait_for_leader() is world.leader
         world.lan.heal()
         other.wait_for_status(0, "up")
-        with world.fault(2 * PAUSE_MAX):  # the leader first waits for other nodes to report the primary down
+        with world.fault(2 * OUTAGE_MAX):  # the leader first waits for other nodes to report the primary down
             world.lan.cut(world.leader.host, primary)
             leader = world.trio.wait_for_leader(world.trio.others(world.leader))
         world.assert_held_by(leader)

@@ -15,11 +15,11 @@ from breakages import without_problems
 from gate import Gate
 from relay import Relay
 from run import Skip
-from test_watchdog import COUNT, Trio, info, states_of
+from test_watchdog import NODE_COUNT, Trio, info, states_of
 from web import Web
 
 STANDBYS = 1
-HOSTS = tuple(f"127.0.0.{number + 1}" for number in range(COUNT))
+HOSTS = tuple(f"127.0.0.{number + 1}" for number in range(NODE_COUNT))
 FAKETIME = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"), None)
 
 
@@ -213,7 +213,7 @@ def test_a_simulated_date_does_not_shift_monotonic_timers():
 
 
 def test_a_clock_that_jumps_by_a_day_changes_nothing(cluster):
-    clocks = [harness.make_directory() / "clock" for _ in range(COUNT)]
+    clocks = [harness.make_directory() / "clock" for _ in range(NODE_COUNT)]
     for clock in clocks:
         clock.write_text("+0\n")
     # Monotonic clocks are not faked, because they cannot be set on a real machine.
@@ -242,9 +242,9 @@ def test_a_clock_that_jumps_by_a_day_changes_nothing(cluster):
 
 def test_a_leader_whose_client_port_does_not_respond_steps_down(cluster):
     with contextlib.ExitStack() as stack:
-        relays = [stack.enter_context(Relay()) for _ in range(COUNT)]
+        relays = [stack.enter_context(Relay()) for _ in range(NODE_COUNT)]
         ports = {f"pgpool_port{number}": relay.port for number, relay in enumerate(relays)}
-        with Trio(cluster, own=(ports,) * COUNT, wd_lifecheck_method="query", wd_lifecheck_user="postgres",
+        with Trio(cluster, own=(ports,) * NODE_COUNT, wd_lifecheck_method="query", wd_lifecheck_user="postgres",
                   wd_interval=1, wd_life_point=2) as trio:
             for relay, gate in zip(relays, trio.gates, strict=True):
                 relay.target = gate.port

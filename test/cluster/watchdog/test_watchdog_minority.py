@@ -4,9 +4,9 @@ import contextlib
 
 import harness
 from relay import Relay
-from scenario import DONE, is_standby, kill, prepared
+from scenario import PCP_DONE, is_standby, kill, prepared
 from test_lost_writes import run_program
-from test_outage_reasons import FOREVER, INSERT
+from test_outage_reasons import INSERT, LONG_TIMEOUT
 from test_watchdog import table, writes
 from test_watchdog_record import OperatedTrio
 from web import Web
@@ -22,11 +22,11 @@ def expect_no_quorum(gate) -> None:
 
 def test_a_lone_node_explains_itself_and_serves_on_request_until_there_is_a_quorum():
     with (prepared(harness.Cluster(1)) as cluster,
-          OperatedTrio(cluster, failover_hold_timeout=FOREVER, failover_when_quorum_exists="off") as trio):
+          OperatedTrio(cluster, failover_hold_timeout=LONG_TIMEOUT, failover_when_quorum_exists="off") as trio):
         lone = trio.wait_for_leader()
         others = trio.others(lone)
         writes(lone, 1)
-        assert lone.ask("D", 1) == DONE
+        assert lone.ask("D", 1) == PCP_DONE
         for gate in others:
             gate.crash()
         lone.restart()

@@ -7,9 +7,10 @@ from pathlib import Path
 import harness
 import wire
 from gate import Gate
-from scenario import DONE, PROMOTES, AdminGate, cut, is_standby, kill, point, prepared, scenario
+from scenario import (PCP_DONE, PROMOTE_COMMAND, AdminGate, is_standby, kill, prepared, scenario, stop_streaming,
+                      stream_from)
 from test_load_balancers import make_tls
-from test_peer_cancel import PATIENT, cancel, watchdog_nodes
+from test_peer_cancel import NO_TIMEOUT, cancel, watchdog_nodes
 from test_watchdog import Trio, writes
 
 # The state files that commit 6add227 wrote after a failover from node 0 to node 1.
@@ -43,7 +44,7 @@ def test_every_node_shows_a_failover_that_is_blocked_after_a_power_cut():
 
 def test_a_lost_standby_waits_for_attach_or_auto_failback():
     with prepared(harness.Cluster(1)) as cluster, \
-            OperatedTrio(cluster, auto_promote="off", failover_command=PROMOTES) as trio:
+            OperatedTrio(cluster, auto_promote="off", failover_command=PROMOTE_COMMAND) as trio:
         leader, standby = trio.wait_for_leader(), cluster.servers[1]
         writes(leader, 1)
         standby.stop()
@@ -51,12 +52,12 @@ def test_a_lost_standby_waits_for_attach_or_auto_failback():
         standby.start()
         leader.until_probed(standby, 9)
         assert all(gate.is_down(1) for gate in trio.gates)
-        cut(standby)
+        stop_streaming(standby)
         leader.until_probed(standby, 6)
         leader.reload(auto_failback="on")
         leader.until_probed(standby, 6)
         assert all(gate.is_down(1) for gate in trio.gates)
-        point(standby, cluster.primary.port)
+        stream_from(standby, cluster.primary.port)
         for gate in trio.gates:
             gate.until_down(1, False)
 
@@ -68,7 +69,7 @@ def test_a_detach_without_a_quorum_applies_locally_and_later_on_all_nodes():
         others = trio.others(last)
         for gate in others:
             gate.crash()
-        assert last.ask("D", 1) == DONE and last.is_down(1)
+        assert last.ask("D", 1) == PCP_DONE and last.is_down(1)
         cluster.primary.stop()
         last.until_blocked("no leader")
         cluster.primary.start()
@@ -78,7 +79,8 @@ def test_a_detach_without_a_quorum_applies_locally_and_later_on_all_nodes():
 
 def test_raw_mode_runs_the_script_when_leader_and_main_node_die_together():
     with prepared(harness.Cluster(1)) as cluster, \
-            OperatedTrio(cluster, backend_clustering_mode="raw", failover_command=PROMOTES.partition("|| ")[2]) as trio:
+            OperatedTrio(cluster, backend_clustering_mode="raw",
+                         failover_command=PROMOTE_COMMAND.partition("|| ")[2]) as trio:
         leader = trio.wait_for_leader()
         leader.until_probed(cluster.primary, 6)
         leader.crash()
@@ -133,7 +135,7 @@ def test_a_watchdog_is_upgraded_one_node_after_the_other():
         leader = trio.wait_for_leader()
         first, last = trio.others(leader)
         writes(leader, 1)
-        assert leader.ask("D", 3) == DONE
+        assert leader.ask("D", 3) == PCP_DONE
         upgrade(first)
         cluster.servers[0].stop()
         all_write()
@@ -156,14 +158,14 @@ def test_commands_without_a_quorum_change_no_primary_later():
         for gate in others:
             gate.crash()
         alone.log.wait_for("no longer the cluster leader node", alive=alone.process)
-        assert alone.ask("D", 1) == DONE
+        assert alone.ask("D", 1) == PCP_DONE
         assert "no leader" in alone.refusal("J", 2)
         alone.process.send_signal(signal.SIGSTOP)
         for gate in others:
             gate.restart()
         leader = trio.wait_for_leader(others)
         writes(leader, 1)
-        assert leader.ask("J", 1) == DONE
+        assert leader.ask("J", 1) == PCP_DONE
         alone.process.send_signal(signal.SIGCONT)
         alone.log.wait_for("node 1 is no longer detached", alive=alone.process)
         assert {gate.write() for gate in trio.gates} == {cluster.servers[1].port}
@@ -173,7 +175,7 @@ def test_cancel_requests_are_forwarded_before_the_last_node_is_upgraded():
     if "PGTORII_PREVIOUS" not in os.environ:
         raise harness.NotApplicable("PGTORII_PREVIOUS does not name the program of the previous release")
     tls, context = make_tls()
-    with harness.Cluster(0) as cluster, watchdog_nodes(cluster, **tls, **PATIENT) as trio:
+    with harness.Cluster(0) as cluster, watchdog_nodes(cluster, **tls, **NO_TIMEOUT) as trio:
         cluster.run("CREATE TABLE t (i int)")
         other = trio.wait_for_leader()
         owner, old = trio.others(other)

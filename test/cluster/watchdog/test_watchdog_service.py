@@ -15,9 +15,10 @@ from test_watchdog_hosts import ADDRESS, PORT, HostedTrio
 UNIT_FILE = Path(__file__).resolve().parents[3] / "packaging/pgtorii.service"
 UNIT = dict(re.findall(r"^(\w+)=(.*)$", UNIT_FILE.read_text().split("[Service]")[1], re.MULTILINE))
 # Most restrictions of systemd.exec(5) imply NoNewPrivileges, so the test assumes that any unlisted directive does.
-LEAVES_PRIVILEGES = {"Type", "User", "ExecStart", "ExecReload", "KillSignal", "TimeoutStopSec", "Restart", "WantedBy",
-                     "LimitNOFILE", "RuntimeDirectory", "StateDirectory", "LogsDirectory", "AmbientCapabilities",
-                     "ProtectSystem", "ProtectControlGroups", "PrivateTmp", "KillMode"}
+UNRESTRICTING_DIRECTIVES = {"Type", "User", "ExecStart", "ExecReload", "KillSignal", "TimeoutStopSec", "Restart",
+                            "WantedBy",
+                            "LimitNOFILE", "RuntimeDirectory", "StateDirectory", "LogsDirectory", "AmbientCapabilities",
+                            "ProtectSystem", "ProtectControlGroups", "PrivateTmp", "KillMode"}
 HARDENED = {**UNIT, "NoNewPrivileges": "yes"}
 UNPRIVILEGED = {**HARDENED, "AmbientCapabilities": ""}
 IP_COMMANDS = {"if_up_cmd": "ip addr add $_IP_$/24 dev eth0 label eth0:0",
@@ -30,7 +31,7 @@ def as_service(unit: dict) -> list[str]:
     held = ",".join(["-all", *(name.replace("cap_", "+") for name in names)])
     return ["setpriv", f"--reuid={unit['User']}", f"--regid={unit['User']}", "--init-groups", "--pdeathsig=keep",
             f"--inh-caps={held}", f"--ambient-caps={held}",
-            *(["--no-new-privs"] if set(unit) - LEAVES_PRIVILEGES else [])]
+            *(["--no-new-privs"] if set(unit) - UNRESTRICTING_DIRECTIVES else [])]
 
 
 class Service(HostedGate):

@@ -7,11 +7,11 @@ import harness
 import pcp
 from gate import Gate
 from test_pcp_programs import Target, our_bin, run_pcp
-from test_watchdog import ELECTION, Trio, info, states_of, table, writes
+from test_watchdog import DEADTIME, Trio, info, states_of, table, writes
 from web import Web
 
 STANDBYS = 1
-WITNESS = 2
+WITNESS_NODE = 2
 
 
 class Duo(Trio):
@@ -25,7 +25,7 @@ class Duo(Trio):
 
     @property
     def witness(self) -> Gate:
-        return self.gates[WITNESS]
+        return self.gates[WITNESS_NODE]
 
     def full(self) -> list[Gate]:
         """Returns the running nodes, except for the witness."""
@@ -57,11 +57,11 @@ def test_a_witness_votes_and_never_leads(cluster):
 def test_a_witness_is_shown_as_a_member_and_opens_no_port_for_clients(cluster):
     with Duo(cluster) as duo:
         leader = duo.wait_for_leader()
-        rows = [row for row in table(leader) if row[0] == str(WITNESS)]
+        rows = [row for row in table(leader) if row[0] == str(WITNESS_NODE)]
         assert [(row[5], row[8]) for row in rows] == [("STANDBY", "true")], rows
         members = Web(leader).get("/api/watchdog").json["members"]
-        assert {each["id"]: each["is_witness"] for each in members} == {0: False, 1: False, WITNESS: True}
-        assert info(leader, WITNESS)["WatchdogNodes"][0]["StateName"] == "STANDBY"
+        assert {each["id"]: each["is_witness"] for each in members} == {0: False, 1: False, WITNESS_NODE: True}
+        assert info(leader, WITNESS_NODE)["WatchdogNodes"][0]["StateName"] == "STANDBY"
         with socket.socket() as client:
             assert client.connect_ex(("127.0.0.1", duo.witness.port)) != 0
 
@@ -84,7 +84,8 @@ def test_a_witness_answers_administrators(cluster):
             assert "query cache is not enabled" in " ".join(admin.ask("G")[1])
         assert ask(witness, "T", "s") == ("t", ["CommandComplete"])
         assert harness.wait_for_end(witness.process) == 0
-        harness.wait_until(lambda: states_of(duo.gates[0])[WITNESS] == "SHUTDOWN", "the witness is shown as shut down")
+        harness.wait_until(lambda: states_of(duo.gates[0])[WITNESS_NODE] == "SHUTDOWN",
+                           "the witness is shown as shut down")
 
 
 def test_a_witness_needs_a_watchdog(cluster):
@@ -146,7 +147,7 @@ def test_a_cluster_wide_smart_stop_lets_the_last_client_finish_writing(cluster):
             for gate in duo.gates:
                 gate.log.wait_for("asks to stop|received cluster-wide command")
             # If the other nodes had stopped, the leader's lease would expire during this sleep.
-            last.run(f"SELECT pg_sleep({2 * ELECTION + 1}); COMMIT")
+            last.run(f"SELECT pg_sleep({2 * DEADTIME + 1}); COMMIT")
             last.run("INSERT INTO t VALUES (7)")
             assert all(gate.process.poll() is None for gate in duo.gates)
         for gate in duo.gates:
