@@ -16,7 +16,7 @@ namespace pgtorii::admin {
 namespace {
 
 /// Escapes text so that man displays it literally.
-std::string roff(std::string_view text)
+std::string escape_roff(std::string_view text)
 {
     std::string escaped;
     bool begins_line = true;
@@ -44,7 +44,7 @@ std::string title(std::string_view name, int section)
 /// Returns a man page section that contains a subcommand's --help text verbatim.
 std::string help_section(std::string_view verb, std::string_view help)
 {
-    return fmt::format(".SH PGTORII {}\n.nf\n{}.fi\n", verb, roff(help));
+    return fmt::format(".SH PGTORII {}\n.nf\n{}.fi\n", verb, escape_roff(help));
 }
 
 std::string options_part()
@@ -56,8 +56,8 @@ std::string options_part()
                                 : std::string{};
         const auto value = each.argument ? fmt::format("=\\fI{}\\fR", each.argument) : "";
         const auto file = each.file.empty() ? "" : fmt::format(" ({})", each.file);
-        text += fmt::format(".TP\n{}\\fB\\-\\-{}\\fR{}\n{}{}\n", letter, roff(each.name), value,
-                            roff(each.meaning), file);
+        text += fmt::format(".TP\n{}\\fB\\-\\-{}\\fR{}\n{}{}\n", letter, escape_roff(each.name),
+                            value, escape_roff(each.meaning), file);
     }
     return text;
 }
@@ -69,9 +69,9 @@ std::string program_page()
         ".SH NAME\npgtorii \\- pooler, router and failover for PostgreSQL\n.SH SYNOPSIS\n.nf\n";
     for (const auto& each : core::usage_forms()) {
         text += "\\fBpgtorii\\fR";
-        if (!each.options.empty()) text += fmt::format(" {}", roff(each.options));
-        if (!each.verb.empty()) text += fmt::format(" \\fB{}\\fR", roff(each.verb));
-        if (!each.rest.empty()) text += fmt::format(" {}", roff(each.rest));
+        if (!each.options.empty()) text += fmt::format(" {}", escape_roff(each.options));
+        if (!each.verb.empty()) text += fmt::format(" \\fB{}\\fR", escape_roff(each.verb));
+        if (!each.rest.empty()) text += fmt::format(" {}", escape_roff(each.rest));
         text += "\n";
     }
     text += ".fi\n.SH DESCRIPTION\n"
@@ -81,7 +81,8 @@ std::string program_page()
             "configuration files and the PCP commands of Pgpool\\-II.\n";
     for (const auto& each : core::usage_forms()) {
         if (each.verb.empty()) continue;
-        text += fmt::format(".TP\n\\fB{}\\fR\n{}\n", roff(each.verb), roff(each.meaning));
+        text +=
+            fmt::format(".TP\n\\fB{}\\fR\n{}\n", escape_roff(each.verb), escape_roff(each.meaning));
     }
     text += options_part();
     text += help_section("STATUS AND OTHER COMMANDS", control::help_text(""));
@@ -109,20 +110,21 @@ std::string config_page()
         "\\fIname\\fR = \\fIvalue\\fR. Put strings in single quotes. A # begins a comment. "
         "\\fBpgtorii \\-\\-print\\-sample\\-config\\fR writes a file with all parameters.\n";
     for (const auto& part : config::sections()) {
-        text += fmt::format(".SH {}\n", roff(part.name));
+        text += fmt::format(".SH {}\n", escape_roff(part.name));
         for (const auto& row : part.rows) {
             if (!row.alias_of.empty()) continue;
-            text += fmt::format(".TP\n\\fB{}\\fR = {}\n{}\n", roff(config::indexed_name(row, 0)),
-                                roff(config::written_default(row)), roff(config::explained(row)));
+            text += fmt::format(
+                ".TP\n\\fB{}\\fR = {}\n{}\n", escape_roff(config::indexed_name(row, 0)),
+                escape_roff(config::written_default(row)), escape_roff(config::explained(row)));
             if (!row.instead.empty())
-                text += fmt::format("No effect here: {}.\n", roff(row.instead));
+                text += fmt::format("No effect here: {}.\n", escape_roff(row.instead));
         }
     }
     return text + ".SH SEE ALSO\n.BR pgtorii (1)\n";
 }
 
 /// Escapes text for a cell of a Markdown table.
-std::string cell(std::string_view text)
+std::string markdown_cell(std::string_view text)
 {
     std::string escaped;
     for (const char each : text) {
@@ -166,9 +168,9 @@ here. A name that ends in 0 is set once for each node, with the node's ID in pla
                                          code(row.alias_of));
                 continue;
             }
-            const auto meaning = row.instead.empty()
-                                     ? cell(config::explained(row))
-                                     : fmt::format("No effect here: {}.", cell(row.instead));
+            const auto meaning = row.instead.empty() ? markdown_cell(config::explained(row))
+                                                     : fmt::format("No effect here: {}.",
+                                                                   markdown_cell(row.instead));
             text += fmt::format("| `{}` | {} | {} |\n", name, code(config::written_default(row)),
                                 meaning);
         }
@@ -180,7 +182,7 @@ here. A name that ends in 0 is set once for each node, with the node's ID in pla
 std::string completion()
 {
     std::string words;
-    std::string with_file;
+    std::string file_options;
     std::string commands;
     for (const auto& each : core::usage_forms()) {
         if (!each.verb.empty()) words += fmt::format("{} ", each.verb);
@@ -193,8 +195,8 @@ std::string completion()
     for (const auto& each : core::option_rows()) {
         words += fmt::format("--{} ", each.name);
         if (!each.argument || std::string_view{each.argument} != "FILE") continue;
-        with_file +=
-            fmt::format("{}-{:c} | --{}", with_file.empty() ? "" : " | ", each.code, each.name);
+        file_options +=
+            fmt::format("{}-{:c} | --{}", file_options.empty() ? "" : " | ", each.code, each.name);
     }
     return fmt::format(R"sh(# Completion of bash for pgtorii.
 _pgtorii_servers()
@@ -222,7 +224,7 @@ _pgtorii()
 }}
 complete -o default -F _pgtorii pgtorii
 )sh",
-                       words.substr(0, words.size() - 1), commands, with_file);
+                       words.substr(0, words.size() - 1), commands, file_options);
 }
 
 }  // namespace

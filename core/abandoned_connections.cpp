@@ -41,23 +41,24 @@ public:
                 each.state == ha::watchdog_state::lost ||
                 (each.state == ha::watchdog_state::standby && !each.connection_failure.empty());
             if (!is_responsible || !is_suspect || each.is_witness)
-                losses_.erase(each.id);
-            else if (clock::now() >= losses_[each.id].next_attempt)
-                co_await sweep_host(each, losses_[each.id]);
+                lost_hosts_.erase(each.id);
+            else if (clock::now() >= lost_hosts_[each.id].next_attempt)
+                co_await sweep_host(each, lost_hosts_[each.id]);
         }
     }
 
 private:
-    static constexpr std::chrono::milliseconds host_limit{500};  // for connecting to the lost host
-    static constexpr std::chrono::seconds server_limit{2};       // for name resolution and SQL
+    static constexpr std::chrono::milliseconds host_timeout{
+        500};                                                 // for connecting to the lost host
+    static constexpr std::chrono::seconds server_timeout{2};  // for name resolution and SQL
     static constexpr std::chrono::seconds retry_interval{10};
 
-    struct loss {
+    struct lost_host {
         std::set<int> swept_servers;  // the IDs of the servers that are done
         clock::time_point next_attempt;
     };
 
-    runtime::awaitable<> sweep_host(const ha::watchdog_member& member, loss& state)
+    runtime::awaitable<> sweep_host(const ha::watchdog_node_status& member, lost_host& state)
     {
         state.next_attempt = clock::now() + retry_interval;
         const auto view = process_.cluster()->view();
@@ -72,7 +73,7 @@ private:
         const auto sql = fmt::format(terminate_by_address_sql, fmt::join(addresses, ","));
         std::ranges::partition(servers, [&](const auto& each) { return each.id == view->primary; });
         for (const auto& each : servers) {
-            ha::sql_connection server{home_, each, process_.tls().servers, server_limit};
+            ha::sql_connection server{home_, each, process_.tls().servers, server_timeout};
             const auto count = co_await server.ask(sql);
             if (!server.is_broken()) state.swept_servers.insert(each.id);
             if (count == "0") continue;
@@ -90,17 +91,17 @@ private:
     /// responds: that kernel closes the connections of a dead process, and other programs may still
     /// use theirs.
     runtime::awaitable<std::vector<std::string>>
-    addresses_if_unreachable(const ha::watchdog_member& member)
+    addresses_if_unreachable(const ha::watchdog_node_status& member)
     {
         ha::address_source name{home_, member.hostname, member.wd_port};
-        const auto addresses = co_await name.resolve(clock::now() + server_limit);
+        const auto addresses = co_await name.resolve(clock::now() + server_timeout);
         std::vector<std::string> silent;
         if (!addresses) co_return silent;
         for (const auto& each : *addresses) {
             const auto probe = std::make_shared<runtime::control_connection>(home_);
             const std::vector one{each};
             const auto failure = co_await ha::connect(*probe, one, member.hostname, nullptr,
-                                                      host_limit, clock::now() + host_limit);
+                                                      host_timeout, clock::now() + host_timeout);
             if (!failure || failure == boost::asio::error::connection_refused)
                 co_return std::vector<std::string>{};
             silent.push_back(ha::numeric_host(each));
@@ -110,7 +111,7 @@ private:
 
     operations& process_;
     runtime::executor home_;
-    std::map<int, loss> losses_;  // by watchdog node ID
+    std::map<int, lost_host> lost_hosts_;  // by watchdog node ID
 };
 
 }  // namespace
@@ -120,13 +121,13 @@ runtime::awaitable<> release_abandoned_connections(operations& process)
     constexpr std::chrono::milliseconds period{100};
     lost_host_sweeper lost_hosts{process};
     runtime::timer pause{process.admin_tasks().home()};
-    for (bool had_address = false;;) {
+    for (bool had_virtual_ip = false;;) {
         pause.expires_after(period);
         const auto [canceled] = co_await pause.async_wait(runtime::tuple_token);
         if (canceled) co_return;
         const auto report = process.watchdog();
-        const bool has_address = !report.delegate_ip.empty() && report.leader == report.self;
-        if (std::exchange(had_address, has_address) && !has_address)
+        const bool has_virtual_ip = !report.delegate_ip.empty() && report.leader == report.self;
+        if (std::exchange(had_virtual_ip, has_virtual_ip) && !has_virtual_ip)
             process.cluster()->reconnect({});
         co_await lost_hosts.sweep(report);
     }

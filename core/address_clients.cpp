@@ -21,8 +21,8 @@ namespace {
 
 constexpr std::uint32_t keep_packet = ~std::uint32_t{0};
 constexpr std::uint32_t drop_packet = 0;
-constexpr int held_request_count_max = 10'000;
-constexpr int held_request_bytes = 4 * 1024 * 1024;
+constexpr int held_syn_count_max = 10'000;
+constexpr int syn_buffer_bytes = 4 * 1024 * 1024;
 
 /// Offsets in an IP header without options.
 struct ip_layout {
@@ -40,14 +40,14 @@ ip_layout ip_layout_of(const config::ip_address& address)
 /// Builds a socket filter from conditions on bytes. Offsets count from the IP header.
 class packet_filter {
 public:
-    void return_unless(std::uint32_t verdict, std::uint32_t offset, std::uint32_t value,
+    void return_unless(std::uint32_t action, std::uint32_t offset, std::uint32_t value,
                        std::uint32_t mask = 0xff)
     {
         program_.push_back(
             {BPF_LD | BPF_B | BPF_ABS, 0, 0, static_cast<std::uint32_t>(SKF_NET_OFF) + offset});
         program_.push_back({BPF_ALU | BPF_AND, 0, 0, mask});
         program_.push_back({BPF_JMP | BPF_JEQ, 1, 0, value});
-        program_.push_back({BPF_RET, 0, 0, verdict});
+        program_.push_back({BPF_RET, 0, 0, action});
     }
     /// Ends the filter with a test of the destination address. A local client that connects from
     /// the address itself does not match, because it cannot follow the address to another host.
@@ -72,7 +72,7 @@ private:
 };
 
 /// Returns a socket that receives each SYN to the address and port, or a closed one on failure.
-runtime::descriptor capture_requests(const config::ip_address& address, std::uint32_t port)
+runtime::descriptor capture_syns(const config::ip_address& address, std::uint32_t port)
 {
     runtime::descriptor socket{::socket(AF_PACKET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0)};
     const auto at = ip_layout_of(address);
@@ -89,8 +89,8 @@ runtime::descriptor capture_requests(const config::ip_address& address, std::uin
         ::bind(socket.get(), reinterpret_cast<const sockaddr*>(&all_interfaces),
                sizeof all_interfaces) != 0)
         return {};
-    ::setsockopt(socket.get(), SOL_SOCKET, SO_RCVBUFFORCE, &held_request_bytes,
-                 sizeof held_request_bytes);
+    ::setsockopt(socket.get(), SOL_SOCKET, SO_RCVBUFFORCE, &syn_buffer_bytes,
+                 sizeof syn_buffer_bytes);
     return socket;
 }
 
@@ -145,7 +145,7 @@ connection_hold::connection_hold(const std::vector<listening_socket>& listeners,
                                  const config::ip_address& address, int port)
     : listeners_(listeners),
       address_(address),
-      requests_(capture_requests(address, static_cast<std::uint32_t>(port)))
+      captured_syns_(capture_syns(address, static_cast<std::uint32_t>(port)))
 {
     // The filter also stops handshakes that have begun. If a client's first message were
     // acknowledged here, the client would wait for a response forever. Instead, the address's next
@@ -162,14 +162,13 @@ connection_hold::connection_hold(const std::vector<listening_socket>& listeners,
 
 void connection_hold::forward() const
 {
-    if (!requests_.is_open()) return;
+    if (!captured_syns_.is_open()) return;
     const runtime::descriptor out{
         ::socket(address_.is_ipv4() ? AF_INET : AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW)};
-    ::setsockopt(out.get(), SOL_SOCKET, SO_SNDBUFFORCE, &held_request_bytes,
-                 sizeof held_request_bytes);
+    ::setsockopt(out.get(), SOL_SOCKET, SO_SNDBUFFORCE, &syn_buffer_bytes, sizeof syn_buffer_bytes);
     std::array<std::uint8_t, 128> buffer{};
-    for (int i = 0; i < held_request_count_max; ++i) {
-        const auto size = ::recv(requests_.get(), buffer.data(), buffer.size(), 0);
+    for (int i = 0; i < held_syn_count_max; ++i) {
+        const auto size = ::recv(captured_syns_.get(), buffer.data(), buffer.size(), 0);
         if (size < 0) break;
         const auto packet =
             prepare_captured_syn(std::span{buffer}.first(static_cast<std::size_t>(size)), address_);

@@ -46,7 +46,7 @@ public:
 private:
     const std::vector<listening_socket>& listeners_;
     config::ip_address address_;
-    runtime::descriptor requests_;  // a packet socket, whose receive buffer is the queue
+    runtime::descriptor captured_syns_;  // a packet socket, whose receive buffer is the queue
 };
 
 }  // namespace pgtorii::core

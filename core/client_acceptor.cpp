@@ -48,7 +48,7 @@ constexpr std::chrono::milliseconds backlog_pause{10};
 client_acceptor::client_acceptor(session_home& here, const std::vector<session_home*>& all,
                                  const std::vector<listening_socket>& sockets)
     : home_(here),
-      all_(all),
+      workers_(all),
       events_(here.loop.ready()),
       pause_(events_, event_pause_over),
       task_(accept_clients())
@@ -106,7 +106,7 @@ void client_acceptor::accept_pending(runtime::watched_descriptor& listener)
 bool client_acceptor::has_capacity() const
 {
     std::size_t count = 0;
-    for (const auto* const each : all_)
+    for (const auto* const each : workers_)
         count += each->session_count.load(std::memory_order_relaxed);
     const auto& limits = home_.limits();
     return count < limits.connection_count && !home_.services.pressure.is_full(limits.login_count);
@@ -118,7 +118,7 @@ void client_acceptor::hand_over(arrival client)
         return home.session_count.load(std::memory_order_relaxed);
     };
     auto* least = &home_;
-    for (auto* const each : all_) {
+    for (auto* const each : workers_) {
         if (count_of(*each) < count_of(*least)) least = each;
     }
     least->session_count.fetch_add(1, std::memory_order_relaxed);

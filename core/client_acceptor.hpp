@@ -33,7 +33,7 @@ private:
     void hand_over(arrival client);
 
     session_home& home_;
-    const std::vector<session_home*>& all_;
+    const std::vector<session_home*>& workers_;
     runtime::event_set events_;
     runtime::deadline pause_;
     std::list<runtime::watched_descriptor> sockets_;

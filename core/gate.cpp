@@ -78,7 +78,7 @@ void gate::log(config::message_level level, std::string_view message, std::strin
     runtime::log::write(level, {}, {.message = message, .detail = detail, .hint = hint});
 }
 
-gate::gate(configuration first, cluster_status& status, ha::watchdog_board& watchdogs,
+gate::gate(configuration first, cluster_status& status, ha::shared_watchdog_report& watchdogs,
            const local_commands& commands, startup_files files)
     : settings_(std::move(first.settings)),
       login_(std::move(first.login)),

@@ -42,7 +42,7 @@ struct configuration {
 class gate final : public operations {
 public:
     /// Opens the listening sockets. Throws listen_failure.
-    gate(configuration first, cluster_status& status, ha::watchdog_board& watchdogs,
+    gate(configuration first, cluster_status& status, ha::shared_watchdog_report& watchdogs,
          const local_commands& commands, startup_files files);
     ~gate() override;
 
@@ -131,7 +131,7 @@ private:
     session_stats figures_;
     cancel_registry cancels_;
     gate_services services_;
-    ha::watchdog_board& watchdogs_;
+    ha::shared_watchdog_report& watchdogs_;
     std::unique_ptr<ha::watchdog> watchdog_;  // null: use_watchdog is off
     std::unique_ptr<watchdog_acceptor> watchdog_acceptor_;
     std::unique_ptr<leader_handover> handover_;

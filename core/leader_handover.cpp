@@ -69,7 +69,7 @@ awaitable<> leader_handover::stop()
 
 void leader_handover::update()
 {
-    process_.watchdog.set_availability(advertised());
+    process_.watchdog.set_availability(advertised_availability());
     wake_.cancel();
 }
 
@@ -79,7 +79,7 @@ void leader_handover::set_impaired(bool is_impaired)
 }
 
 /// The other nodes treat an impaired node as a draining one: it leads only if no other can.
-ha::availability leader_handover::advertised() const
+ha::availability leader_handover::advertised_availability() const
 {
     const auto state = process_.gate.availability();
     return is_impaired_ && state == ha::availability::serving ? ha::availability::draining : state;
@@ -88,7 +88,7 @@ ha::availability leader_handover::advertised() const
 awaitable<ha::outcome> leader_handover::request(bool waits)
 {
     if (!is_running_) {
-        if (auto refused = obstacle()) co_return refused;
+        if (auto refused = refusal_reason()) co_return refused;
         is_running_ = true;
         wake_.cancel();
     }
@@ -105,7 +105,7 @@ awaitable<> leader_handover::prepare_stop()
     while (process_.stopping != stop_mode::immediate) {
         if (!is_running_ && (!watchdog.can_decide() || watchdog.is_cluster_shutdown())) break;
         if (const auto refused = co_await request(false);
-            refused && (!has_address() || clock::now() >= limit)) {
+            refused && (!has_virtual_ip() || clock::now() >= limit)) {
             log_handover("shutting down without a handover", refused->detail);
             break;
         }
@@ -117,7 +117,7 @@ awaitable<> leader_handover::run()
 {
     for (;;) {
         co_await end_stranded_sessions();
-        if (advertised() != ha::availability::serving) co_await request(false);
+        if (advertised_availability() != ha::availability::serving) co_await request(false);
         if (is_running_) last_outcome_ = co_await hand_over();
         is_running_ = false;
         wake_.expires_after(handover_check_period);
@@ -126,7 +126,7 @@ awaitable<> leader_handover::run()
 }
 
 /// Returns why there can be no handover now.
-ha::outcome leader_handover::obstacle() const
+ha::outcome leader_handover::refusal_reason() const
 {
     const auto refuse = [](std::string why) {
         return ha::refusal{.message = "could not hand over the leadership",
@@ -153,14 +153,14 @@ awaitable<ha::outcome> leader_handover::hand_over()
         is_impaired_ ? "its logins fail" : handover_reason(process_.gate.availability());
     log_handover(fmt::format("this watchdog node hands over the leadership: {}", why));
     co_await pause();  // the response to the command may need the virtual IP
-    const bool is_local = has_address();
+    const bool is_local = has_virtual_ip();
     const auto settings = process_.gate.settings();
     // Commands may move an address that is translated before it reaches this host.
     if (is_local)
         co_await wait_for_transactions(address_);
     else if (!settings->delegate_ip.empty() || !settings->wd_escalation_command.empty())
         co_await wait_for_transactions(std::nullopt);
-    if (auto refused = obstacle()) {
+    if (auto refused = refusal_reason()) {
         log_handover(refused->message, refused->detail);
         co_return refused;
     }
@@ -171,7 +171,7 @@ awaitable<ha::outcome> leader_handover::hand_over()
     }
     if (co_await process_.watchdog.transfer_leadership(why)) {
         // SYN packets keep arriving here until the other hosts have received the gratuitous ARP.
-        for (int i = 0; hold && i < forwarding_rounds && !has_address(); ++i) {
+        for (int i = 0; hold && i < forwarding_rounds && !has_virtual_ip(); ++i) {
             co_await pause();
             hold->forward();
         }
@@ -236,16 +236,16 @@ awaitable<std::size_t> leader_handover::signal_clients(std::uint32_t events)
 /// keepalive ends them.
 awaitable<> leader_handover::end_stranded_sessions()
 {
-    if (process_.watchdog.can_decide()) had_address_ = had_address_ || has_address();
-    if (!had_address_ || !process_.watchdog.is_following() || has_address()) co_return;
-    had_address_ = false;
+    if (process_.watchdog.can_decide()) had_virtual_ip_ = had_virtual_ip_ || has_virtual_ip();
+    if (!had_virtual_ip_ || !process_.watchdog.is_following() || has_virtual_ip()) co_return;
+    had_virtual_ip_ = false;
     if (const auto count = co_await signal_clients(event_end | event_stop); count > 0) {
         log_handover(fmt::format("terminating {} because the virtual IP has moved",
                                  counted(count, "session")));
     }
 }
 
-bool leader_handover::has_address() const
+bool leader_handover::has_virtual_ip() const
 {
     if (!address_) return false;
     const auto held = ha::list_addresses();

@@ -55,14 +55,14 @@ public:
 
 private:
     runtime::awaitable<> run();
-    ha::availability advertised() const;
-    ha::outcome obstacle() const;
+    ha::availability advertised_availability() const;
+    ha::outcome refusal_reason() const;
     runtime::awaitable<ha::outcome> hand_over();
     runtime::awaitable<> wait_for_transactions(std::optional<config::ip_address> address);
     runtime::awaitable<> disconnect_clients();
     runtime::awaitable<std::size_t> signal_clients(std::uint32_t events);
     runtime::awaitable<> end_stranded_sessions();
-    bool has_address() const;
+    bool has_virtual_ip() const;
     bool is_fast_shutdown() const { return process_.stopping >= stop_mode::fast; }
     runtime::awaitable<> pause() const;
 
@@ -72,7 +72,7 @@ private:
     bool is_impaired_ = false;
     // At shutdown, a running failover does not delay the handover.
     bool interrupts_failover_ = false;
-    bool had_address_ = false;  // this node has held the virtual IP since another node last led
+    bool had_virtual_ip_ = false;  // this node has held the virtual IP since another node last led
     ha::outcome last_outcome_;
     runtime::timer wake_;
     runtime::task_group tasks_;

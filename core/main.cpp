@@ -134,7 +134,7 @@ int bear_witness(const core::command_line& call, core::startup_files files,
     }
     const auto config = pgtorii::ha::read_watchdog_config(*values, call.config_file.string());
     const auto pid_file = take_place(call, *values);
-    pgtorii::ha::watchdog_board board;
+    pgtorii::ha::shared_watchdog_report board;
     core::witness witness{values, config, board, std::move(files)};
     pgtorii::admin::pcp_server pcp{witness, call.pcp_file.string()};
     pgtorii::admin::web_server web{witness, call};
@@ -175,7 +175,7 @@ int serve(const core::command_line& call)
     const auto pid_file = take_place(call, *values);
     namespace ha = pgtorii::ha;
     core::cluster_status status;
-    ha::watchdog_board watchdogs;
+    ha::shared_watchdog_report watchdogs;
     const pgtorii::admin::show_commands commands{status.counters, status.pins,      status.checks,
                                                  status.recovery, status.failovers, watchdogs};
     if (call.discards_status)

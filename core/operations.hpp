@@ -8,7 +8,7 @@
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/control/task_group.hpp"
 #include "core/runtime/tls/tls_context.hpp"
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 #include "ha/view/refusal.hpp"
 #include "ha/watchdog/watchdog_report.hpp"
 

@@ -81,7 +81,7 @@ config::settings completed_settings(config::settings values, const command_line&
 reloader::reloader(runtime::executor home, startup_files first, const settings_ptr& settings,
                    const login_rules_ptr& login, installer install)
     : home_(home),
-      call_(std::move(first.call)),
+      invocation_(std::move(first.call)),
       applied_(std::move(first.file)),
       settings_(settings),
       login_(login),
@@ -94,15 +94,16 @@ reloader::reloader(runtime::executor home, startup_files first, const settings_p
 
 reloader::candidate reloader::read() const
 {
-    candidate fresh{.file = config::read_config_file(call_.config_file)};
+    candidate fresh{.file = config::read_config_file(invocation_.config_file)};
     config::check_reload(fresh.file, applied_, *settings_);
     check_new_patroni_urls(fresh.file, *settings_);
     if (fresh.file.loaded.has_errors()) return fresh;
     fresh.secrets = digest_secret_files(
-        fresh.file, config::reload(*settings_, fresh.file.loaded.values).values, call_);
-    fresh.wanted = completed_settings(fresh.file.loaded.values, call_, settings_.get());
+        fresh.file, config::reload(*settings_, fresh.file.loaded.values).values, invocation_);
+    fresh.wanted = completed_settings(fresh.file.loaded.values, invocation_, settings_.get());
     fresh.merged = config::reload(*settings_, fresh.wanted);
-    if (login_) fresh.login = load_login_rules(fresh.merged.values, login_files_of(call_), login_);
+    if (login_)
+        fresh.login = load_login_rules(fresh.merged.values, login_files_of(invocation_), login_);
     return fresh;
 }
 
@@ -169,7 +170,7 @@ awaitable<reload_result> reloader::run()
 /// Loads the certificates, and puts them into effect together with the configuration.
 awaitable<ha::outcome> reloader::install(settings_ptr settings, login_rules_ptr login)
 {
-    const auto for_tls = call_.is_witness ? with_watchdog_tls_only(*settings) : settings;
+    const auto for_tls = invocation_.is_witness ? with_watchdog_tls_only(*settings) : settings;
     try {
         const std::optional tls = co_await runtime::load_tls(home_, for_tls);
         co_return co_await install_(settings, login, tls);
@@ -200,7 +201,8 @@ reload_result reloader::report(const candidate& fresh) const
     }
     for (const auto& each : fresh.login.diagnostics) add(each);
     if (fresh.login.rules) {
-        for (const auto& each : find_unused_login_files(call_, fresh.merged.values)) add(each);
+        for (const auto& each : find_unused_login_files(invocation_, fresh.merged.values))
+            add(each);
     }
     return result;
 }
@@ -225,7 +227,7 @@ void reloader::log_changes(const candidate& fresh) const
     for (const auto& name : fresh.merged.kept) log_reload(message_level::log, restart_reason(name));
     for (const auto& name : fresh.merged.changed)
         log_reload(message_level::log, fmt::format("parameter \"{}\" changed", name));
-    if (const auto files = login_files_in_use(call_, *settings_); login_ && !files.empty()) {
+    if (const auto files = login_files_in_use(invocation_, *settings_); login_ && !files.empty()) {
         log_reload(message_level::log,
                    fmt::format("authentication uses {}", fmt::join(files, ", ")));
     }

@@ -77,7 +77,7 @@ private:
     runtime::awaitable<std::string> reload_passwords(const file_digests& expected);
 
     runtime::executor home_;
-    command_line call_;
+    command_line invocation_;
     config::config_file applied_;
     const settings_ptr& settings_;
     const login_rules_ptr& login_;

@@ -113,7 +113,7 @@ awaitable<> reloader::check_files(secret_watch& watch, partial_reload reload)
     co_await lock();
     const scope_exit release{[this] { unlock(); }};
     if (watch.applied() != before || !watch.observe(*found, clock::now())) co_return;
-    auto reason = find_incomplete_file(before, *found, *settings_, call_);
+    auto reason = find_incomplete_file(before, *found, *settings_, invocation_);
     if (reason.empty()) reason = co_await (this->*reload)(*found);
     if (!reason.empty()) co_return watch.reject(std::move(reason), clock::now());
     watch = secret_watch{*found};
@@ -132,14 +132,16 @@ awaitable<std::string> reloader::reload_passwords(const file_digests& expected)
     if (file.texts != applied_.texts) config::check_reload(file, applied_, *settings_);
     if (file.loaded.has_errors()) co_return describe_first_error(file.loaded.diagnostics);
     const auto settings = std::make_shared<const config::settings>(
-        config::reload(*settings_, completed_settings(file.loaded.values, call_, settings_.get()))
+        config::reload(*settings_,
+                       completed_settings(file.loaded.values, invocation_, settings_.get()))
             .values);
     login_rules_outcome login;
-    if (login_) login = reload_pool_passwd(*settings, login_files_of(call_), login_);
+    if (login_) login = reload_pool_passwd(*settings, login_files_of(invocation_), login_);
     if (digest_again(expected) != expected) co_return "the files changed while they were read";
     if (login_ && !login.rules) co_return describe_first_error(login.diagnostics);
     if (login.has_lost_key || (needs_key(*settings, {}) && !needs_key(*settings_, {})))
-        co_return fmt::format("could not decrypt a password with \"{}\"", call_.key_file.string());
+        co_return fmt::format("could not decrypt a password with \"{}\"",
+                              invocation_.key_file.string());
 
     if (const auto refused = co_await install_(settings, login.rules, std::nullopt))
         co_return refused->message;

@@ -15,7 +15,7 @@ namespace {
 using runtime::awaitable;
 using runtime::tuple_token;
 
-constexpr std::chrono::seconds repeats_period{1};
+constexpr std::chrono::seconds suppressed_log_period{1};
 
 void log_witness(std::string_view message)
 {
@@ -39,7 +39,7 @@ operations::settings_ptr without_virtual_ip(const config::settings& of)
 }  // namespace
 
 witness::witness(settings_ptr settings, const ha::watchdog_config& config,
-                 ha::watchdog_board& board, startup_files files)
+                 ha::shared_watchdog_report& board, startup_files files)
     : settings_(std::move(settings)),
       board_(board),
       reloader_(control_.get_executor(), std::move(files), settings_, login_,
@@ -77,7 +77,7 @@ awaitable<> witness::tell_repeats()
 {
     runtime::timer pause{control_.get_executor()};
     for (;;) {
-        pause.expires_after(repeats_period);
+        pause.expires_after(suppressed_log_period);
         const auto [stopped] = co_await pause.async_wait(tuple_token);
         if (stopped) co_return;
         runtime::log::tell_repeats(clock::now());

@@ -23,8 +23,8 @@ namespace pgtorii::core {
 class witness final : public operations {
 public:
     /// Throws listen_failure if it cannot listen for the other watchdog nodes.
-    witness(settings_ptr settings, const ha::watchdog_config& config, ha::watchdog_board& board,
-            startup_files files);
+    witness(settings_ptr settings, const ha::watchdog_config& config,
+            ha::shared_watchdog_report& board, startup_files files);
 
     /// Runs until the process is stopped. Calls `ready` once the watchdog has started.
     void run(const std::function<void()>& ready);
@@ -52,7 +52,7 @@ private:
 
     settings_ptr settings_;
     login_rules_ptr login_;  // null: a witness has no clients
-    ha::watchdog_board& board_;
+    ha::shared_watchdog_report& board_;
     boost::asio::io_context control_{1};
     reloader reloader_;
     signal_watch signals_;

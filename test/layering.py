@@ -101,7 +101,7 @@ def problems():
                                                                 "core/runtime/control/task_group.cpp"):
             yield f"{name}: only task_group calls co_spawn"
         if re.search(r"\bsession_state\s*[&*]", text) and not WHOLE_SESSION.match(name):
-            yield f"{name}: takes the whole session; take its parts, or a view of stage_parts.hpp"
+            yield f"{name}: takes the whole session; take its parts, or a view of stage_access.hpp"
         if "asio::detached" in text:
             yield f"{name}: asio::detached is banned"
 

@@ -65,9 +65,12 @@ public:
         for (auto& each : evidence_.servers)
             each.answers = std::ranges::count(servers_, each.id(), &server_facts::node) > 0;
         check_roles();
-        const auto& queried = *evidence_.find((primary_ ? primary_ : servers_.front())->node);
-        if (const auto missing = problems::find_missing_privilege(conf_, queried)) report(*missing);
-        if (const auto read_only = problems::find_read_only_primary(queried)) report(*read_only);
+        const auto& queried_server =
+            *evidence_.find((primary_ ? primary_ : servers_.front())->node);
+        if (const auto missing = problems::find_missing_privilege(conf_, queried_server))
+            report(*missing);
+        if (const auto read_only = problems::find_read_only_primary(queried_server))
+            report(*read_only);
         for (const auto* each : servers_) check_standby(*each);
         for (const auto* each : servers_) check_feedback(each);
         return std::move(findings_);
@@ -85,9 +88,10 @@ private:
     {
         findings_.push_back(finding(level, std::move(place), message, hint));
     }
-    void report(severity level, server on, std::string_view message, std::string_view hint)
+    void report(severity level, server target_server, std::string_view message,
+                std::string_view hint)
     {
-        report(level, place_of(conf_.node(on->node)), message, hint);
+        report(level, place_of(conf_.node(target_server->node)), message, hint);
     }
     void report(const problems::problem& item)
     {
@@ -108,9 +112,9 @@ private:
             if (!shortage) continue;
             auto why = shortage->detail;
             if (why.ends_with('.')) why.pop_back();
-            const bool is_listed = !conf_.values.node_connection_limit_list.empty();
+            const bool has_node_limits = !conf_.values.node_connection_limit_list.empty();
             const int fitting =
-                is_listed ? 0 : max_num_init_children(conf_.values, node, instances);
+                has_node_limits ? 0 : max_num_init_children(conf_.values, node, instances);
             const auto advice =
                 fitting > 0 ? fmt::format("Set num_init_children = {}. Alternatively: ", fitting)
                             : "";
@@ -124,8 +128,9 @@ private:
 
     void check_feedback(server standby)
     {
-        if (!standby->replication.lacks_feedback || standby->replication.has_unlimited_delay ||
-            !conf_.values.load_balance_mode || conf_.node(standby->node).weight <= 0)
+        if (!standby->replication.lacks_standby_feedback ||
+            standby->replication.has_unlimited_replay_delay || !conf_.values.load_balance_mode ||
+            conf_.node(standby->node).weight <= 0)
             return;
         report(
             severity::warning, standby,
@@ -148,13 +153,13 @@ private:
         const auto* const reference = *majority;
         const auto system = facts_of(reference).system_identifier;
         std::erase_if(servers_, [&](server each) {
-            const auto own = facts_of(each).system_identifier;
-            if (own == 0 || own == system) return false;
+            const auto identifier = facts_of(each).system_identifier;
+            if (identifier == 0 || identifier == system) return false;
             report(
                 severity::error, each,
                 fmt::format("server is not in the same cluster as node {}: its system identifier "
                             "is {}, expected {}",
-                            reference->node, own, system),
+                            reference->node, identifier, system),
                 conf_.node(each->node).is_discovered
                     ? "Remove it from the source of backend_discovery, or rebuild it as a standby."
                     : fmt::format("Rebuild it from node {0} with pg_basebackup, or correct "
@@ -188,9 +193,9 @@ private:
                 std::ranges::count(extra, each->node, &problems::problem::node) > 0;
             if (!primary_ && !facts_of(each).in_recovery && !is_extra) primary_ = each;
         }
-        const bool is_fixed =
+        const bool has_fixed_primary =
             std::ranges::any_of(conf_.cluster.nodes, &ha::node_config::always_primary);
-        if (is_fixed) return;
+        if (has_fixed_primary) return;
         for (const auto& each : extra) report(each);
         // A server that does not respond may be the primary, and has already been reported.
         if (!primary_ && all_respond_) {
@@ -333,8 +338,8 @@ std::vector<diagnostic> check_recovery(const configuration& conf, const cluster_
                         config::in_quotes(name)),
             "Install the script there, and make it executable by the user that runs PostgreSQL.");
     };
-    check_script(recovery.has_first_stage, conf.values.recovery_1st_stage_command);
-    check_script(recovery.has_remote_start, "pgpool_remote_start");
+    check_script(recovery.has_first_stage_script, conf.values.recovery_1st_stage_command);
+    check_script(recovery.has_remote_start_script, "pgpool_remote_start");
     return found;
 }
 

@@ -133,7 +133,7 @@ program_facts inspect_path(const fs::path& path, const process_user& account)
 
 /// Returns the numbers in a line of /proc/PID/status, such as "Uid:\t0\t0\t0\t0" (real, effective,
 /// saved and file system ID).
-std::vector<unsigned> numbers_of(const std::string& status, std::string_view name)
+std::vector<unsigned> status_numbers(const std::string& status, std::string_view name)
 {
     const auto begin = status.find(fmt::format("\n{}:", name));
     if (begin == std::string::npos) return {};
@@ -158,17 +158,17 @@ privileges privileges_of(const std::string& status)
 {
     constexpr std::string_view name = "\nCapEff:";
     const auto at = status.find(name);
-    const auto held =
+    const auto capabilities =
         at == std::string::npos ? 0 : std::strtoull(&status[at + name.size()], nullptr, 16);
     unsigned first = 1;
     unsigned last = 0;
     std::ifstream{"/proc/sys/net/ipv4/ping_group_range"} >> first >> last;
     const auto may_ping = [&](unsigned group) { return group >= first && group <= last; };
-    return {.has_net_admin = (held & CAP_TO_MASK(CAP_NET_ADMIN)) != 0,
-            .has_net_raw = (held & CAP_TO_MASK(CAP_NET_RAW)) != 0,
-            .can_gain_privileges = numbers_of(status, "NoNewPrivs") != std::vector{1U},
-            .can_ping = std::ranges::any_of(numbers_of(status, "Gid"), may_ping) ||
-                        std::ranges::any_of(numbers_of(status, "Groups"), may_ping)};
+    return {.has_net_admin = (capabilities & CAP_TO_MASK(CAP_NET_ADMIN)) != 0,
+            .has_net_raw = (capabilities & CAP_TO_MASK(CAP_NET_RAW)) != 0,
+            .can_gain_privileges = status_numbers(status, "NoNewPrivs") != std::vector{1U},
+            .can_ping = std::ranges::any_of(status_numbers(status, "Gid"), may_ping) ||
+                        std::ranges::any_of(status_numbers(status, "Groups"), may_ping)};
 }
 
 std::string name_of_user(uid_t id)
@@ -197,17 +197,17 @@ bool command_starts_server(std::string_view text)
 
 bool starts_local_server(std::string_view text)
 {
-    constexpr std::array<std::string_view, 6> other_launchers{"ssh",    "systemd-run", "kubectl",
-                                                              "docker", "podman",      "echo"};
-    bool is_elsewhere = false;
+    constexpr std::array<std::string_view, 6> indirect_launchers{"ssh",    "systemd-run", "kubectl",
+                                                                 "docker", "podman",      "echo"};
+    bool is_indirect = false;
     bool is_pg_ctl = false;
     char quote = '\0';
     while (!text.empty()) {
         const bool is_comment = quote == '\0' && text.front() == '#';
         const auto word = text.substr(0, text.find_first_of(is_comment ? "\n" : " \t\n;&|()'\""));
         const auto name = word.substr(word.rfind('/') + 1);
-        if (is_pg_ctl && !is_elsewhere && (word == "start" || word == "restart")) return true;
-        is_elsewhere |= std::ranges::find(other_launchers, name) != other_launchers.end();
+        if (is_pg_ctl && !is_indirect && (word == "start" || word == "restart")) return true;
+        is_indirect |= std::ranges::find(indirect_launchers, name) != indirect_launchers.end();
         is_pg_ctl |= name == "pg_ctl" || name == "pg_ctlcluster";
         if (word.size() == text.size()) break;
         const char next = text[word.size()];
@@ -219,13 +219,13 @@ bool starts_local_server(std::string_view text)
             quote = next;
         } else if (std::string_view{"\n;&|"}.find(next) != std::string_view::npos) {
             is_pg_ctl = false;
-            is_elsewhere = is_elsewhere && quote != '\0';
+            is_indirect = is_indirect && quote != '\0';
         }
     }
     return false;
 }
 
-bool has_service()
+bool has_systemd_service()
 {
     std::error_code failure;
     const auto prefix = fs::read_symlink("/proc/self/exe", failure).parent_path().parent_path();
@@ -272,22 +272,22 @@ process_user find_process_user(const fs::path& pid_file)
     const auto status = running ? status_of_process(*running) : std::string{};
     if (status.empty()) {
         account.rights = privileges_of(status_of_process(::getpid()));
-        if (account.rights.can_gain_privileges && has_service())
+        if (account.rights.can_gain_privileges && has_systemd_service())
             account.rights.has_net_admin = account.rights.has_net_raw = true;
         return account;
     }
     account.rights = privileges_of(status);
     account.is_running = true;
-    const auto ids = numbers_of(status, "Uid");
-    const bool is_other = ids.size() > 1 && ids[1] != own;
-    if (!is_other) return account;
+    const auto ids = status_numbers(status, "Uid");
+    const bool is_other_user = ids.size() > 1 && ids[1] != own;
+    if (!is_other_user) return account;
     account = {.name = name_of_user(ids[1]),
                .user = ids[1],
-               .groups = numbers_of(status, "Groups"),
+               .groups = status_numbers(status, "Groups"),
                .is_self = false,
                .rights = account.rights,
                .is_running = true};
-    const auto groups = numbers_of(status, "Gid");
+    const auto groups = status_numbers(status, "Gid");
     if (groups.size() > 1) account.groups.push_back(groups[1]);
     return account;
 }
@@ -314,41 +314,42 @@ std::optional<config::diagnostic> check_program(const std::string& file, std::st
         return finding(severity::error, file, fmt::format("{} cannot be run: {}", parameter, why),
                        hint);
     };
-    const auto& where = facts.where;
-    const auto word = ha::shell_word(where);
+    const auto& faulty_path = facts.faulty_path;
+    const auto word = ha::shell_word(faulty_path);
     switch (facts.fault) {
     case program_fault::none: return std::nullopt;
     case program_fault::unknown:
-        return report(fmt::format("program {} was not found in PATH", where),
+        return report(fmt::format("program {} was not found in PATH", faulty_path),
                       "Specify the absolute path of the program, or install it.");
     case program_fault::absent:
-        return report(fmt::format("file {} does not exist", where),
+        return report(fmt::format("file {} does not exist", faulty_path),
                       "Correct the path, or create the file.");
     case program_fault::relative:
         return finding(severity::warning, file,
                        fmt::format("{} depends on the directory in which pgtorii was started: {}",
-                                   parameter, where),
+                                   parameter, faulty_path),
                        "Specify an absolute path.");
     case program_fault::directory:
-        return report(fmt::format("{} is a directory", where), "Specify the path of a program.");
+        return report(fmt::format("{} is a directory", faulty_path),
+                      "Specify the path of a program.");
     case program_fault::not_executable:
-        return report(fmt::format("{} is not executable by user {}", where, account.name),
+        return report(fmt::format("{} is not executable by user {}", faulty_path, account.name),
                       fmt::format("Run chmod +x {}", word));
     case program_fault::not_readable:
         return finding(
             severity::warning, file,
             fmt::format("{} cannot be run if it is a script: {} is not readable by user {}",
-                        parameter, where, account.name),
+                        parameter, faulty_path, account.name),
             "Give that user read permission.");
     case program_fault::unreachable:
-        return report(
-            fmt::format("user {} lacks search permission on directory {}", account.name, where),
-            fmt::format("Move the program, or run chmod o+x {}", word));
+        return report(fmt::format("user {} lacks search permission on directory {}", account.name,
+                                  faulty_path),
+                      fmt::format("Move the program, or run chmod o+x {}", word));
     case program_fault::no_interpreter:
-        return report(fmt::format("interpreter {} does not exist", where),
+        return report(fmt::format("interpreter {} does not exist", faulty_path),
                       "Correct the #! line of the script.");
     case program_fault::crlf_line_ending:
-        return report(fmt::format("{} has Windows line endings", where),
+        return report(fmt::format("{} has Windows line endings", faulty_path),
                       fmt::format("Run sed -i 's/\\r$//' {}", word));
     }
     return std::nullopt;

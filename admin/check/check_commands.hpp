@@ -46,7 +46,7 @@ enum class program_fault : std::uint8_t {
 struct program_facts {
     program_fault fault = program_fault::none;
     /// The path of the program, directory or interpreter that causes the fault.
-    std::string where;
+    std::string faulty_path;
 };
 
 /// The privileges of a process, other than file access.
@@ -71,7 +71,7 @@ struct process_user {
 };
 
 /// Returns true if systemd is running and pgtorii.service is installed under this program's prefix.
-bool has_service();
+bool has_systemd_service();
 
 /// Returns the user of the process named in `pid_file`, or else that of this process. If no pgtorii
 /// is running and the service is installed, the capabilities of the service are assumed.

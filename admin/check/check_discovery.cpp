@@ -96,7 +96,8 @@ std::vector<config::diagnostic> verify_discovered(configuration& conf, cluster_f
     for (const auto& each : evidence.servers) {
         if (!each.config.is_discovered || !each.answers) continue;
         if (!is_duplicate_node(each, evidence)) {
-            const auto problem = primary ? problems::find_unverified(each, primary) : std::nullopt;
+            const auto problem =
+                primary ? problems::find_unverified_standby(each, primary) : std::nullopt;
             if (!problem) continue;
             found.push_back(as_finding(conf, *problem, conf.file));
         }

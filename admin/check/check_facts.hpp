@@ -42,7 +42,7 @@ struct user_privileges {
 
 /// The server settings that pg_rewind requires. A member is nullopt if it could not be read.
 struct rewind_facts {
-    std::optional<bool> logs_hints;  ///< Data checksums or wal_log_hints are on.
+    std::optional<bool> wal_logs_hint_bits;  ///< Data checksums or wal_log_hints are on.
     std::optional<bool> writes_full_pages;
     std::optional<bool> keeps_wal;  ///< wal_keep_size or restore_command is set.
 };
@@ -53,10 +53,10 @@ struct replication_facts {
     std::string synchronous_commit{};
     /// The error in the server's configuration files that would make a reload fail, or empty.
     std::string reload_error{};
-    bool has_unlimited_delay = false;          ///< max_standby_streaming_delay is -1.
-    bool lacks_feedback = false;               ///< A standby with hot_standby_feedback off.
-    std::optional<std::string> slot_name{};    ///< primary_slot_name
-    std::vector<std::string> awaited_slots{};  ///< synchronized_standby_slots
+    bool has_unlimited_replay_delay = false;        ///< max_standby_streaming_delay is -1.
+    bool lacks_standby_feedback = false;            ///< A standby with hot_standby_feedback off.
+    std::optional<std::string> slot_name{};         ///< primary_slot_name
+    std::vector<std::string> synchronized_slots{};  ///< synchronized_standby_slots
 };
 
 /// The probe results for one configured server.
@@ -64,7 +64,7 @@ struct server_facts {
     int node = 0;
     attempt role_check;  ///< The replication check, which detects the server's role.
     std::optional<user_privileges> rights;  ///< Nullopt if the privileges could not be read.
-    std::vector<attempt> others;            ///< The logins that use another user or database.
+    std::vector<attempt> other_logins;      ///< The logins that use another user or database.
     rewind_facts rewind{};
     replication_facts replication{};
     rehearsal_facts rehearsal{};
@@ -74,19 +74,20 @@ struct server_facts {
 struct recovery_facts {
     std::optional<bool> is_superuser;
     std::optional<bool> has_functions;
-    std::optional<bool> has_first_stage;   ///< The script in recovery_1st_stage_command exists.
-    std::optional<bool> has_remote_start;  ///< The script pgpool_remote_start exists.
+    std::optional<bool>
+        has_first_stage_script;  ///< The script in recovery_1st_stage_command exists.
+    std::optional<bool> has_remote_start_script;  ///< The script pgpool_remote_start exists.
 };
 
 /// The result of testing a user's entry in pool_passwd against one server.
-struct secret_facts {
+struct password_test {
     std::string user;
     core::credential::kind kind = core::credential::kind::password;
     ha::observation observed;
     /// For a SCRAM verifier, whether the server stores the identical one. Nullopt if unknown.
     std::optional<bool> is_same_verifier;
     /// The entry is for logins to the servers, not for clients (config::server_user_prefix).
-    bool is_for_servers = false;
+    bool is_server_credential = false;
 };
 
 /// An address in peer_hosts that does not respond as a client port.
@@ -105,11 +106,11 @@ struct cluster_facts {
     std::string login_trigger_databases;  ///< A comma-separated list of names.
     /// The server requires a password from sr_check_user, and so probably from all users.
     bool requires_passwords = false;
-    std::vector<secret_facts> secrets;
+    std::vector<password_test> secrets;
     std::map<std::string, ha::observation>
-        command_logins;  ///< The results of logins with server_password_command, by user.
+        password_command_logins;  ///< The results of logins with server_password_command, by user.
     /// The number of passwords that a time or count limit has left untested.
-    std::size_t untried_secret_count = 0;
+    std::size_t untested_password_count = 0;
     std::vector<std::string> patroni_failures;
     std::string memcached_failure;  ///< Empty if memcached responds or is not used.
     std::size_t watchdog_node_count = 0;

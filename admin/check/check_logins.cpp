@@ -69,14 +69,14 @@ diagnostic finding_of(const configuration& conf, const ha::node_config& node, co
 
 /// Returns nullopt if the stored password works, or if the test was inconclusive.
 std::optional<diagnostic> finding_of(const configuration& conf, const ha::node_config& node,
-                                     const secret_facts& secret)
+                                     const password_test& secret)
 {
     const auto& observed = secret.observed;
     const auto quoted_user = config::in_quotes(secret.user);
     const auto report = [&](severity level, std::string_view message, std::string_view hint) {
         return finding(level, conf.passwd_file, message, hint);
     };
-    const std::string prefix{secret.is_for_servers ? config::server_user_prefix : ""};
+    const std::string prefix{secret.is_server_credential ? config::server_user_prefix : ""};
     const auto advice = fmt::format("Run {}", passwd_command(conf, prefix + secret.user));
     if (secret.is_same_verifier == false) {
         return report(
@@ -138,7 +138,7 @@ std::vector<diagnostic> check_logins(const configuration& conf, const cluster_fa
         const auto& node = conf.node(server.node);
         if (server.role_check.observed.verdict != verdict::answered)
             found.push_back(finding_of(conf, node, server.role_check));
-        for (const auto& each : server.others) {
+        for (const auto& each : server.other_logins) {
             if (each.observed.verdict != verdict::answered)
                 found.push_back(finding_of(conf, node, each));
         }
@@ -215,7 +215,7 @@ std::vector<diagnostic> check_secrets(const configuration& conf, const cluster_f
         if (auto issue = finding_of(conf, conf.node(facts.queried_node), each))
             found.push_back(std::move(*issue));
     }
-    for (const auto& [user, observed] : facts.command_logins) {
+    for (const auto& [user, observed] : facts.password_command_logins) {
         const bool needs_tls = observed.failure == ha::errc::password_needs_tls;
         // pg_hba.conf may permit other databases than the one that was tried.
         if (!needs_tls && (!observed.sqlstate.starts_with("28") ||
@@ -228,11 +228,11 @@ std::vector<diagnostic> check_secrets(const configuration& conf, const cluster_f
             needs_tls ? "Set backend_ssl_mode to verify-full."
                       : "Check the role, and the output of server_password_command for it."));
     }
-    if (facts.untried_secret_count > 0) {
+    if (facts.untested_password_count > 0) {
         found.push_back(
             finding(severity::notice, conf.passwd_file,
                     fmt::format("passwords of {} more users were not checked against the server",
-                                facts.untried_secret_count),
+                                facts.untested_password_count),
                     {}));
     }
     return found;

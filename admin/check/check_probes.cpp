@@ -46,7 +46,7 @@ constexpr std::chrono::seconds default_probe_timeout{10};   // used if connect_t
 constexpr std::chrono::seconds password_tests_timeout{20};  // for all users together
 constexpr std::chrono::seconds memcached_timeout{2};
 constexpr std::chrono::seconds watchdog_timeout{3};
-constexpr std::size_t secret_count_max = 200;
+constexpr std::size_t tested_password_count_max = 200;
 constexpr const char* rewind_settings_query =
     "SELECT pg_catalog.bool_or(name IN ('data_checksums', 'wal_log_hints')),"
     " pg_catalog.bool_or(name = 'full_page_writes'),"
@@ -126,7 +126,7 @@ private:
         for (auto& server : facts_.servers)
             probe_tasks_.spawn([this, &server] { return probe_server(server); });
         for (const auto& each : other_watchdog_nodes())
-            probe_tasks_.spawn([this, each] { return reach_watchdog_node(each); });
+            probe_tasks_.spawn([this, each] { return probe_watchdog_port(each); });
         for (const auto& each : conf_.values.peer_hosts)
             probe_tasks_.spawn([this, each] { return resolve_peer(each); });
         co_await probe_tasks_.join();
@@ -145,17 +145,17 @@ private:
         if (const auto& as = queried_server().role_check.by.as; !as.password.empty())
             facts_.requires_passwords = (co_await challenge_of(as)).wants_password;
         co_await try_password_command();
-        co_await try_secrets();
+        co_await test_stored_passwords();
         if (!conf_.cluster.failover.promotes() ||
             queried_server().role_check.observed.facts.in_recovery)
             co_return;
         for (auto& server : facts_.servers)
-            rehearsals_.spawn([this, &server] { return rehearse_on(server); });
+            rehearsals_.spawn([this, &server] { return probe_failover_readiness(server); });
         co_await rehearsals_.join();
     }
 
     /// Tests the server as a failover candidate, and as a standby of each other candidate.
-    awaitable<void> rehearse_on(server_facts& server)
+    awaitable<void> probe_failover_readiness(server_facts& server)
     {
         if (server.role_check.observed.verdict != ha::verdict::answered) co_return;
         const auto& own = server.role_check.observed.facts;
@@ -168,7 +168,7 @@ private:
             if (!is_candidate(each) || each.facts.system_identifier != own.system_identifier)
                 continue;
             if (each.id() == server.node) {
-                co_await try_clients_on(server);
+                co_await test_client_logins(server);
             } else if (rules.moves_standbys() && own.may_alter_system) {
                 target.other = node_of(each.id(), logins_at(conf_, each.config).front().as);
                 const auto test = co_await test_stream(target, own.in_recovery);
@@ -178,7 +178,7 @@ private:
     }
 
     /// Repeats logins from pool_passwd that the primary has accepted.
-    awaitable<void> try_clients_on(server_facts& candidate)
+    awaitable<void> test_client_logins(server_facts& candidate)
     {
         constexpr int count_max = 20;
         int count = 0;
@@ -186,7 +186,7 @@ private:
             if (each.observed.verdict != ha::verdict::answered) continue;
             if (++count > count_max) break;
             const auto& known =
-                each.is_for_servers ? users_->server_credentials : users_->credentials;
+                each.is_server_credential ? users_->server_credentials : users_->credentials;
             const auto as = client_login_of(each.user, *known.at(each.user));
             auto observed = co_await probe(candidate.node, as, ha::look_for::life);
             if (observed.verdict == ha::verdict::answered) continue;
@@ -209,12 +209,12 @@ private:
         }
     }
 
-    awaitable<void> reach_watchdog_node(ha::watchdog_node_config node)
+    awaitable<void> probe_watchdog_port(ha::watchdog_node_config node)
     {
         for (const auto& host : node.addresses) {
             const auto until = clock::now() + watchdog_timeout;
-            ha::address_source names(executor_, host, node.wd_port);
-            const auto found = co_await names.resolve(until);
+            ha::address_source resolver(executor_, host, node.wd_port);
+            const auto found = co_await resolver.resolve(until);
             if (!found) continue;
             const auto connection = std::make_shared<runtime::control_connection>(executor_);
             const auto failure =
@@ -229,20 +229,20 @@ private:
     {
         const auto host = config::parse_peer_host(item, conf_.values.port);
         if (!host) co_return;
-        ha::address_source names(executor_, host->name, host->port);
-        const auto found = co_await names.resolve(clock::now() + watchdog_timeout);
+        ha::address_source resolver(executor_, host->name, host->port);
+        const auto found = co_await resolver.resolve(clock::now() + watchdog_timeout);
         if (!found) {
             facts_.unresolved_peers.push_back(host->name);
             co_return;
         }
         for (const auto& address : *found)
             probe_tasks_.spawn(
-                [this, address, port = host->port] { return reach_peer(address, port); });
+                [this, address, port = host->port] { return probe_peer_port(address, port); });
     }
 
     /// Tests a peer's client port with a GSSENCRequest. pgtorii declines that request without a log
     /// message, even if it expects a PROXY header.
-    awaitable<void> reach_peer(ha::socket_address address, int port)
+    awaitable<void> probe_peer_port(ha::socket_address address, int port)
     {
         const std::vector addresses{address};
         const auto host = ha::numeric_host(address);
@@ -253,8 +253,8 @@ private:
             const std::array request{htonl(8), htonl(protocol::gssenc_request_code)};
             (void)co_await connection->send(std::as_bytes(std::span{request}));
             std::array<std::byte, 1> answer{};
-            const auto got = co_await connection->receive(answer);
-            if (got && answer[0] == std::byte{'N'}) co_return;
+            const auto received = co_await connection->receive(answer);
+            if (received && answer[0] == std::byte{'N'}) co_return;
         }
         facts_.peer_failures.push_back({host, port, failure});
     }
@@ -264,8 +264,8 @@ private:
     {
         const auto& host = conf_.values.memqcache_memcached_host;
         const auto until = clock::now() + memcached_timeout;
-        ha::address_source names(executor_, host, conf_.values.memqcache_memcached_port);
-        const auto found = co_await names.resolve(until);
+        ha::address_source resolver(executor_, host, conf_.values.memqcache_memcached_port);
+        const auto found = co_await resolver.resolve(until);
         if (!found) co_return "could not resolve host name";
         const auto connection = std::make_shared<runtime::control_connection>(executor_);
         auto failure =
@@ -277,12 +277,12 @@ private:
         while (!failure && !answer.take(input)) {
             if (answer.is_broken()) co_return "response is not in the memcached text protocol";
             std::array<char, 256> buffer;
-            const auto got =
+            const auto received =
                 co_await connection->receive(std::as_writable_bytes(std::span{buffer}));
-            if (got)
-                input.append(buffer.data(), *got);
+            if (received)
+                input.append(buffer.data(), *received);
             else
-                failure = got.error();
+                failure = received.error();
         }
         if (connection->is_late()) co_return "timed out waiting for a response";
         co_return failure ? failure.message() : std::string{};
@@ -324,7 +324,7 @@ private:
             tried.by = logins[i];
             tried.observed = co_await probe(server.node, tried.by.as, ha::look_for::life);
             const bool is_unreachable = tried.observed.verdict == ha::verdict::absent;
-            server.others.push_back(std::move(tried));
+            server.other_logins.push_back(std::move(tried));
             if (is_unreachable) co_return;
         }
     }
@@ -393,8 +393,8 @@ private:
                 " (pg_catalog.pg_stat_file('pgpool_remote_start', true)).size IS NOT NULL",
                 script.empty(), quote_literal(script));
             co_await connection.ask(scripts);
-            recovery.has_first_stage = bool_column(connection, 0);
-            recovery.has_remote_start = bool_column(connection, 1);
+            recovery.has_first_stage_script = bool_column(connection, 0);
+            recovery.has_remote_start_script = bool_column(connection, 1);
         }
         facts_.recovery = recovery;
     }
@@ -413,13 +413,13 @@ private:
 
     awaitable<void> test_auth_query()
     {
-        const bool is_elsewhere = conf_.values.auth_query_node >= 0 &&
-                                  conf_.values.auth_query_node != facts_.queried_node;
-        if (conf_.values.auth_query.empty() || is_elsewhere) co_return;
+        const bool runs_on_other_node = conf_.values.auth_query_node >= 0 &&
+                                        conf_.values.auth_query_node != facts_.queried_node;
+        if (conf_.values.auth_query.empty() || runs_on_other_node) co_return;
         auto as = core::login_of_directory(conf_.values);
         as.application_name = application_name;
         const bool has_login_failed =
-            std::ranges::any_of(queried_server().others, [&](const auto& each) {
+            std::ranges::any_of(queried_server().other_logins, [&](const auto& each) {
                 return each.by.as == as && each.observed.verdict != ha::verdict::answered;
             });
         if (has_login_failed) co_return;  // check_logins() reports the failed login
@@ -450,16 +450,16 @@ private:
         const auto& own = queried_server().role_check.by.as;
         for (const auto& user : users) {
             if (!passwords_.covers(user)) continue;
-            auto& observed = facts_.command_logins[user];
+            auto& observed = facts_.password_command_logins[user];
             const ha::check_login as{user, own.database, {}, application_name};
             if (clock::now() < deadline)
                 observed = co_await probe(facts_.queried_node, as, ha::look_for::life);
             else
-                ++facts_.untried_secret_count;
+                ++facts_.untested_password_count;
         }
     }
 
-    awaitable<void> try_secrets()
+    awaitable<void> test_stored_passwords()
     {
         if (!users_) co_return;
         std::map<std::string, core::credential_ptr> sorted{users_->credentials.begin(),
@@ -467,19 +467,19 @@ private:
         // If server_user_list covers every database, client passwords never reach a server.
         if (has_server_user_everywhere(conf_.values)) sorted.clear();
         for (const auto& [user, known] : users_->server_credentials) sorted[user] = known;
-        for (const auto& [user, observed] : facts_.command_logins) sorted.erase(user);
+        for (const auto& [user, observed] : facts_.password_command_logins) sorted.erase(user);
         const auto deadline = clock::now() + password_tests_timeout;
         for (const auto& [user, known] : sorted) {
             const bool may_continue =
-                clock::now() < deadline && facts_.secrets.size() < secret_count_max &&
+                clock::now() < deadline && facts_.secrets.size() < tested_password_count_max &&
                 (facts_.secrets.empty() ||
                  facts_.secrets.back().observed.verdict != ha::verdict::absent);
             if (!may_continue) break;
-            auto tried = co_await try_secret(user, *known);
-            tried.is_for_servers = users_->server_credentials.contains(user);
+            auto tried = co_await test_stored_password(user, *known);
+            tried.is_server_credential = users_->server_credentials.contains(user);
             facts_.secrets.push_back(std::move(tried));
         }
-        facts_.untried_secret_count += sorted.size() - facts_.secrets.size();
+        facts_.untested_password_count += sorted.size() - facts_.secrets.size();
     }
 
     ha::check_login client_login_of(const std::string& user, const core::credential& known) const
@@ -492,10 +492,11 @@ private:
         return as;
     }
 
-    awaitable<secret_facts> try_secret(const std::string& user, const core::credential& known)
+    awaitable<password_test> test_stored_password(const std::string& user,
+                                                  const core::credential& known)
     {
         using kind = core::credential::kind;
-        secret_facts tried;
+        password_test tried;
         tried.user = user;
         tried.kind = known.what();
         const auto as = client_login_of(user, known);

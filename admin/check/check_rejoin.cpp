@@ -24,7 +24,7 @@ std::vector<config::diagnostic> check_rejoin(const configuration& conf, const cl
             found.push_back(finding(config::severity::notice, place_of(conf.node(each.node)),
                                     "after a failover, " + message, hint));
         };
-        if (each.rewind.logs_hints == false)
+        if (each.rewind.wal_logs_hint_bits == false)
             report("pg_rewind cannot repair this node: data checksums and wal_log_hints are off",
                    "Enable wal_log_hints on this node, and restart it.");
         if (each.rewind.writes_full_pages == false)

@@ -47,7 +47,7 @@ private:
     void check_primary(const server_facts& primary)
     {
         const auto& slots = primary.role_check.observed.facts.slots;
-        for (const auto& name : primary.replication.awaited_slots) {
+        for (const auto& name : primary.replication.synchronized_slots) {
             const auto slot = std::ranges::find(slots, name, &ha::replication_slot::name);
             if (slot != slots.end() && slot->is_physical && slot->is_active) continue;
             warn(primary.node,
@@ -67,14 +67,15 @@ private:
                  "Enable sync_replication_slots on this node.");
         // True if a failover removes the replication slots of the new and the old primary from
         // synchronized_standby_slots.
-        const bool is_adapted = ha::manages_slots(conf_.cluster.failover) &&
-                                candidate.role_check.observed.facts.may_alter_system;
-        for (const auto& name : candidate.replication.awaited_slots) {
+        const bool updates_slot_list = ha::manages_slots(conf_.cluster.failover) &&
+                                       candidate.role_check.observed.facts.may_alter_system;
+        for (const auto& name : candidate.replication.synchronized_slots) {
             const bool has_owner = std::ranges::any_of(facts_.servers, [&](const auto& each) {
                 const bool remains = each.node != candidate.node && each.node != primary.id();
-                return (remains || is_adapted) && each.replication.slot_name.value_or(name) == name;
+                return (remains || updates_slot_list) &&
+                       each.replication.slot_name.value_or(name) == name;
             });
-            if (has_owner || (is_adapted && ha::slot_owner(record_, name) >= 0)) continue;
+            if (has_owner || (updates_slot_list && ha::slot_owner(record_, name) >= 0)) continue;
             warn(candidate.node,
                  fmt::format(
                      "after a failover to this node, logical failover slots will stall: no "

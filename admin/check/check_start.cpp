@@ -45,13 +45,14 @@ public:
     {
         const auto& values = conf_.values;
         const auto pid_file = runtime::pid_file_path(values.pid_file_name, conf_.file);
-        if (!is_made_by_service(pid_file.parent_path()))
+        if (!is_created_by_systemd(pid_file.parent_path()))
             check_writable(config::severity::error, "pid_file_name", pid_file,
-                           needs_other_directory() ? "'/var/run/postgresql/pgpool.pid'"
-                                                   : "'pgtorii.pid'");
+                           is_config_directory_read_only() ? "'/var/run/postgresql/pgpool.pid'"
+                                                           : "'pgtorii.pid'");
         const auto state = std::filesystem::absolute(values.work_dir) / "pgpool_status";
         check_writable(config::severity::warning, "work_dir", state,
-                       needs_other_directory() ? "'/var/lib/pgtorii'" : own_directory());
+                       is_config_directory_read_only() ? "'/var/lib/pgtorii'"
+                                                       : quoted_config_directory());
         if (!values.logging_collector) return;
         // pgtorii creates the log directory at startup, but not its parent.
         auto log = std::filesystem::absolute(values.log_directory);
@@ -59,7 +60,8 @@ public:
         std::error_code ignored;
         if (std::filesystem::exists(log, ignored)) log /= values.log_filename;
         check_writable(config::severity::error, "log_directory", log,
-                       needs_other_directory() ? "'/var/log/pgtorii'" : own_directory());
+                       is_config_directory_read_only() ? "'/var/log/pgtorii'"
+                                                       : quoted_config_directory());
     }
 
     void check_client_sockets()
@@ -70,7 +72,7 @@ public:
                  "Set listen_addresses or unix_socket_directories.");
         }
         for (const auto& directory : values.unix_socket_directories) {
-            if (is_made_by_service(directory)) continue;
+            if (is_created_by_systemd(directory)) continue;
             const auto lock = fmt::format("{}/.s.PGSQL.{}.lock", directory, values.port);
             if (!check_writable(config::severity::error, "unix_socket_directories", lock, "'/tmp'"))
                 continue;
@@ -123,22 +125,23 @@ public:
 
 private:
     /// systemd creates this directory (RuntimeDirectory) only while the service runs.
-    static bool is_made_by_service(const std::filesystem::path& directory)
+    static bool is_created_by_systemd(const std::filesystem::path& directory)
     {
-        return directory == "/run/pgtorii" && has_service();
+        return directory == "/run/pgtorii" && has_systemd_service();
     }
 
     /// The service cannot write under /etc (ProtectSystem).
     bool is_under_etc() const { return conf_.file.starts_with("/etc/"); }
 
     /// Whether pgtorii cannot keep its files beside pgpool.conf.
-    bool needs_other_directory() const
+    bool is_config_directory_read_only() const
     {
-        const auto beside = std::filesystem::path{conf_.file}.replace_filename("pgpool_status");
-        return is_under_etc() || !write_failure(beside).empty();
+        const auto status_file =
+            std::filesystem::path{conf_.file}.replace_filename("pgpool_status");
+        return is_under_etc() || !write_failure(status_file).empty();
     }
 
-    std::string own_directory() const
+    std::string quoted_config_directory() const
     {
         return fmt::format("'{}'", std::filesystem::path{conf_.file}.parent_path().string());
     }
@@ -146,25 +149,25 @@ private:
     /// Warns if the service cannot write `path`. This is not an error, because a drop-in file may
     /// change ProtectSystem.
     void warn_if_protected(std::string_view parameter, const std::filesystem::path& path,
-                           std::string_view proposal)
+                           std::string_view suggested_value)
     {
         std::error_code ignored;
         const auto real = std::filesystem::weakly_canonical(path, ignored).string();
         const bool is_protected = real.starts_with("/etc/") || real.starts_with("/usr/");
-        if (!is_protected || !is_under_etc() || !has_service()) return;
+        if (!is_protected || !is_under_etc() || !has_systemd_service()) return;
         findings_.push_back(finding(
             config::severity::warning, conf_.file,
             fmt::format("the systemd service cannot write {} for {}", real, parameter),
             fmt::format("Set {} = {}, or add ReadWritePaths with \"systemctl edit pgtorii\".",
-                        parameter, proposal)));
+                        parameter, suggested_value)));
     }
 
     bool check_writable(config::severity level, std::string_view parameter,
-                        const std::filesystem::path& path, std::string_view proposal)
+                        const std::filesystem::path& path, std::string_view suggested_value)
     {
         const auto why = write_failure(path);
         if (why.empty()) {
-            warn_if_protected(parameter, path, proposal);
+            warn_if_protected(parameter, path, suggested_value);
             return true;
         }
         findings_.push_back(
@@ -172,7 +175,7 @@ private:
                     fmt::format("user {} cannot write {} for {}: {}", account_.name, path.string(),
                                 parameter, why),
                     fmt::format("Set {} = {}, or run pgtorii as a user with write permission.",
-                                parameter, proposal)));
+                                parameter, suggested_value)));
         return false;
     }
 

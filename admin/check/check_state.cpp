@@ -84,7 +84,7 @@ private:
         findings_.push_back(as_finding(conf_, item, path_));
     }
 
-    void refuse(int node, std::string_view cause, std::string_view remedy = {})
+    void report_unusable_primary(int node, std::string_view cause, std::string_view remedy = {})
     {
         report(
             severity::error,
@@ -104,7 +104,7 @@ private:
             const auto first = ha::choose_first_primary(record_, evidence_);
             if (first.node < 0 &&
                 std::ranges::count_if(evidence_.servers, &ha::server_evidence::is_writable) == 1)
-                refuse(writable->id(), first.reason);
+                report_unusable_primary(writable->id(), first.reason);
             return;
         }
         const auto* const primary = evidence_.find(record_.primary);
@@ -126,16 +126,18 @@ private:
             ha::choose_promoted(record_, evidence_, conf_.cluster.failover, probed_at);
         if (promoted.node >= 0 && condition != ha::primary_condition::contested) return;
         if (ha::is_foreign(record_, writable->facts))
-            refuse(writable->id(),
-                   fmt::format("its system identifier is {}, but the state file has {}",
-                               writable->facts.system_identifier, record_.system_identifier),
-                   "If the cluster was reinitialized or upgraded, start all of its servers, or "
-                   "start pgtorii with -D. ");
+            report_unusable_primary(
+                writable->id(),
+                fmt::format("its system identifier is {}, but the state file has {}",
+                            writable->facts.system_identifier, record_.system_identifier),
+                "If the cluster was reinitialized or upgraded, start all of its servers, or "
+                "start pgtorii with -D. ");
         else if (primary->is_writable())
             check_recorded_primary(*primary, condition);
         else if (promoted.next_best >= 0)
-            refuse(promoted.next_best, promoted.reason,
-                   fmt::format("The recorded primary is node {}. ", record_.primary));
+            report_unusable_primary(
+                promoted.next_best, promoted.reason,
+                fmt::format("The recorded primary is node {}. ", record_.primary));
     }
 
     void check_recorded_primary(const ha::server_evidence& primary, ha::primary_condition condition)
@@ -147,18 +149,21 @@ private:
                        (ha::streams_from(record_, evidence_, each, primary) &&
                         each.facts.lsn <= primary.facts.lsn);
             });
-        const bool was_moved =
+        const bool was_promoted_by_manager =
             conf_.cluster.failover.has_manager && primary.facts.timeline > record_.timeline;
         if (condition == ha::primary_condition::fenced)
-            refuse(id, "another pgtorii has made it read-only for a switchover");
+            report_unusable_primary(id, "another pgtorii has made it read-only for a switchover");
         else if (condition == ha::primary_condition::contested)
-            refuse(id, fmt::format("it has no standbys, and node {} may have replaced it",
-                                   ha::rival_at_start(record_, evidence_)->id()));
+            report_unusable_primary(
+                id, fmt::format("it has no standbys, and node {} may have replaced it",
+                                ha::newer_primary_at_start(record_, evidence_)->id()));
         else if (primary.facts.timeline != 0 && primary.facts.timeline < record_.timeline)
-            refuse(id, fmt::format("it is on timeline {}, but the state file has timeline {}",
-                                   primary.facts.timeline, record_.timeline));
-        else if (record_.is_restored && !is_followed_by_all && !was_moved)
-            refuse(id, "it has less WAL than its standbys had, as after a restore from a backup");
+            report_unusable_primary(
+                id, fmt::format("it is on timeline {}, but the state file has timeline {}",
+                                primary.facts.timeline, record_.timeline));
+        else if (record_.is_restored && !is_followed_by_all && !was_promoted_by_manager)
+            report_unusable_primary(
+                id, "it has less WAL than its standbys had, as after a restore from a backup");
     }
 
     void check_node(const ha::server_evidence& server)
@@ -201,9 +206,9 @@ stored_state read_stored_state(const configuration& conf)
                            ha::agreed_state::total_bytes_max * 2));
     auto statuses =
         ha::read_status_file(ha::read_work_file(ha::work_file(conf.values, ha::status_file::name)));
-    if (statuses.is_useless) statuses.nodes.clear();
+    if (statuses.has_no_node_up) statuses.nodes.clear();
     stored_state stored{ha::record_of(memory.state), memory.memory == ha::file_condition::lost};
-    ha::take_statuses(stored.record, statuses.nodes, conf.cluster);
+    ha::apply_statuses(stored.record, statuses.nodes, conf.cluster);
     ha::reset_discovered_nodes(stored.record, conf.cluster);
     stored.record.has_history = stored.record.has_history && stored.record.primary >= 0;
     if (conf.cluster.compares_histories()) ha::renumber_nodes(stored.record, conf.cluster);

@@ -61,7 +61,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         risks.insert(risks.end(), more.begin(), more.end());
         add(std::move(more));
     };
-    std::vector<std::string> verdicts;
+    std::vector<std::string> predictions;
     if (outcome.has_errors()) {
         add({{config::severity::notice,
               call.config_file,
@@ -99,15 +99,15 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
         add_risks(check::check_slots(conf, facts, stored.record));
         add(check::check_rejoin(conf, facts));
         add(check::check_rejoin_credentials(conf, facts, call.pcp_file, read.tls.servers));
-        if (const auto closed = problems::find_closed_hba(conf.values, *read.login))
+        if (const auto closed = problems::find_hba_rejecting_all(conf.values, *read.login))
             add({check::as_finding(conf, *closed, call.hba_file)});
         add(check::check_logins(conf, facts));
         add(check::check_recovery(conf, facts));
         add(check::check_lookup_rules(conf, *read.login));
         auto rehearsed = check::rehearse_failovers(conf, facts, risks);
         add(std::move(rehearsed.findings));
-        verdicts = std::move(rehearsed.verdicts);
-        if (!facts.servers.empty()) verdicts.push_back(check::describe_detection(conf));
+        predictions = std::move(rehearsed.predictions);
+        if (!facts.servers.empty()) predictions.push_back(check::describe_detection(conf));
         config::sort_by_place(outcome.diagnostics, call.config_file);
     }
     auto files = core::login_files_in_use(call, outcome.values);
@@ -116,7 +116,7 @@ int run_check(const core::command_line& call, std::ostream& out, check_scope sco
     // The summary stays the last line.
     const auto summary = report.text.rfind('\n', report.text.size() - 2) + 1;
     out << report.text.substr(0, summary);
-    for (const auto& each : verdicts) out << each << '\n';
+    for (const auto& each : predictions) out << each << '\n';
     out << report.text.substr(summary);
     return report.exit_status;
 }

@@ -43,17 +43,17 @@ public:
 private:
     using server = ha::server_evidence;
 
-    static std::string setting_of(const server& node)
+    static std::string standby_names_setting(const server& node)
     {
         return node.facts.synchronous_names.value_or("");
     }
-    static ha::standby_names listed_by(const server& node)
+    static ha::standby_names synchronous_standbys_of(const server& node)
     {
-        return ha::parse_standby_names(setting_of(node));
+        return ha::parse_standby_names(standby_names_setting(node));
     }
-    static int confirmations_on(const server& node)
+    static int required_confirmations(const server& node)
     {
-        return node.facts.commits_locally ? 0 : listed_by(node).count;
+        return node.facts.commits_locally ? 0 : synchronous_standbys_of(node).count;
     }
 
     void report(severity level, const server& node, std::string_view message, std::string_view hint)
@@ -165,7 +165,7 @@ private:
         for (const auto& each : evidence_.servers) {
             if (!rules_.promotes() || !is_candidate(each)) continue;
             check_commits_after_failover(*primary, each);
-            if (confirmations_on(each) < confirmations_on(*primary))
+            if (required_confirmations(each) < required_confirmations(*primary))
                 report_weaker_setting(*primary, each);
         }
     }
@@ -173,8 +173,8 @@ private:
     /// Only the standbys that stream directly from the primary confirm commits.
     void check_standby_failure(const server& primary)
     {
-        const int needed = confirmations_on(primary);
-        const auto listed = listed_by(primary);
+        const int needed = required_confirmations(primary);
+        const auto listed = synchronous_standbys_of(primary);
         std::vector<std::string> names;
         for (const auto& row : primary.facts.receivers) {
             // A receiver that reports no flush position is async, whatever its name.
@@ -189,7 +189,7 @@ private:
         report(severity::warning, primary,
                fmt::format(
                    "{} standbys in synchronous_standby_names = '{}' stream directly from this node",
-                   effect, setting_of(primary)),
+                   effect, standby_names_setting(primary)),
                "Set synchronous_mode = on, or list another standby that streams from this node.");
     }
 
@@ -216,7 +216,7 @@ private:
     void check_sealing(const server& primary)
     {
         if (!rules_.requires_proof() || !rules_.fence_command.empty()) return;
-        const auto listed = listed_by(primary);
+        const auto listed = synchronous_standbys_of(primary);
         const auto unsealable_count =
             std::ranges::count_if(evidence_.servers, [&](const server& each) {
                 const auto name = ha::standby_name_of(names_, each);
@@ -237,13 +237,14 @@ private:
         const auto& facts = standby.role_check.observed.facts;
         if (facts.has_apply_delay) return "recovery_min_apply_delay";
         if (facts.replay == ha::replay_activity::paused) return "pg_wal_replay_pause()";
-        return standby.replication.has_unlimited_delay ? "max_standby_streaming_delay = -1" : "";
+        return standby.replication.has_unlimited_replay_delay ? "max_standby_streaming_delay = -1"
+                                                              : "";
     }
 
     void check_commits_after_failover(const server& primary, const server& candidate)
     {
-        const auto listed = listed_by(candidate);
-        int prompt_count = 0;
+        const auto listed = synchronous_standbys_of(candidate);
+        int undelayed_count = 0;
         std::vector<std::string> delayed;
         for (const auto& each : facts_.servers) {
             const auto name = ha::standby_name_of(names_, *evidence_.find(each.node));
@@ -251,19 +252,19 @@ private:
                 (!name.empty() && !listed.matches(name)))
                 continue;
             if (const auto obstacle = replay_obstacle(each); obstacle.empty())
-                ++prompt_count;
+                ++undelayed_count;
             else
                 delayed.push_back(
                     fmt::format("{} holds up replay on node {}", obstacle, each.node));
         }
-        if (prompt_count + std::ssize(delayed) < listed.count)
+        if (undelayed_count + std::ssize(delayed) < listed.count)
             report(severity::warning, candidate,
                    fmt::format("after a failover to this node, commits will wait: too few of the "
                                "remaining standbys match its synchronous_standby_names = '{}'",
-                               setting_of(candidate)),
+                               standby_names_setting(candidate)),
                    "Set synchronous_mode = on, list the other standbys in "
                    "synchronous_standby_names on this node, or add a standby.");
-        else if (prompt_count < listed.count)
+        else if (undelayed_count < listed.count)
             report(severity::warning, candidate,
                    fmt::format("after a failover to this node, commits will wait while {}",
                                fmt::join(delayed, " and ")),
@@ -276,12 +277,13 @@ private:
             candidate.facts.commits_locally
                 ? "its synchronous_commit is local or off"
                 : fmt::format("its synchronous_standby_names is '{}', but the primary's is '{}'",
-                              setting_of(candidate), setting_of(primary));
+                              standby_names_setting(candidate), standby_names_setting(primary));
         report(
             severity::warning, candidate,
             fmt::format("after a failover to this node, {}: {}",
-                        confirmations_on(candidate) == 0 ? "replication will be asynchronous"
-                                                         : "fewer standbys will confirm a commit",
+                        required_confirmations(candidate) == 0
+                            ? "replication will be asynchronous"
+                            : "fewer standbys will confirm a commit",
                         cause),
             candidate.facts.commits_locally
                 ? "Set synchronous_commit = on on this node."

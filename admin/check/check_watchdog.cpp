@@ -65,13 +65,13 @@ std::vector<config::diagnostic> check_watchdog(const configuration& conf,
     }
 
     const auto address = ha::address_config_of(values);
-    if (address.place && ::if_nametoindex(address.place->device.c_str()) == 0) {
+    if (address.binding && ::if_nametoindex(address.binding->device.c_str()) == 0) {
         add(finding(severity::error, conf.file,
                     fmt::format("if_up_cmd names the interface {}, which this host does not have",
-                                address.place->device),
+                                address.binding->device),
                     "Correct the interface name in if_up_cmd, if_down_cmd and arping_cmd."));
     }
-    const bool uses_netlink = address.place && account.rights.has_net_admin;
+    const bool uses_netlink = address.binding && account.rights.has_net_admin;
     if (!uses_netlink) {
         for (const auto& each : {command{"if_up_cmd", address.up_command},
                                  command{"if_down_cmd", address.down_command}})

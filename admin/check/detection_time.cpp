@@ -27,16 +27,16 @@ double seconds_or_never(std::chrono::milliseconds setting)
 detection_time detection_time_of(const ha::node_config& node)
 {
     using namespace std::chrono_literals;
-    const double role_period =
+    const double replication_check_period =
         seconds_or_never(node.checks_writes && node.look_period == 0ms ? 10s : node.look_period);
     const double timeout = seconds_or_never(node.check_timeout);
     const double delay = seconds_or_never(std::max(node.retry_delay, 100ms));
     const auto total = [&](double attempt) {
         // A failed replication check starts a health check at once.
         const double wait = node.health_period == 0ms
-                                ? role_period
+                                ? replication_check_period
                                 : std::min(seconds_or_never(node.health_period),
-                                           std::max(role_period + attempt, timeout));
+                                           std::max(replication_check_period + attempt, timeout));
         // A probe that has already connected waits for health_check_timeout.
         const double first = std::max(wait + attempt, timeout);
         return node.failure_count_max == 0 ? first

@@ -16,8 +16,9 @@ namespace {
 
 /// The settings that must be at least as high on a standby as on its primary, in the order of
 /// ha::server_facts::hot_standby_settings.
-constexpr std::array hot_standby_names{"max_connections", "max_worker_processes", "max_wal_senders",
-                                       "max_prepared_transactions", "max_locks_per_transaction"};
+constexpr std::array hot_standby_setting_names{"max_connections", "max_worker_processes",
+                                               "max_wal_senders", "max_prepared_transactions",
+                                               "max_locks_per_transaction"};
 constexpr std::size_t wal_senders_index = 2;
 
 const ha::server_facts& state_of(const server_facts& server)
@@ -25,7 +26,7 @@ const ha::server_facts& state_of(const server_facts& server)
     return server.role_check.observed.facts;
 }
 
-bool has_answered(const attempt& tried)
+bool has_login_succeeded(const attempt& tried)
 {
     return tried.observed.verdict == ha::verdict::answered;
 }
@@ -34,12 +35,12 @@ bool has_answered(const attempt& tried)
 std::string lower_settings(const server_facts& standby, const server_facts& primary)
 {
     std::vector<std::string> lower;
-    for (std::size_t i = 0; i < hot_standby_names.size(); ++i) {
+    for (std::size_t i = 0; i < hot_standby_setting_names.size(); ++i) {
         const int own = state_of(standby).hot_standby_settings[i];
         const int needed = state_of(primary).hot_standby_settings[i];
         if (own < needed)
-            lower.push_back(fmt::format("{} = {} is lower than {} on node {}", hot_standby_names[i],
-                                        own, needed, primary.node));
+            lower.push_back(fmt::format("{} = {} is lower than {} on node {}",
+                                        hot_standby_setting_names[i], own, needed, primary.node));
     }
     return fmt::format("{}", fmt::join(lower, ", and "));
 }
@@ -61,16 +62,16 @@ public:
 
     std::string verdict(const std::vector<config::diagnostic>& related)
     {
-        if (const auto why = exclusion(); !why.empty()) return "not a candidate: " + why;
-        if (const auto why = obstacle(); !why.empty()) return "will fail: " + why;
+        if (const auto why = why_not_candidate(); !why.empty()) return "not a candidate: " + why;
+        if (const auto why = why_not_promotable(); !why.empty()) return "will fail: " + why;
         check_promotion();
         for (const auto& each : facts_.servers) {
             if (&each != &candidate_) check_follower(each);
         }
-        check_senders();
+        check_wal_senders();
         check_free_slots();
         check_clients();
-        refer_to(related);
+        add_related_findings(related);
         auto text = risks_.empty() ? std::string{unverified_.empty() ? "ready" : "no problem found"}
                                    : fmt::format("at risk: {}", fmt::join(risks_, "; "));
         if (!unverified_.empty())
@@ -79,7 +80,7 @@ public:
     }
 
 private:
-    std::string exclusion() const
+    std::string why_not_candidate() const
     {
         for (const int node : {candidate_.node, primary_.node}) {
             if (conf_.node(node).disallow_failover)
@@ -89,10 +90,11 @@ private:
     }
 
     /// Returns why the candidate cannot be promoted at all.
-    std::string obstacle() const
+    std::string why_not_promotable() const
     {
         const auto& own = state_of(candidate_);
-        if (!has_answered(candidate_.role_check)) return "sr_check_user cannot connect to it";
+        if (!has_login_succeeded(candidate_.role_check))
+            return "sr_check_user cannot connect to it";
         if (own.system_identifier != state_of(primary_).system_identifier)
             return "it belongs to another cluster";
         if (rules_.failover_command.empty() && candidate_.rights &&
@@ -151,7 +153,7 @@ private:
         const auto mark_unverified = [&](std::string_view why) {
             unverified_.push_back(fmt::format("replication to node {} ({})", server.node, why));
         };
-        if (!has_answered(server.role_check))
+        if (!has_login_succeeded(server.role_check))
             return mark_unverified("sr_check_user cannot connect to it");
         if (state_of(server).system_identifier != state_of(candidate_).system_identifier)
             return mark_unverified("it belongs to another cluster");
@@ -171,7 +173,7 @@ private:
             warn_of_follower(server, test.cause, test.hint);
     }
 
-    void check_senders()
+    void check_wal_senders()
     {
         const auto needed = std::ssize(facts_.servers) - 1;
         const int limit = state_of(candidate_).hot_standby_settings[wal_senders_index];
@@ -211,8 +213,8 @@ private:
 
     void check_clients()
     {
-        for (const auto& each : candidate_.others) {
-            if (!has_answered(each))
+        for (const auto& each : candidate_.other_logins) {
+            if (!has_login_succeeded(each))
                 risks_.push_back(
                     fmt::format("user {} cannot log in there", config::in_quotes(each.by.as.user)));
         }
@@ -226,13 +228,13 @@ private:
                              config::in_quotes(own.rejected_client->user)),
                  cause_of(own.rejected_client->observed),
                  "Compare its pg_hba.conf with that of the primary.");
-        else if (own.client_rules.empty() || primary_.rehearsal.client_rules.empty())
+        else if (own.client_hba_hash.empty() || primary_.rehearsal.client_hba_hash.empty())
             unverified_.emplace_back("client logins (sr_check_user cannot read pg_hba.conf)");
-        else if (own.client_rules != primary_.rehearsal.client_rules)
+        else if (own.client_hba_hash != primary_.rehearsal.client_hba_hash)
             unverified_.emplace_back("client logins (its pg_hba.conf differs from the primary's)");
     }
 
-    void refer_to(const std::vector<config::diagnostic>& related)
+    void add_related_findings(const std::vector<config::diagnostic>& related)
     {
         std::set<std::string> places;
         for (const auto& each : related) {
@@ -264,10 +266,11 @@ rehearsal rehearse_failovers(const configuration& conf, const cluster_facts& fac
     rehearsal result;
     if (!conf.cluster.failover.promotes()) return result;
     const auto is_primary = [](const server_facts& each) {
-        return has_answered(each.role_check) && !state_of(each).in_recovery;
+        return has_login_succeeded(each.role_check) && !state_of(each).in_recovery;
     };
     if (const auto count = std::ranges::count_if(facts.servers, is_primary); count != 1) {
-        result.verdicts.push_back(fmt::format("failover: not verified: found {} primaries", count));
+        result.predictions.push_back(
+            fmt::format("failover: not verified: found {} primaries", count));
         return result;
     }
     const auto& primary = *std::ranges::find_if(facts.servers, is_primary);
@@ -275,7 +278,7 @@ rehearsal rehearse_failovers(const configuration& conf, const cluster_facts& fac
         if (&each == &primary) continue;
         const auto verdict =
             candidate_rehearsal{conf, facts, primary, each, result.findings}.verdict(related);
-        result.verdicts.push_back(config::printable(
+        result.predictions.push_back(config::printable(
             fmt::format("failover to {}: {}", place_of(conf.node(each.node)), verdict)));
     }
     return result;

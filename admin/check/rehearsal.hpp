@@ -12,7 +12,7 @@ namespace pgtorii::admin::check {
 struct rehearsal {
     std::vector<config::diagnostic> findings;  ///< Only the findings that no other check reports.
     /// One line for each server except the primary, with the predicted result of a failover to it.
-    std::vector<std::string> verdicts;
+    std::vector<std::string> predictions;
 };
 
 /// Predicts the result of a failover to each candidate. The result is empty unless pgtorii promotes

@@ -25,7 +25,7 @@ struct rehearsal_facts {
     };
     std::optional<int> free_slot_count{};  ///< Free replication slots; nullopt if unknown.
     /// A hash of the pg_hba.conf lines that apply to clients; empty if they cannot be read.
-    std::string client_rules{};
+    std::string client_hba_hash{};
     /// The first user of pool_passwd that the primary accepts and this server does not.
     std::optional<rejection> rejected_client{};
     std::map<int, stream_test> streams{};  ///< Keyed by the candidate's node ID.

@@ -16,7 +16,7 @@ constexpr const char* slot_capacity_query =
     "SELECT pg_catalog.current_setting('max_replication_slots')::int - pg_catalog.count(*),"
     " pg_catalog.current_setting('is_superuser') FROM pg_catalog.pg_replication_slots";
 
-constexpr const char* client_rules_query =
+constexpr const char* client_hba_hash_query =
     "SELECT pg_catalog.md5(pg_catalog.array_agg((type, database, user_name, address, netmask,"
     " auth_method, options))::text) FROM pg_catalog.pg_hba_file_rules"
     " WHERE database <> '{replication}'";
@@ -59,16 +59,16 @@ constexpr std::size_t first_error_status = 10;
 /// Returns SQL that tests the replication connection, and whose result is the test's exit status.
 std::string stream_test_query(const std::string& directory, const std::string& service_file)
 {
-    std::string verdict = "test $status = 2 || exit $status; case $error in";
+    std::string exit_script = "test $status = 2 || exit $status; case $error in";
     auto status = first_error_status;
     for (const auto& each : stream_errors)
-        verdict += fmt::format(" {}) exit {};;", each.pattern, status++);
+        exit_script += fmt::format(" {}) exit {};;", each.pattern, status++);
     const auto block =
         fmt::format("DECLARE detail text := '0'; BEGIN BEGIN {};"
                     " EXCEPTION WHEN external_routine_exception THEN"
                     " GET STACKED DIAGNOSTICS detail = PG_EXCEPTION_DETAIL; END;"
                     " PERFORM set_config('pgtorii.exit_status', detail, true); END",
-                    ha::replication_test_of(directory, service_file, verdict + " esac"));
+                    ha::replication_test_of(directory, service_file, exit_script + " esac"));
     return fmt::format("DO {}; SELECT substring(current_setting('pgtorii.exit_status'), '[0-9]+')",
                        quote_literal(block));
 }
@@ -79,14 +79,14 @@ stream_test describe_error(const stream_error& error, const ha::order_target& ta
     auto options = ha::read_conninfo(conninfo).value_or(ha::conninfo_options{});
     const auto user =
         options["user"].empty() ? "the default user" : "user " + config::in_quotes(options["user"]);
-    const auto filled = [&](std::string_view text) {
+    const auto expand = [&](std::string_view text) {
         return fmt::format(fmt::runtime(text), fmt::arg("from", target.node.id),
                            fmt::arg("to", target.other.id), fmt::arg("user", user),
                            fmt::arg("host", target.other.hostname),
                            fmt::arg("port", target.other.port));
     };
     return {error.hint.empty() ? stream_test::outcome::untested : stream_test::outcome::failed,
-            filled(error.cause), filled(error.hint)};
+            expand(error.cause), expand(error.hint)};
 }
 
 runtime::awaitable<stream_test> test_conninfo(const ha::order_target& target,
@@ -119,7 +119,7 @@ runtime::awaitable<rehearsal_facts> read_rehearsal_facts(ha::order_target target
     const auto free_count = co_await server.ask(slot_capacity_query);
     if (free_count.empty()) co_return facts;
     facts.free_slot_count = ha::number_from<int>(free_count, 10);
-    if (server.row()[1] == "on") facts.client_rules = co_await server.ask(client_rules_query);
+    if (server.row()[1] == "on") facts.client_hba_hash = co_await server.ask(client_hba_hash_query);
     co_return facts;
 }
 

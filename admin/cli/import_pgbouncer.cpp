@@ -82,7 +82,7 @@ import_options parse_options(std::span<const std::string> arguments)
 
 /// Returns the value for the parameter pool_passwd. A plain file name is relative to the directory
 /// of pgpool.conf.
-std::string name_in_conf(const std::string& pool_passwd)
+std::string pool_passwd_setting(const std::string& pool_passwd)
 {
     if (pool_passwd.empty()) return "pool_passwd";
     if (pool_passwd.find('/') == std::string::npos) return pool_passwd;
@@ -113,8 +113,9 @@ void print_next_step(const import_options& opts, std::ostream& terminal)
 
 int run(const import_options& opts, std::ostream& out, std::ostream& terminal)
 {
-    const auto imported = config::import_pgbouncer(
-        opts.file, {.databases = opts.databases, .pool_passwd = name_in_conf(opts.pool_passwd)});
+    const auto imported =
+        config::import_pgbouncer(opts.file, {.databases = opts.databases,
+                                             .pool_passwd = pool_passwd_setting(opts.pool_passwd)});
     for (const auto& each : imported.diagnostics) terminal << to_text(each) << '\n';
     if (imported.has_errors()) return 1;
     // New files get the owner of pgbouncer.ini, because pgtorii usually runs as PgBouncer's user.

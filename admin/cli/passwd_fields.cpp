@@ -53,8 +53,8 @@ secret key_of(const options& opts, const secret_prompt& prompt, std::ostream& te
 
 config::settings settings_in(const std::string& config_file)
 {
-    std::error_code unknown;  // load_file() reports an access error
-    if (!std::filesystem::exists(config_file, unknown) && !unknown)
+    std::error_code access_error;  // load_file() reports an access error
+    if (!std::filesystem::exists(config_file, access_error) && !access_error)
         throw refused{fmt::format("file {} does not exist; specify pgpool.conf with -f",
                                   config::in_quotes(config_file))};
     auto outcome = config::load_file(config_file);
@@ -74,9 +74,9 @@ std::string pool_passwd_path(const std::string& config_file)
 /// The service must be able to read a file that root creates. An existing file is not changed.
 void create_for_service(const std::string& path, const std::string& config_file)
 {
-    struct stat model{};
-    if (::geteuid() != 0 || ::stat(config_file.c_str(), &model) != 0) return;
-    if (model.st_uid != 0 || model.st_gid != 0) {
+    struct stat config_status{};
+    if (::geteuid() != 0 || ::stat(config_file.c_str(), &config_status) != 0) return;
+    if (config_status.st_uid != 0 || config_status.st_gid != 0) {
         config::create_file_like(path, config_file);
         return;
     }
@@ -104,7 +104,7 @@ void refuse_if_failed(const std::optional<config::problem>& failure)
 /// Returns the salt and iteration count of the user's verifier on the first server that requests
 /// SCRAM. Also tests the password there, because a typo cannot be detected later from the verifier.
 std::optional<protocol::scram_client::derivation>
-salt_on_servers(const config::settings& values, std::string_view user, const secret& password)
+fetch_scram_salt(const config::settings& values, std::string_view user, const secret& password)
 {
     runtime::tls_context_ptr tls;
     try {
@@ -131,14 +131,14 @@ salt_on_servers(const config::settings& values, std::string_view user, const sec
     return std::nullopt;
 }
 
-pair_line read_pair(std::string_view line)
+password_line parse_password_line(std::string_view line)
 {
     const auto colon = line.find(':');
-    pair_line output;
+    password_line output;
     if (line.empty()) {
-        output.what = pair_line::kind::blank;
+        output.what = password_line::kind::blank;
     } else if (colon == line.npos || colon == 0 || colon + 1 == line.size()) {
-        output.what = pair_line::kind::invalid;
+        output.what = password_line::kind::invalid;
     } else {
         output.user = line.substr(0, colon);
         output.password = secret{line.substr(colon + 1)};
@@ -162,7 +162,7 @@ password_encoder::password_encoder(const options& opts, const secret_prompt& pro
 secret password_encoder::make_verifier(std::string_view user, const secret& password) const
 {
     const auto values = config_file_.empty() ? config::settings{} : settings_in(config_file_);
-    if (const auto wanted = salt_on_servers(values, user, password)) {
+    if (const auto wanted = fetch_scram_salt(values, user, password)) {
         const auto keys =
             protocol::derive_scram_keys(password.view(), wanted->salt, wanted->iteration_count);
         if (!keys) return {};
@@ -187,8 +187,8 @@ secret password_encoder::make(std::string_view user, const secret& password) con
         throw refused{fmt::format("password of user {} is empty", config::in_quotes(user))};
     switch (form_) {
     case form::aes:
-        if (const auto sealed = config::encrypt_password(password.view(), key_.view()))
-            return secret{"AES" + *sealed};
+        if (const auto encrypted = config::encrypt_password(password.view(), key_.view()))
+            return secret{"AES" + *encrypted};
         break;
     case form::md5:
         if (const auto hash = protocol::md5_verifier(user, password.view())) return secret{*hash};
@@ -204,7 +204,7 @@ secret password_encoder::make(std::string_view user, const secret& password) con
     throw refused{"could not perform cryptographic operation: OpenSSL reported an error"};
 }
 
-std::vector<pair_line> read_pairs(const std::string& path)
+std::vector<password_line> read_password_lines(const std::string& path)
 {
     const auto refuse = [&path](std::string_view why) {
         return refused{fmt::format("could not read {}: {}", config::in_quotes(path), why)};
@@ -214,9 +214,9 @@ std::vector<pair_line> read_pairs(const std::string& path)
         throw refuse(std::strerror(file.is_cut ? EFBIG : file.failure));
     config::file_text text(file.bytes.view());
     if (text.refusal()) throw refuse(text.refusal()->message);
-    std::vector<pair_line> output;
+    std::vector<password_line> output;
     while (const auto next = text.next_line()) {
-        output.push_back(read_pair(*next));
+        output.push_back(parse_password_line(*next));
         output.back().number = output.size();
     }
     return output;
@@ -236,14 +236,15 @@ void check_user(std::string_view user)
             fmt::format("user name {} is not valid in pool_passwd", config::in_quotes(user))};
 }
 
-void write_fields(const std::string& config_file, std::span<const config::password_change> output)
+void write_pool_passwd(const std::string& config_file,
+                       std::span<const config::password_change> output)
 {
     const auto path = pool_passwd_path(config_file);
     create_for_service(path, config_file);
     refuse_if_failed(config::update_pool_passwd(path, output));
 }
 
-void provide_key(options& opts, std::ostream& terminal)
+void create_key_if_missing(options& opts, std::ostream& terminal)
 {
     std::error_code ignored;
     if (opts.key || opts.asks_for_key || opts.has_named_key_file ||

@@ -35,7 +35,7 @@ private:
 };
 
 /// A user:password line of an input file.
-struct pair_line {
+struct password_line {
     enum class kind : std::uint8_t { pair, blank, invalid };
 
     std::size_t number = 0;
@@ -45,7 +45,7 @@ struct pair_line {
 };
 
 /// Reads lines of user:password.
-std::vector<pair_line> read_pairs(const std::string& path);
+std::vector<password_line> read_password_lines(const std::string& path);
 
 /// Returns the password from the command line, or else prompts for it.
 config::secret password_of(const options& opts, const secret_prompt& prompt,
@@ -54,9 +54,10 @@ config::secret password_of(const options& opts, const secret_prompt& prompt,
 void check_user(std::string_view user);
 
 /// Creates pool_key beside pgpool.conf, if there is no key yet and nothing is encrypted.
-void provide_key(options& opts, std::ostream& terminal);
+void create_key_if_missing(options& opts, std::ostream& terminal);
 
 /// Writes the entries to the pool_passwd file that pgpool.conf names.
-void write_fields(const std::string& config_file, std::span<const config::password_change> output);
+void write_pool_passwd(const std::string& config_file,
+                       std::span<const config::password_change> output);
 
 }  // namespace pgtorii::admin::passwd

@@ -19,10 +19,10 @@ std::vector<config::password_change>
 fields_of_file(const options& asked, const password_encoder& maker, std::ostream& terminal)
 {
     std::vector<config::password_change> made;
-    for (const auto& each : read_pairs(asked.input_file)) {
-        if (each.what == pair_line::kind::invalid)
+    for (const auto& each : read_password_lines(asked.input_file)) {
+        if (each.what == password_line::kind::invalid)
             terminal << fmt::format("LINE#{:02}: invalid username:password pair\n", each.number);
-        if (each.what == pair_line::kind::pair)
+        if (each.what == password_line::kind::pair)
             made.push_back({each.user, maker.make(each.user, each.password)});
     }
     return made;
@@ -39,7 +39,7 @@ void run(const options& asked, const secret_prompt& ask, std::ostream& out, std:
         made.push_back({asked.user, maker.make(asked.user, password_of(asked, ask, "password: "))});
     }
     if (asked.updates) {
-        write_fields(asked.config_file, made);
+        write_pool_passwd(asked.config_file, made);
     } else if (asked.input_file.empty()) {
         out << made.front().field.view() << '\n';
     } else {
@@ -55,7 +55,7 @@ int run_passwd(std::span<const std::string> arguments, const core::surroundings&
     try {
         auto asked = parse_options(arguments, around);
         if (!asked.wants_help && asked.updates && asked.what == form::aes)
-            provide_key(asked, terminal);
+            create_key_if_missing(asked, terminal);
         if (asked.wants_help)
             out << verb_dialect.help;
         else

@@ -34,7 +34,7 @@ public:
     }
     void on_end() { is_done_ = true; }
     bool is_done() const { return is_done_; }
-    static ha::key_maker missing_keys() { return {}; }
+    static ha::key_derivation missing_keys() { return {}; }
     static void on_keys(const result<protocol::scram_client_keys>&) {}
 
     server_challenge found;
@@ -69,8 +69,8 @@ runtime::awaitable<ha::observation> probe_once(runtime::executor executor,
                                                const ha::node_config& node, ha::look_for what,
                                                runtime::tls_context_ptr tls)
 {
-    ha::address_source names(executor, node.hostname, node.port);
-    auto probed = co_await ha::look_at(executor, node, what, names, tls);
+    ha::address_source resolver(executor, node.hostname, node.port);
+    auto probed = co_await ha::look_at(executor, node, what, resolver, tls);
     if (probed.connection) ha::disconnect(*probed.connection);
     co_return std::move(probed.seen);
 }
@@ -80,8 +80,8 @@ read_auth_challenge(runtime::executor executor, ha::node_config node, runtime::t
 {
     constexpr std::chrono::seconds limit{10};
     const auto until = clock::now() + limit;
-    ha::address_source names(executor, node.hostname, node.port);
-    const auto addresses = co_await names.resolve(until);
+    ha::address_source resolver(executor, node.hostname, node.port);
+    const auto addresses = co_await resolver.resolve(until);
     auto nonce = protocol::scram_client::make_nonce();
     if (!addresses || !nonce) co_return server_challenge{};
     const auto connection = std::make_shared<runtime::control_connection>(executor);

@@ -28,7 +28,7 @@ struct refused {
     json::value body;
 };
 
-json::value accepted(control_response response)
+json::value body_or_throw(control_response response)
 {
     if (response.status != 200) throw refused{std::move(response.body)};
     return std::move(response.body);
@@ -40,7 +40,7 @@ json::value wait_until_serving(control_client& process, const json::value& id)
     using namespace std::chrono_literals;
     const auto until = std::chrono::steady_clock::now() + 3s;
     for (;; std::this_thread::sleep_for(50ms)) {
-        auto servers = accepted(process.get("/api/servers"));
+        auto servers = body_or_throw(process.get("/api/servers"));
         if (is_serving(server_with_id(servers, id)) || std::chrono::steady_clock::now() >= until)
             return servers;
     }
@@ -48,14 +48,14 @@ json::value wait_until_serving(control_client& process, const json::value& id)
 
 report show_status(control_client& process, const options&)
 {
-    const auto watchdog = accepted(process.get("/api/watchdog"));
+    const auto watchdog = body_or_throw(process.get("/api/watchdog"));
     const bool is_witness = std::ranges::any_of(items(watchdog, "members"), [](const auto& each) {
         return field(each, "is_local") == true && field(each, "is_witness") == true;
     });
     json::value status = json::object{{"servers", json::array()}};
-    if (!is_witness) status = accepted(process.get("/api/servers"));
+    if (!is_witness) status = body_or_throw(process.get("/api/servers"));
     status.as_object()["watchdog"] = watchdog;
-    status.as_object()["problems"] = items(accepted(process.get("/api/problems")), "problems");
+    status.as_object()["problems"] = items(body_or_throw(process.get("/api/problems")), "problems");
     // Startup and elections are listed as problems only after a delay, so check for them here.
     const bool has_joined =
         field(watchdog, "is_on") != true ||
@@ -63,8 +63,9 @@ report show_status(control_client& process, const options&)
          std::ranges::all_of(items(watchdog, "members"), [](const auto& each) {
              return field(each, "is_local") != true || text(each, "trouble").empty();
          }));
-    const bool is_ready = has_joined && (is_witness || field(accepted(process.get("/api/overview")),
-                                                             "ready") == true);
+    const bool is_ready =
+        has_joined &&
+        (is_witness || field(body_or_throw(process.get("/api/overview")), "ready") == true);
     status.as_object()["ready"] = is_ready;
     return {status, status_text(status),
             is_ready && items(status, "problems").empty() ? exit_success : exit_failure};
@@ -72,13 +73,13 @@ report show_status(control_client& process, const options&)
 
 report show_history(control_client& process, const options&)
 {
-    const auto events = accepted(process.get("/api/events"));
-    return {events, history_text(events, accepted(process.get("/api/servers")))};
+    const auto events = body_or_throw(process.get("/api/events"));
+    return {events, history_text(events, body_or_throw(process.get("/api/servers")))};
 }
 
 report switch_primary(control_client& process, const options& opts)
 {
-    auto servers = accepted(process.get("/api/servers"));
+    auto servers = body_or_throw(process.get("/api/servers"));
     json::object request{{"gracefully", opts.is_graceful},
                          {"terminate", opts.terminates},
                          {"dry_run", opts.is_dry_run}};
@@ -96,10 +97,10 @@ report switch_primary(control_client& process, const options& opts)
 
 report attach(control_client& process, const options& opts)
 {
-    const auto before = accepted(process.get("/api/servers"));
+    const auto before = body_or_throw(process.get("/api/servers"));
     const auto& server = find_server(before, *opts.server);
     const auto done =
-        accepted(process.post(fmt::format("/api/servers/{}/attach", text(server, "id"))));
+        body_or_throw(process.post(fmt::format("/api/servers/{}/attach", text(server, "id"))));
     const auto after = wait_until_serving(process, field(server, "id"));
     if (!is_serving(server_with_id(after, field(server, "id")))) {
         throw refused{json::object{
@@ -112,7 +113,7 @@ report attach(control_client& process, const options& opts)
 
 report detach(control_client& process, const options& opts)
 {
-    const auto servers = accepted(process.get("/api/servers"));
+    const auto servers = body_or_throw(process.get("/api/servers"));
     const auto& server = find_server(servers, *opts.server);
     if (field(server, "id") == field(servers, "primary") && !opts.is_forced) {
         throw refused{json::object{
@@ -120,25 +121,26 @@ report detach(control_client& process, const options& opts)
             {"hint", "Run \"pgtorii switchover\" first, or use --force to start a failover."}}};
     }
     const auto path = fmt::format("/api/servers/{}/detach", text(server, "id"));
-    return {accepted(process.post(path, {{"gracefully", opts.is_graceful}})),
+    return {body_or_throw(process.post(path, {{"gracefully", opts.is_graceful}})),
             fmt::format("Detached {}.\n", label_of(server))};
 }
 
 report pause(control_client& process, const options&)
 {
-    return {accepted(process.post("/api/failover/pause")),
+    return {body_or_throw(process.post("/api/failover/pause")),
             "Automatic failover is paused until you run \"pgtorii resume\".\n"};
 }
 
 report resume(control_client& process, const options&)
 {
-    return {accepted(process.post("/api/failover/resume")), "Automatic failover is resumed.\n"};
+    return {body_or_throw(process.post("/api/failover/resume")),
+            "Automatic failover is resumed.\n"};
 }
 
 report hand_over(control_client& process, const options&)
 {
-    auto done = accepted(process.post("/api/watchdog/handover"));
-    done.as_object()["leader"] = field(accepted(process.get("/api/watchdog")), "leader");
+    auto done = body_or_throw(process.post("/api/watchdog/handover"));
+    done.as_object()["leader"] = field(body_or_throw(process.get("/api/watchdog")), "leader");
     const auto leader = text(done, "leader");
     return {done, leader.empty() ? "The watchdog is electing a leader.\n"
                                  : fmt::format("The watchdog leader is node {}.\n", leader)};

@@ -63,7 +63,8 @@ std::string address_of(const json::value& object, std::string_view port_key = "p
 }
 
 /// Returns the name of the server whose ID is under `key`, or the ID if it is no longer configured.
-std::string name_at(const json::value& object, std::string_view key, const json::value& servers)
+std::string server_name_at(const json::value& object, std::string_view key,
+                           const json::value& servers)
 {
     const auto name = text(server_with_id(servers, field(object, key)), "name");
     return name.empty() ? text(object, key) : name;
@@ -109,7 +110,7 @@ std::string servers_text(const json::value& status)
         rows.push_back({text(each, "id"), text(each, "name"), address_of(each),
                         is_known ? text(each, "role") : "",
                         reason.empty() ? state : fmt::format("{} ({})", state, reason),
-                        name_at(each, "upstream", status), replication_of(each),
+                        server_name_at(each, "upstream", status), replication_of(each),
                         is_known && !is_primary ? lag_of(each) : "",
                         number(each, "timeline") > 0 ? text(each, "timeline") : "",
                         text(each, "connections")});
@@ -121,11 +122,11 @@ std::string servers_text(const json::value& status)
 
 std::string watchdog_text(const json::value& watchdog)
 {
-    auto members = items(watchdog, "members");
-    std::ranges::sort(members, {}, [](const auto& each) { return number(each, "id"); });
+    auto watchdog_nodes = items(watchdog, "members");
+    std::ranges::sort(watchdog_nodes, {}, [](const auto& each) { return number(each, "id"); });
     std::string leader = "none";
     std::vector<row> rows{{"ID", "Address", "State", "Priority", "Notes"}};
-    for (const auto& each : members) {
+    for (const auto& each : watchdog_nodes) {
         row notes;
         if (field(each, "is_local") == true) notes.emplace_back("this node");
         if (field(each, "is_witness") == true) notes.emplace_back("witness");
@@ -186,29 +187,29 @@ std::string sessions_text(const json::value& result)
 std::string old_primary_text(const json::value& result, const json::value& server)
 {
     const auto subject = fmt::format("The old primary, {},", label_of(server));
-    const auto agent = text(result, "rejoined_by");
+    const auto rejoined_by = text(result, "rejoined_by");
     if (field(result, "done") != true) {
-        return agent.empty() ? subject + " would be down until you run \"pgtorii rejoin\".\n"
-                             : fmt::format("{} would be left to {}.\n", subject, agent);
+        return rejoined_by.empty() ? subject + " would be down until you run \"pgtorii rejoin\".\n"
+                                   : fmt::format("{} would be left to {}.\n", subject, rejoined_by);
     }
     if (is_serving(server)) return subject + " is now a standby.\n";
-    if (agent == "Patroni")
+    if (rejoined_by == "Patroni")
         return subject + " is down until Patroni has made it a streaming standby.\n"
                          "If it stays down in \"pgtorii status\", see \"patronictl list\".\n";
     const auto remedy =
-        agent.ends_with(".service")
+        rejoined_by.ends_with(".service")
             ? fmt::format("see the logs of that service and of PostgreSQL's unit on {}",
                           text(server, "host"))
             : fmt::format("stop PostgreSQL on {}, run \"pgtorii rejoin -D DATADIR\" there, and "
                           "start it again",
                           text(server, "host"));
-    if (agent.empty())
+    if (rejoined_by.empty())
         return fmt::format(
             "{} is out of service and does not replicate.\nTo make it a standby, {}.\n", subject,
             remedy);
     return fmt::format("{} is down until {} has made it a streaming standby.\n"
                        "If it stays down in \"pgtorii status\", {}.\n",
-                       subject, agent, remedy);
+                       subject, rejoined_by, remedy);
 }
 
 }  // namespace
@@ -302,7 +303,8 @@ std::string history_text(const json::value& events, const json::value& servers)
         const auto note = text(each, "cause") + "\n" + detail_and_hint(each, "     ");
         if (note != "\n") notes += fmt::format("{:<4} {}", fmt::format("#{}", rows.size()), note);
         rows.push_back({std::to_string(rows.size()), text(each, "started"), text(each, "kind"),
-                        name_at(each, "server", servers), name_at(each, "new_primary", servers),
+                        server_name_at(each, "server", servers),
+                        server_name_at(each, "new_primary", servers),
                         seconds > 0 ? fmt::format("{:.2f} s", seconds) : "",
                         lost > 0 ? size_text(lost) : "", text(each, "outcome")});
     }

@@ -80,30 +80,30 @@ control_client::control_client(const std::filesystem::path& config_file)
                      core::control_socket_beside(pid_file));
     }
 
-    std::optional<control_failure> obstacle;
+    std::optional<control_failure> connect_failure;
     for (const auto& name : names) {
         auto socket = core::connect_to_control_socket(name);
         if (socket.has_error()) {
             const int cause = socket.error().value();
             if (cause != EACCES && cause != EAGAIN) continue;
-            obstacle.emplace(fmt::format("could not connect to control socket \"{}\": {}", name,
-                                         std::strerror(cause)),
-                             cause == EACCES ? control_user_hint : "");
+            connect_failure.emplace(fmt::format("could not connect to control socket \"{}\": {}",
+                                                name, std::strerror(cause)),
+                                    cause == EACCES ? control_user_hint : "");
             continue;
         }
         const auto peer = core::peer_credentials(*socket);
         if (!peer) continue;
-        const bool is_admitted = ::geteuid() == 0 || ::geteuid() == peer->uid;
-        if (is_admitted && is_trusted_process(*peer, config_file, pid_file)) {
+        const bool is_permitted = ::geteuid() == 0 || ::geteuid() == peer->uid;
+        if (is_permitted && is_trusted_process(*peer, config_file, pid_file)) {
             socket_ = std::move(*socket);
             pid_ = peer->pid;
             return;
         }
-        obstacle.emplace(
+        connect_failure.emplace(
             fmt::format("control socket \"{}\" belongs to another user (ID {})", name, peer->uid),
             control_user_hint);
     }
-    throw obstacle.value_or(no_process_failure(config_file, pid_file));
+    throw connect_failure.value_or(no_process_failure(config_file, pid_file));
 }
 
 control_response control_client::get(std::string_view path)

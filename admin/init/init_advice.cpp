@@ -16,7 +16,7 @@
 namespace pgtorii::admin::init {
 namespace {
 
-std::string path_word(const plan& setup, const std::string& name)
+std::string shell_quoted_path(const plan& setup, const std::string& name)
 {
     return ha::shell_word((setup.opts.directory / name).string());
 }
@@ -47,7 +47,7 @@ void explain_failover(const plan& setup, std::ostream& terminal)
     }
 }
 
-void offer_failover(const plan& setup, std::ostream& terminal)
+void print_failover_advice(const plan& setup, std::ostream& terminal)
 {
     const auto& servers = setup.cluster.servers;
     if (servers.size() < 2) return;
@@ -69,26 +69,28 @@ void print_sql_steps(const plan& setup, std::ostream& terminal)
     const auto& servers = setup.cluster.servers;
     const auto run = [&](std::size_t node, const std::string& file) {
         terminal << fmt::format("    {} -v ON_ERROR_STOP=1 -f {}\n",
-                                psql_command(setup, servers[node].where), path_word(setup, file));
+                                psql_command(setup, servers[node].where),
+                                shell_quoted_path(setup, file));
     };
     terminal << fmt::format("Run the SQL as {}{}:\n",
                             setup.cluster.is_superuser ? "a superuser" : "a role with CREATEROLE",
-                            setup.opts.is_site() ? "" : ", and check the files");
+                            setup.opts.is_multi_host() ? "" : ", and check the files");
     run(0, "setup.sql");
-    for (std::size_t node = 0; setup.promotes() && node < servers.size(); ++node)
+    for (std::size_t node = 0; setup.enables_failover() && node < servers.size(); ++node)
         run(node, settings_file_name(node));
-    if (!setup.opts.is_site())
-        terminal << fmt::format("    pgtorii check -f {}\n", path_word(setup, "pgpool.conf"));
+    if (!setup.opts.is_multi_host())
+        terminal << fmt::format("    pgtorii check -f {}\n",
+                                shell_quoted_path(setup, "pgpool.conf"));
 }
 
 void print_site_steps(const plan& setup, std::ostream& terminal)
 {
     terminal << "Copy each directory to its host, and start the services:\n";
     for (const auto& each : setup.site.hosts) {
-        if (!each.watchdog_id && !setup.rejoins(each)) continue;
+        if (!each.watchdog_id && !setup.enables_rejoin(each)) continue;
         const bool is_ipv6 = each.name.find(':') != std::string::npos;
         terminal << fmt::format("    scp -rp {0} root@{1}: && ssh root@{2} {2}/install\n",
-                                path_word(setup, each.name),
+                                shell_quoted_path(setup, each.name),
                                 is_ipv6 ? "[" + each.name + "]" : each.name, each.name);
     }
     terminal << fmt::format("When pgtorii status shows a leader, connect:\n    {}\n",
@@ -103,7 +105,7 @@ void print_start_steps(const plan& setup, std::ostream& terminal)
         "Start pgtorii, and connect from another terminal:\n    {}\n    {}\n",
         setup.opts.directory == core::own_directory
             ? "systemctl enable --now pgtorii"
-            : "pgtorii -n -f " + path_word(setup, "pgpool.conf"),
+            : "pgtorii -n -f " + shell_quoted_path(setup, "pgpool.conf"),
         psql_command(setup, {std::string{is_any ? "localhost" : hosts.front()}, setup.host.port}));
 }
 
@@ -115,16 +117,16 @@ void print_advice(const plan& setup, std::ostream& terminal)
         "pgtorii will serve {} at a time (num_init_children); further clients wait. "
         "For more, set pool_mode = transaction.\nA lost host is detected within {} s.\n",
         counted(setup.pool_size(), "session"), setup.opts.detection_time.count());
-    if (!setup.cluster.reads_passwords)
+    if (!setup.cluster.can_read_passwords)
         terminal << fmt::format("User {} cannot set up auth_query. Clients send their passwords "
                                 "over TLS instead, and the servers verify them.\n",
                                 config::in_quotes(setup.where.login.user));
-    if (setup.promotes())
+    if (setup.enables_failover())
         explain_failover(setup, terminal);
     else
-        offer_failover(setup, terminal);
-    if (!setup.opts.applies) print_sql_steps(setup, terminal);
-    if (setup.opts.is_site())
+        print_failover_advice(setup, terminal);
+    if (!setup.opts.applies_sql) print_sql_steps(setup, terminal);
+    if (setup.opts.is_multi_host())
         print_site_steps(setup, terminal);
     else
         print_start_steps(setup, terminal);

@@ -9,7 +9,7 @@
 namespace pgtorii::admin::init {
 namespace {
 
-constexpr std::string_view failover_offer = R"(
+constexpr std::string_view failover_template = R"(
 # Automatic failover with synchronous replication. Commits then wait for a standby.
 # Run ALTER ROLE {} SUPERUSER on the primary, enable both lines, and run pgtorii check.
 #auto_promote = on
@@ -30,7 +30,7 @@ public:
     {
         const auto& host = setup_.host;
         set("listen_addresses", setup_.opts.listen_addresses,
-            setup_.opts.is_site() ? "" : "use * to accept connections from other hosts");
+            setup_.opts.is_multi_host() ? "" : "use * to accept connections from other hosts");
         set("port", std::to_string(host.port));
         set("pcp_port", std::to_string(host.pcp_port));
         set("rest_port", std::to_string(host.rest_port),
@@ -82,7 +82,7 @@ public:
             set(prefix + "_database", where.login.database);
         }
         set("enable_pool_hba", "on");
-        if (!cluster.reads_passwords) return;
+        if (!cluster.can_read_passwords) return;
         set("auth_query", fmt::format("SELECT * FROM {}.secret_of($1)", cluster.role),
             "setup.sql creates it");
         set("auth_user", cluster.role);
@@ -94,22 +94,23 @@ public:
     {
         set("backend_ssl_mode", server_ssl_mode(setup_));
         const auto set_file = [this](const char* name, const std::string& path, const char* copy) {
-            if (!path.empty()) set(name, setup_.opts.is_site() && path != "system" ? copy : path);
+            if (!path.empty())
+                set(name, setup_.opts.is_multi_host() && path != "system" ? copy : path);
         };
         set_file("backend_ssl_ca_cert", setup_.where.tls.backend_ssl_ca_cert, copied_ca_name);
         set_file("backend_ssl_crl_file", setup_.where.tls.backend_ssl_crl_file, copied_crl_name);
     }
 
-    void set_check_times()
+    void set_health_check_timing()
     {
-        const auto times = check_times_for(setup_.opts.detection_time);
+        const auto times = health_check_timing_for(setup_.opts.detection_time);
         set("health_check_period", std::to_string(times.period),
             fmt::format("with the timeout and one retry, a lost host is detected within {} s",
                         setup_.opts.detection_time.count()));
         set("health_check_timeout", std::to_string(times.timeout));
         set("connect_timeout", std::to_string(times.timeout * 1000));
         set("health_check_max_retries", "1");
-        set("health_check_retry_delay", std::to_string(check_times::retry_delay));
+        set("health_check_retry_delay", std::to_string(health_check_timing::retry_delay));
         set("sr_check_period", std::to_string(std::clamp(times.period, 2, 10)));
     }
 
@@ -119,17 +120,18 @@ public:
         set("wd_authkey", std::string{key});
         set("wd_listen_address", "*", "a host may resolve its own name to a loopback address");
         set("wd_heartbeat_deadtime",
-            std::to_string(check_times_for(setup_.opts.detection_time).leader_timeout));
+            std::to_string(health_check_timing_for(setup_.opts.detection_time).leader_timeout));
         for (std::size_t i = 0; i < setup_.opts.hosts.size(); ++i) {
             set(fmt::format("hostname{}", i), setup_.opts.hosts[i]);
             set(fmt::format("wd_port{}", i), std::to_string(setup_.host.wd_port));
             set(fmt::format("pgpool_port{}", i), std::to_string(setup_.host.port));
         }
         if (setup_.site.virtual_ip.empty()) return;
-        const auto place = fmt::format("$_IP_$/{} dev {}", setup_.site.prefix_bits, interface);
+        const auto ip_arguments =
+            fmt::format("$_IP_$/{} dev {}", setup_.site.prefix_bits, interface);
         set("delegate_ip", setup_.site.virtual_ip);
-        set("if_up_cmd", "ip addr add " + place);
-        set("if_down_cmd", "ip addr del " + place);
+        set("if_up_cmd", "ip addr add " + ip_arguments);
+        set("if_down_cmd", "ip addr del " + ip_arguments);
         set("arping_cmd", fmt::format("arping -U $_IP_$ -w 1 -I {}", interface));
     }
 
@@ -139,7 +141,7 @@ public:
         set("auto_promote", "on");
         set("synchronous_mode", setup_.opts.is_synchronous ? "on" : "off",
             "if on, commits wait for a standby, and a failover loses none");
-        if (!setup_.rejoins()) return;
+        if (!setup_.enables_rejoin()) return;
         set("pcp_listen_addresses", "*", "pgtorii rejoin asks for the primary here");
         set("pcp_rejoin_user", rejoin_pcp_user);
         set("wd_terminate_lost_connections", "on", "releases the locks of a lost host");
@@ -163,9 +165,9 @@ std::string server_ssl_mode(const plan& setup)
 {
     const auto& given = setup.where.tls;
     const auto& row = *config::find_plain("backend_ssl_mode");
-    const bool is_raised = given.backend_ssl_mode == config::server_tls::prefer &&
-                           std::ranges::all_of(setup.cluster.servers, &found_server::has_tls);
-    return is_raised ? "require" : config::to_text(row, row.get(given, 0));
+    const bool can_require_tls = given.backend_ssl_mode == config::server_tls::prefer &&
+                                 std::ranges::all_of(setup.cluster.servers, &found_server::has_tls);
+    return can_require_tls ? "require" : config::to_text(row, row.get(given, 0));
 }
 
 std::string conf_text(const plan& setup, std::string_view interface, std::string_view watchdog_key)
@@ -175,28 +177,28 @@ std::string conf_text(const plan& setup, std::string_view interface, std::string
     conf.set_servers();
     conf.set_pools();
     conf.set_logins();
-    conf.set_check_times();
+    conf.set_health_check_timing();
     conf.set_tls_to_servers();
-    if (setup.opts.is_site()) conf.set_watchdog(interface, watchdog_key);
-    if (setup.promotes()) conf.set_failover();
+    if (setup.opts.is_multi_host()) conf.set_watchdog(interface, watchdog_key);
+    if (setup.enables_failover()) conf.set_failover();
     const auto& cluster = setup.cluster;
     const bool offers_failover =
-        cluster.servers.size() > 1 && cluster.is_superuser && !setup.promotes();
-    return conf.text() + (offers_failover ? fmt::format(failover_offer, cluster.role) : "");
+        cluster.servers.size() > 1 && cluster.is_superuser && !setup.enables_failover();
+    return conf.text() + (offers_failover ? fmt::format(failover_template, cluster.role) : "");
 }
 
 std::string hba_text(const plan& setup)
 {
     const auto& cluster = setup.cluster;
     std::string text;
-    if (setup.promotes()) {
+    if (setup.enables_failover()) {
         text = fmt::format("# pgtorii knows this superuser's password. Keep these lines first.\n"
                            "local    all  {0}       reject\n"
                            "host     all  {0}  all  reject\n",
                            setup.failover_role());
     }
     const auto* method = cluster.uses_md5 ? "md5" : "scram-sha-256";
-    if (!cluster.reads_passwords) {
+    if (!cluster.can_read_passwords) {
         text +=
             "# pgtorii cannot read the stored passwords, so clients send theirs: keep hostssl.\n";
         method = "password";

@@ -45,15 +45,17 @@ public:
 
     std::vector<new_file> make() &&
     {
-        if (!setup_.opts.is_site()) add_instance({});
+        if (!setup_.opts.is_multi_host()) add_instance({});
         for (const auto& each : setup_.site.hosts) add_host(each);
-        for (std::size_t node = 0; setup_.promotes() && node < setup_.node_names.size(); ++node) {
+        for (std::size_t node = 0; setup_.enables_failover() && node < setup_.node_names.size();
+             ++node) {
             add(settings_file_name(node),
                 fmt::format("{} \\gexec\n",
                             fmt::join(setting_queries(setup_, node), " \\gexec\n")));
         }
-        add("setup.sql", setup_sql(setup_, {verifier_for(monitor_), verifier_for(failover_),
-                                            verifier_for(rejoin_)}));
+        add("setup.sql",
+            setup_sql(setup_, {verifier_for(monitor_password_), verifier_for(failover_password_),
+                               verifier_for(rejoin_password_)}));
         return std::move(files_);
     }
 
@@ -76,23 +78,27 @@ private:
 
     void add_instance(std::string_view interface)
     {
-        const auto stored = [this](const std::string& role, const config::secret& password) {
-            return fmt::format("{}:AES{}\n", role,
-                               required(config::encrypt_password(password.view(), key_.view())));
+        const auto passwd_line = [this](const std::string& role, const config::secret& password) {
+            return fmt::format(
+                "{}:AES{}\n", role,
+                required(config::encrypt_password(password.view(), encryption_key_.view())));
         };
         const auto pcp_user = [](const char* name, const config::secret& password) {
             return fmt::format("{}:{}\n", name, protocol::pcp_stored_hash(password.view()));
         };
         add("pgpool.conf", conf_text(setup_, interface, watchdog_key_.view()),
-            setup_.opts.is_site() ? service : world_readable);
+            setup_.opts.is_multi_host() ? service : world_readable);
         add("pool_hba.conf", hba_text(setup_), world_readable);
         add("pool_passwd",
-            stored(setup_.cluster.role, monitor_) +
-                (setup_.promotes() ? stored(setup_.failover_role(), failover_) : ""));
-        add("pool_key", fmt::format("{}\n", key_.view()));
-        add("pcp.conf", pcp_user("admin", pcp_admin_) +
-                            (setup_.rejoins() ? pcp_user(rejoin_pcp_user, pcp_rejoin_) : ""));
-        add("pcppass", fmt::format("*:{}:admin:{}\n", setup_.host.pcp_port, pcp_admin_.view()),
+            passwd_line(setup_.cluster.role, monitor_password_) +
+                (setup_.enables_failover() ? passwd_line(setup_.failover_role(), failover_password_)
+                                           : ""));
+        add("pool_key", fmt::format("{}\n", encryption_key_.view()));
+        add("pcp.conf",
+            pcp_user("admin", pcp_admin_password_) +
+                (setup_.enables_rejoin() ? pcp_user(rejoin_pcp_user, pcp_rejoin_password_) : ""));
+        add("pcppass",
+            fmt::format("*:{}:admin:{}\n", setup_.host.pcp_port, pcp_admin_password_.view()),
             owner);
         add("server.crt", tls_.certificate, world_readable);
         add("server.key", tls_.key.view());
@@ -100,7 +106,7 @@ private:
 
     void add_host(const site_host& host)
     {
-        if (!host.watchdog_id && !setup_.rejoins(host)) return;
+        if (!host.watchdog_id && !setup_.enables_rejoin(host)) return;
         const auto first = files_.size();
         if (host.watchdog_id) {
             add_instance(host.interface);
@@ -108,25 +114,25 @@ private:
         }
         add_copy(copied_ca_name, setup_.where.tls.backend_ssl_ca_cert);
         add_copy(copied_crl_name, setup_.where.tls.backend_ssl_crl_file);
-        if (setup_.rejoins(host)) {
+        if (setup_.enables_rejoin(host)) {
             add("rejoin", rejoin_script(setup_, host.servers.front()), script);
             add(check::rejoin_pcppass_name,
-                fmt::format("*:*:{}:{}\n", rejoin_pcp_user, pcp_rejoin_.view()), owner);
+                fmt::format("*:*:{}:{}\n", rejoin_pcp_user, pcp_rejoin_password_.view()), owner);
             add(check::rejoin_pgpass_name,
-                fmt::format("*:*:*:{}:{}\n", setup_.rejoin_role(), rejoin_.view()), owner);
+                fmt::format("*:*:*:{}:{}\n", setup_.rejoin_role(), rejoin_password_.view()), owner);
         }
         add("install", install_script(setup_, host, std::span{files_}.subspan(first)), script);
         for (auto& each : std::span{files_}.subspan(first)) each.name.insert(0, host.name + "/");
     }
 
     const plan& setup_;
-    const config::secret key_ = required(config::random_secret());
+    const config::secret encryption_key_ = required(config::random_secret());
     const config::secret watchdog_key_ = required(config::random_secret());
-    const config::secret monitor_ = required(config::random_secret());
-    const config::secret failover_ = required(config::random_secret());
-    const config::secret rejoin_ = required(config::random_secret());
-    const config::secret pcp_admin_ = required(config::random_secret());
-    const config::secret pcp_rejoin_ = required(config::random_secret());
+    const config::secret monitor_password_ = required(config::random_secret());
+    const config::secret failover_password_ = required(config::random_secret());
+    const config::secret rejoin_password_ = required(config::random_secret());
+    const config::secret pcp_admin_password_ = required(config::random_secret());
+    const config::secret pcp_rejoin_password_ = required(config::random_secret());
     runtime::certificate_pair tls_;
     std::vector<new_file> files_;
 };

@@ -20,7 +20,7 @@ constexpr int any_port = 5432;
 
 }  // namespace
 
-bool is_name_of(const std::string& name, const std::string& numeric)
+bool resolves_only_to(const std::string& name, const std::string& numeric)
 {
     const auto wanted = ha::literal_address(numeric, any_port);
     if (!wanted || name == numeric) return false;
@@ -54,7 +54,7 @@ std::vector<std::string> host_names_of(const std::string& numeric, std::string_v
     if (const auto dot = full.find('.'); dot != full.npos)
         names.insert(example.find('.') == example.npos ? names.begin() : names.end(),
                      full.substr(0, dot));
-    std::erase_if(names, [&](const std::string& name) { return !is_name_of(name, numeric); });
+    std::erase_if(names, [&](const std::string& name) { return !resolves_only_to(name, numeric); });
     return names;
 }
 
@@ -65,7 +65,7 @@ bool is_listed_as_synchronous(const survey& cluster, const found_server& server)
                std::string::npos;
 }
 
-survey named_after_hosts(survey cluster)
+survey with_host_based_names(survey cluster)
 {
     for (auto& each : cluster.servers) {
         const auto& name = each.application_name;

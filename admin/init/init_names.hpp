@@ -10,7 +10,7 @@
 namespace pgtorii::admin::init {
 
 /// Whether a host name resolves to this numeric address, and to no other of its family. Blocks.
-bool is_name_of(const std::string& name, const std::string& numeric);
+bool resolves_only_to(const std::string& name, const std::string& numeric);
 
 /// Returns the host names that resolve to a numeric address, according to a reverse lookup. The
 /// name without its domain comes first if `example` has no domain either. Blocks.
@@ -21,7 +21,7 @@ bool is_listed_as_synchronous(const survey& cluster, const found_server& server)
 
 /// Replaces each default application_name of PostgreSQL or Debian with the first label of the
 /// server's host name.
-survey named_after_hosts(survey cluster);
+survey with_host_based_names(survey cluster);
 
 /// Returns a unique backend_application_name for each server. A server keeps its current name if no
 /// other server uses it.

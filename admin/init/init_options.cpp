@@ -87,10 +87,11 @@ std::chrono::seconds parse_detection_time(std::string_view text)
 
 void complete_site_options(request& opts)
 {
-    if (!opts.virtual_ip.empty() && !opts.is_site()) throw failure{"--virtual-ip requires --hosts"};
+    if (!opts.virtual_ip.empty() && !opts.is_multi_host())
+        throw failure{"--virtual-ip requires --hosts"};
     if (!opts.interfaces.empty() && opts.virtual_ip.empty())
         throw failure{"--interface requires --virtual-ip"};
-    if (opts.is_site() && opts.hosts.size() < 3)
+    if (opts.is_multi_host() && opts.hosts.size() < 3)
         throw failure{"--hosts must name at least three hosts, so that a quorum survives the loss "
                       "of one; a host needs no PostgreSQL server"};
     if (opts.interfaces.size() == 1)
@@ -98,11 +99,11 @@ void complete_site_options(request& opts)
     if (!opts.interfaces.empty() && opts.interfaces.size() != opts.hosts.size())
         throw failure{"--interface must name one interface, or one for each host"};
     // A socket can be bound to the virtual IP only while the host has that address.
-    const auto listened = config::split_list(opts.listen_addresses, ',');
+    const auto listen_list = config::split_list(opts.listen_addresses, ',');
     const auto is_wildcard = [](auto each) {
         return each == "*" || each == "0.0.0.0" || each == "::";
     };
-    if (opts.is_site() && std::ranges::none_of(listened, is_wildcard))
+    if (opts.is_multi_host() && std::ranges::none_of(listen_list, is_wildcard))
         throw failure{"with --hosts, --listen-addresses must be *, 0.0.0.0 or ::"};
 }
 
@@ -118,16 +119,16 @@ bool is_plain_name(std::string_view name)
 request read_request(std::span<const std::string> arguments)
 {
     request opts;
-    std::optional<std::string> listened;
+    std::optional<std::string> listen_list;
     std::optional<std::chrono::seconds> detection_time;
     const auto rest = read_options(
         arguments, ":D:l:p:h", init_options,
         [&](int found, const std::string& argument) {
             switch (found) {
             case 'D': opts.directory = argument; break;
-            case 'l': listened = argument; break;
+            case 'l': listen_list = argument; break;
             case 'p': opts.port = ha::number_from<int>(argument, 10).value_or(-1); break;
-            case option_apply: opts.applies = true; break;
+            case option_apply: opts.applies_sql = true; break;
             case option_standby: opts.standbys.push_back(argument); break;
             case option_hosts: append_names(opts.hosts, argument, "--hosts"); break;
             case option_virtual_ip: opts.virtual_ip = argument; break;
@@ -151,8 +152,9 @@ request read_request(std::span<const std::string> arguments)
     if (opts.directory.empty()) throw failure{"--directory must not be empty"};
     opts.conninfo = rest.front();
     opts.directory = (absolute(opts.directory) / "").lexically_normal().parent_path();
-    opts.listen_addresses = listened.value_or(opts.is_site() ? "*" : "localhost");
-    opts.detection_time = detection_time.value_or(std::chrono::seconds{opts.is_site() ? 6 : 10});
+    opts.listen_addresses = listen_list.value_or(opts.is_multi_host() ? "*" : "localhost");
+    opts.detection_time =
+        detection_time.value_or(std::chrono::seconds{opts.is_multi_host() ? 6 : 10});
     complete_site_options(opts);
     return opts;
 }

@@ -22,10 +22,10 @@ struct request {
     std::vector<std::string> interfaces;  ///< None, or one for each host.
     std::chrono::seconds detection_time{0};
     bool is_synchronous = false;  ///< --synchronous
-    bool applies = false;         ///< --apply
+    bool applies_sql = false;     ///< --apply
     bool wants_help = false;
 
-    bool is_site() const { return !hosts.empty(); }
+    bool is_multi_host() const { return !hosts.empty(); }
 };
 
 /// Parses the command line. Throws `failure`.

@@ -56,18 +56,19 @@ host_plan plan_service(const request& opts, std::vector<std::string> names)
 host_plan plan_this_host(const request& opts)
 {
     constexpr std::size_t socket_directory_bytes_max = 80;
-    const auto own = opts.directory.string();
+    const auto output_directory = opts.directory.string();
     auto host = plan_service(opts, {certificate_name()});
     if (opts.directory != core::own_directory) {
         host.pid_file = "pgtorii.pid";
-        host.work_dir = own;
+        host.work_dir = output_directory;
     }
     if (opts.port == 0) host.port = free_port(opts.listen_addresses, host.port, {});
     host.pcp_port = free_port("localhost", host.pcp_port, {host.port});
     host.rest_port = free_port("localhost", host.rest_port, {host.port, host.pcp_port});
     if (::faccessat(AT_FDCWD, config::socket_directory, W_OK | X_OK, AT_EACCESS) != 0) {
-        const bool fits = own.size() <= socket_directory_bytes_max && own.find(',') == own.npos;
-        host.socket_directory = fits ? own : "/tmp";
+        const bool fits = output_directory.size() <= socket_directory_bytes_max &&
+                          output_directory.find(',') == output_directory.npos;
+        host.socket_directory = fits ? output_directory : "/tmp";
     }
     return host;
 }
@@ -75,12 +76,12 @@ host_plan plan_this_host(const request& opts)
 void check_feasible(const plan& setup)
 {
     const auto& cluster = setup.cluster;
-    if (setup.opts.applies && !cluster.creates_roles)
+    if (setup.opts.applies_sql && !cluster.can_create_roles)
         throw failure{"--apply requires a superuser or a role with CREATEROLE; omit it to write "
                       "the SQL without running it"};
-    if (setup.opts.is_synchronous && !setup.promotes())
+    if (setup.opts.is_synchronous && !setup.enables_failover())
         throw failure{"--synchronous requires a superuser and at least one standby"};
-    for (std::size_t i = 1; setup.promotes() && i < cluster.servers.size(); ++i) {
+    for (std::size_t i = 1; setup.enables_failover() && i < cluster.servers.size(); ++i) {
         const auto& server = cluster.servers[i];
         // Commits would wait as soon as init had renamed the standby.
         if (setup.node_names[i] != server.application_name &&
@@ -94,20 +95,20 @@ void check_feasible(const plan& setup)
 
 }  // namespace
 
-check_times check_times_for(std::chrono::seconds detection_time)
+health_check_timing health_check_timing_for(std::chrono::seconds detection_time)
 {
     constexpr int unset_leader_timeout = 30;  // pgtorii treats Pgpool-II's default as not set
     const int total = static_cast<int>(detection_time.count());
-    const int timeout = (total - std::max(1, total / 10) - check_times::retry_delay) / 2;
+    const int timeout = (total - std::max(1, total / 10) - health_check_timing::retry_delay) / 2;
     // An election takes about a second after the leader's timeout.
-    return {.period = total - check_times::retry_delay - 2 * timeout,
+    return {.period = total - health_check_timing::retry_delay - 2 * timeout,
             .timeout = timeout,
             .leader_timeout = total - (total - 1 == unset_leader_timeout ? 2 : 1)};
 }
 
-bool plan::promotes() const
+bool plan::enables_failover() const
 {
-    return (opts.is_site() || opts.is_synchronous) && cluster.is_superuser &&
+    return (opts.is_multi_host() || opts.is_synchronous) && cluster.is_superuser &&
            cluster.servers.size() > 1;
 }
 
@@ -124,20 +125,20 @@ int plan::pool_size() const
     const int left = limit - limit / 10 - instances * core::own_connection_count_max;
     // With a virtual IP, only the leader has clients, so it gets all connections. After a host
     // failure, the next leader frees them by terminating the old leader's backends.
-    return std::max(1, promotes() && !site.virtual_ip.empty() ? left : left / instances);
+    return std::max(1, enables_failover() && !site.virtual_ip.empty() ? left : left / instances);
 }
 
 plan make_plan(request opts, target where, survey cluster)
 {
     plan setup{std::move(opts), std::move(where), std::move(cluster)};
-    if (setup.opts.is_site()) {
+    if (setup.opts.is_multi_host()) {
         setup.site = lay_out_site(setup.opts, setup.cluster);
         setup.host = plan_service(setup.opts, setup.site.client_names);
     } else {
         setup.host = plan_this_host(setup.opts);
     }
-    setup.node_names =
-        node_names_of(setup.promotes() ? named_after_hosts(setup.cluster) : setup.cluster);
+    setup.node_names = node_names_of(setup.enables_failover() ? with_host_based_names(setup.cluster)
+                                                              : setup.cluster);
     check_feasible(setup);
     return setup;
 }

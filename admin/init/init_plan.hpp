@@ -24,14 +24,14 @@ struct host_plan {
 
 /// Health check settings in seconds. An unresponsive server is marked down after one period, a
 /// failed attempt, the retry delay and one retry.
-struct check_times {
+struct health_check_timing {
     static constexpr int retry_delay = 1;
     int period = 0;
     int timeout = 0;
     int leader_timeout = 0;  ///< wd_heartbeat_deadtime
 };
 
-check_times check_times_for(std::chrono::seconds detection_time);
+health_check_timing health_check_timing_for(std::chrono::seconds detection_time);
 
 /// The PCP user that `pgtorii rejoin` logs in as.
 inline constexpr const char* rejoin_pcp_user = "rejoin";
@@ -45,10 +45,13 @@ struct plan {
     std::vector<std::string> node_names{};  ///< backend_application_name, by node ID.
 
     /// Whether pgtorii is to promote standbys.
-    bool promotes() const;
+    bool enables_failover() const;
     /// Whether the database hosts get the files for `pgtorii rejoin`.
-    bool rejoins() const { return promotes() && opts.is_site(); }
-    bool rejoins(const site_host& on) const { return rejoins() && on.servers.size() == 1; }
+    bool enables_rejoin() const { return enables_failover() && opts.is_multi_host(); }
+    bool enables_rejoin(const site_host& on) const
+    {
+        return enables_rejoin() && on.servers.size() == 1;
+    }
     std::string failover_role() const { return cluster.role + "_failover"; }
     std::string rejoin_role() const { return cluster.role + "_rejoin"; }
     int smallest_server_limit() const;

@@ -40,7 +40,7 @@ put() {{
 command -v pgtorii >/dev/null || fail "the pgtorii package is not installed"
 )sh";
 
-constexpr std::string_view interface_test =
+constexpr std::string_view interface_check_script =
     R"(grep -q '^ *{0}:' /proc/net/dev || fail "interface {0} does not exist: correct it in pgpool.conf and in this script"
 )";
 
@@ -48,7 +48,7 @@ constexpr std::string_view interface_test =
 constexpr std::string_view unit_from_process =
     R"sh($(sed -n 's,.*/\([^/]*postgres[^/]*\)\.service$,\1,p' "/proc/$(head -n 1 {})/cgroup" | head -n 1))sh";
 
-constexpr std::string_view unit_test = R"(unit=${{1:-{}}}
+constexpr std::string_view systemd_unit_check_script = R"(unit=${{1:-{}}}
 [ -n "$unit" ] || fail "could not find the systemd unit of PostgreSQL: specify it as the argument"
 unit=${{unit%.service}}.service
 )";
@@ -86,7 +86,7 @@ systemctl restart {0}
 )";
 
 /// Returns a shell word for the name of the server's systemd unit.
-std::string unit_of(const found_server& server)
+std::string systemd_unit_of(const found_server& server)
 {
     const std::filesystem::path directory = server.config_directory;
     const auto version = directory.parent_path();
@@ -141,15 +141,16 @@ std::string install_script(const plan& setup, const site_host& host,
 {
     const auto etc = [] { return fmt::arg("etc", core::own_directory); };
     auto text = fmt::format(install_head, etc(), fmt::arg("host", host.name));
-    if (!host.interface.empty()) text += fmt::format(interface_test, host.interface);
-    if (setup.rejoins(host))
-        text += fmt::format(unit_test, unit_of(setup.cluster.servers[host.servers.front()]));
+    if (!host.interface.empty()) text += fmt::format(interface_check_script, host.interface);
+    if (setup.enables_rejoin(host))
+        text += fmt::format(systemd_unit_check_script,
+                            systemd_unit_of(setup.cluster.servers[host.servers.front()]));
     text += fmt::format("\nmkdir -p {}\n", core::own_directory);
     for (const auto& each : files)
         text += fmt::format("put {} {}\n", install_options(each.access), each.name);
     std::vector<std::string_view> services;
     if (host.watchdog_id) services.emplace_back("pgtorii");
-    if (setup.rejoins(host)) {
+    if (setup.enables_rejoin(host)) {
         text += fmt::format(rejoin_units, etc());
         services.emplace_back("pgtorii-rejoin");
     }

@@ -84,10 +84,10 @@ std::string setup_sql(const plan& setup, const role_verifiers& verifiers)
     sql += fmt::format(monitor_role_sql, cluster.role, verifiers.monitor, database);
     sql += cluster.is_superuser ? fmt::format("GRANT pg_monitor TO {};\n", cluster.role)
                                 : fmt::format(optional_grant_sql, cluster.role);
-    if (cluster.reads_passwords) sql += fmt::format(lookup_function_sql, cluster.role);
-    if (setup.promotes())
+    if (cluster.can_read_passwords) sql += fmt::format(lookup_function_sql, cluster.role);
+    if (setup.enables_failover())
         sql += fmt::format(failover_role_sql, setup.failover_role(), verifiers.failover);
-    if (setup.rejoins()) {
+    if (setup.enables_rejoin()) {
         const auto role = setup.rejoin_role();
         sql += fmt::format(rejoin_role_sql, role, verifiers.rejoin, database);
         // Since PostgreSQL 16, pg_rewind needs no checkpoint after the promotion.
@@ -99,7 +99,7 @@ std::string setup_sql(const plan& setup, const role_verifiers& verifiers)
 
 std::vector<std::string> setting_queries(const plan& setup, std::size_t node)
 {
-    if (!setup.promotes()) return {};
+    if (!setup.enables_failover()) return {};
     const auto& server = setup.cluster.servers[node];
     const auto& name = setup.node_names[node];
     std::vector<std::string> queries{keep_wal_query};

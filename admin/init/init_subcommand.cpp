@@ -32,8 +32,9 @@ bool change_settings(const plan& setup, std::ostream& terminal)
     bool is_complete = true;
     for (std::size_t node = 0; node < setup.cluster.servers.size(); ++node) {
         try {
-            for (const auto& each : run_generated(setup.where, setup.cluster.servers[node].where,
-                                                  setting_queries(setup, node))) {
+            for (const auto& each :
+                 run_generated_sql(setup.where, setup.cluster.servers[node].where,
+                                   setting_queries(setup, node))) {
                 if (!each.starts_with("ALTER")) continue;
                 const bool may_have_password = each.find("primary_conninfo") != each.npos;
                 terminal << fmt::format("node {}: {}\n", node,
@@ -48,18 +49,19 @@ bool change_settings(const plan& setup, std::ostream& terminal)
             is_complete = false;
         }
     }
-    if (is_complete && setup.promotes())
-        wait_for_names(setup.where, setup.cluster, setup.node_names);
+    if (is_complete && setup.enables_failover())
+        wait_for_standby_names(setup.where, setup.cluster, setup.node_names);
     return is_complete;
 }
 
-int check_written(const plan& setup, std::ostream& terminal)
+int check_generated_config(const plan& setup, std::ostream& terminal)
 {
     const auto& opts = setup.opts;
-    const auto file = opts.directory / (opts.is_site() ? opts.hosts.front() : "") / "pgpool.conf";
+    const auto file =
+        opts.directory / (opts.is_multi_host() ? opts.hosts.front() : "") / "pgpool.conf";
     const char* const arguments[] = {"pgtorii", "check", "-f", file.c_str()};
     return run_check(core::parse_command_line(arguments, core::read_surroundings()), terminal,
-                     opts.is_site() ? check_scope::servers : check_scope::everything);
+                     opts.is_multi_host() ? check_scope::servers : check_scope::everything);
 }
 
 int initialize(const request& opts, const secret_prompt& prompt, std::ostream& out,
@@ -76,13 +78,13 @@ int initialize(const request& opts, const secret_prompt& prompt, std::ostream& o
     created_files created{opts.directory};
     created.write(files);
     const std::string sql{files.back().content.view()};
-    if (opts.applies) apply_sql(where, cluster, sql);
+    if (opts.applies_sql) apply_sql(where, cluster, sql);
     created.keep();
     out << sql << std::flush;
-    const bool is_applied = opts.applies && change_settings(setup, terminal);
+    const bool is_applied = opts.applies_sql && change_settings(setup, terminal);
     terminal << fmt::format("The files are in {}{}.\n", config::printable(opts.directory.string()),
                             is_applied ? ", and the SQL has been run" : "");
-    const int code = is_applied ? check_written(setup, terminal) : int{opts.applies};
+    const int code = is_applied ? check_generated_config(setup, terminal) : int{opts.applies_sql};
     print_advice(setup, terminal);
     return code;
 }

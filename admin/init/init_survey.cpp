@@ -53,11 +53,11 @@ constexpr const char* rewind_sql = "SELECT pg_catalog.current_setting('config_fi
                                    " 'on' IN (pg_catalog.current_setting('wal_log_hints'),"
                                    " pg_catalog.current_setting('data_checksums'))";
 
-constexpr const char* own_name_sql =
+constexpr const char* standby_name_sql =
     "SELECT (SELECT setting FROM pg_catalog.pg_settings WHERE name = 'primary_conninfo'),"
     " pg_catalog.current_setting('cluster_name')";
 
-constexpr const char* free_name_sql =
+constexpr const char* unused_role_name_sql =
     "SELECT name FROM (SELECT n, 'pgtorii' || CASE WHEN n > 1 THEN '_' || n ELSE '' END AS name"
     " FROM pg_catalog.generate_series(1, 1000) n) names"
     " WHERE NOT EXISTS (SELECT FROM pg_catalog.pg_roles"
@@ -139,7 +139,7 @@ bool is_local(std::string_view host)
 
 /// Returns the ports of the other local servers that have the same owner as this one. Other users'
 /// sockets are skipped, because the process listening there would receive the password.
-std::vector<int> neighbour_ports(std::string_view socket_directories, int own_port)
+std::vector<int> other_local_ports(std::string_view socket_directories, int own_port)
 {
     constexpr std::string_view prefix = ".s.PGSQL.";
     std::vector<int> ports;
@@ -163,9 +163,9 @@ std::vector<int> neighbour_ports(std::string_view socket_directories, int own_po
     return ports;
 }
 
-class surveyor {
+class cluster_explorer {
 public:
-    surveyor(target& where, const std::vector<std::string>& known_hosts)
+    cluster_explorer(target& where, const std::vector<std::string>& known_hosts)
         : where_(where),
           known_hosts_(known_hosts),
           servers_(where)
@@ -176,20 +176,20 @@ public:
     {
         const auto primary = find_primary(ask);
         for (const auto& each : where_.servers) {
-            if (each != primary) add_named(each);
+            if (each != primary) add_specified_standby(each);
         }
-        for (const auto& each : named) add_named(each);
-        for (std::size_t i = 0; i < found_.servers.size(); ++i) add_receivers_of(i);
+        for (const auto& each : named) add_specified_standby(each);
+        for (std::size_t i = 0; i < survey_.servers.size(); ++i) add_receivers_of(i);
         name_primary();
-        found_.role = servers_.ask(primary, free_name_sql)[0];
+        survey_.role = servers_.ask(primary, unused_role_name_sql)[0];
         read_privileges(primary);
-        if (found_.is_superuser) read_directories();
-        return std::move(found_);
+        if (survey_.is_superuser) read_directories();
+        return std::move(survey_);
     }
 
 private:
     /// Additional data about a server, needed only during discovery.
-    struct visited {
+    struct server_details {
         ha::server_facts facts;
         std::string socket_directories;
         bool is_matched = false;  ///< The server is matched to a pg_stat_replication row.
@@ -198,15 +198,15 @@ private:
     void read_privileges(const address& primary)
     {
         const auto row = servers_.ask(primary, privileges_sql);
-        found_.creates_roles = row[0] == "t";
-        found_.reads_passwords = row[1] == "t";
-        found_.synchronous_names = row[2];
-        found_.major = ha::number_from<int>(row[3], 10).value_or(0);
+        survey_.can_create_roles = row[0] == "t";
+        survey_.can_read_passwords = row[1] == "t";
+        survey_.synchronous_names = row[2];
+        survey_.major = ha::number_from<int>(row[3], 10).value_or(0);
     }
 
     void read_directories()
     {
-        for (auto& each : found_.servers) {
+        for (auto& each : survey_.servers) {
             const auto row = servers_.ask(each.where, rewind_sql);
             each.config_directory = std::filesystem::path{row[0]}.parent_path();
             each.data_directory = row[1];
@@ -217,16 +217,16 @@ private:
     /// Sets the name that the primary would have as a standby, unless a standby already uses it.
     void name_primary()
     {
-        auto& primary = found_.servers.front();
-        const auto row = servers_.ask(primary.where, own_name_sql);
+        auto& primary = survey_.servers.front();
+        const auto row = servers_.ask(primary.where, standby_name_sql);
         auto options = ha::read_conninfo(ha::without_seal(row[0])).value_or(ha::conninfo_options{});
         for (const auto& name : {options["application_name"], row[1]}) {
             const auto has_name = [&](const auto& each) {
                 return ha::normalized_name(each.application_name) == ha::normalized_name(name);
             };
             if (primary.application_name.empty() &&
-                std::ranges::none_of(found_.servers, has_name) &&
-                std::ranges::none_of(visited_.front().facts.receivers, has_name))
+                std::ranges::none_of(survey_.servers, has_name) &&
+                std::ranges::none_of(server_details_.front().facts.receivers, has_name))
                 primary.application_name = name;
         }
     }
@@ -259,41 +259,41 @@ private:
     void add(const address& at, const ha::server_facts& facts)
     {
         const auto row = servers_.ask(at, settings_sql);
-        if (found_.servers.empty()) {
-            found_.is_superuser = row[1] == "on";
-            found_.uses_md5 = row[2] == "md5";
+        if (survey_.servers.empty()) {
+            survey_.is_superuser = row[1] == "on";
+            survey_.uses_md5 = row[2] == "md5";
         } else if (servers_.ask(at, "SHOW hot_standby_feedback")[0] == "off") {
-            found_.warnings.push_back(fmt::format(
+            survey_.warnings.push_back(fmt::format(
                 "hot_standby_feedback is off on {}, so long reads and cursors there can fail with "
                 "SQLSTATE 40001: turn it on in postgresql.conf",
                 at.text()));
         }
-        found_.servers.push_back({.where = at,
-                                  .application_name = {},
-                                  .connection_count_max = facts.connection_count_max,
-                                  .has_tls = row[0] == "on"});
-        visited_.push_back({facts, row[3]});
+        survey_.servers.push_back({.where = at,
+                                   .application_name = {},
+                                   .connection_count_max = facts.connection_count_max,
+                                   .has_tls = row[0] == "on"});
+        server_details_.push_back({facts, row[3]});
     }
 
     /// Adds the server if it is a standby of this cluster and is not known under another address.
     /// Returns an empty string for a standby of this cluster, and otherwise the reason.
     std::string try_standby(const address& at)
     {
-        if (std::ranges::count(found_.servers, at, &found_server::where) > 0) return {};
+        if (std::ranges::count(survey_.servers, at, &found_server::where) > 0) return {};
         const auto observed = servers_.probe(at);
         if (observed.verdict != ha::verdict::answered)
             return config::printable(check::cause_of(observed));
-        if (observed.facts.system_identifier != visited_.front().facts.system_identifier)
+        if (observed.facts.system_identifier != server_details_.front().facts.system_identifier)
             return "server belongs to another cluster";
         if (!observed.facts.in_recovery) return "server is not a standby";
-        const bool is_known = std::ranges::any_of(visited_, [&](const visited& each) {
+        const bool is_known = std::ranges::any_of(server_details_, [&](const server_details& each) {
             return each.facts.start_time == observed.facts.start_time;
         });
         if (!is_known) add(at, observed.facts);
         return {};
     }
 
-    void add_named(const address& at)
+    void add_specified_standby(const address& at)
     {
         if (const auto why = try_standby(at); !why.empty())
             throw failure{fmt::format("{}: {}", at.text(), why)};
@@ -304,11 +304,12 @@ private:
     bool match_standby(std::string_view name)
     {
         for (const bool must_match : {true, false}) {
-            for (std::size_t i = 1; i < visited_.size(); ++i) {
-                const auto& own = visited_[i].facts.standby_name;
-                if (visited_[i].is_matched || (must_match ? own != name : !own.empty())) continue;
-                visited_[i].is_matched = true;
-                if (must_match) found_.servers[i].application_name = name;
+            for (std::size_t i = 1; i < server_details_.size(); ++i) {
+                const auto& own = server_details_[i].facts.standby_name;
+                if (server_details_[i].is_matched || (must_match ? own != name : !own.empty()))
+                    continue;
+                server_details_[i].is_matched = true;
+                if (must_match) survey_.servers[i].application_name = name;
                 return true;
             }
         }
@@ -319,12 +320,13 @@ private:
     /// are the sender's own, 5432 and, on this host, those of the Unix sockets beside the sender's.
     std::vector<address> candidate_addresses(std::string_view host, std::size_t sender) const
     {
-        const auto& from = found_.servers[sender].where;
+        const auto& from = survey_.servers[sender].where;
         const std::string standby_host{is_local(host) ? std::string_view{from.host} : host};
         std::vector<int> ports{from.port};
         if (is_local(host)) {
-            std::ranges::copy(neighbour_ports(visited_[sender].socket_directories, from.port),
-                              std::back_inserter(ports));
+            std::ranges::copy(
+                other_local_ports(server_details_[sender].socket_directories, from.port),
+                std::back_inserter(ports));
         }
         if (!is_local(standby_host) && std::ranges::count(ports, 5432) == 0) ports.push_back(5432);
         std::vector<address> addresses;
@@ -332,8 +334,9 @@ private:
         // points the standbys at backend_hostname.
         if (!host.empty() && host != "127.0.0.1" && host != "::1") {
             auto names = known_hosts_;
-            std::erase_if(names,
-                          [&](const auto& each) { return !is_name_of(each, std::string{host}); });
+            std::erase_if(names, [&](const auto& each) {
+                return !resolves_only_to(each, std::string{host});
+            });
             std::ranges::copy(host_names_of(std::string{host}, from.host),
                               std::back_inserter(names));
             for (const auto& name : names) {
@@ -349,11 +352,11 @@ private:
 
     void add_receivers_of(std::size_t sender)
     {
-        const auto from = found_.servers[sender].where;
+        const auto from = survey_.servers[sender].where;
         const auto lines = servers_.ask(from, receivers_sql)[0];
-        const auto& rows = visited_[sender].facts.receivers;
+        const auto& rows = server_details_[sender].facts.receivers;
         if (std::ranges::any_of(rows, [](const auto& each) { return each.state.empty(); })) {
-            found_.warnings.push_back(
+            survey_.warnings.push_back(
                 fmt::format("user {} lacks permission to see the standbys of {}: connect as a "
                             "superuser or a member of pg_monitor, or specify them with --standby",
                             config::in_quotes(where_.login.user), from.text()));
@@ -374,7 +377,7 @@ private:
             if (match_standby(name)) return;
             if (!why.empty()) tried += fmt::format(" ({}: {})", at.text(), why);
         }
-        found_.warnings.push_back(fmt::format(
+        survey_.warnings.push_back(fmt::format(
             "standby {} at {} is omitted: it was not found{}; specify it with --standby HOST:PORT, "
             "or add it to pgpool.conf",
             config::in_quotes(name), host.empty() ? "[local]" : config::printable(host), tried));
@@ -383,8 +386,8 @@ private:
     target& where_;
     const std::vector<std::string>& known_hosts_;
     server_access servers_;
-    survey found_;
-    std::vector<visited> visited_;  // in the order of found_.servers
+    survey survey_;
+    std::vector<server_details> server_details_;  // in the order of survey_.servers
 };
 
 }  // namespace
@@ -392,7 +395,7 @@ private:
 survey survey_cluster(target& where, const std::vector<address>& named,
                       const std::vector<std::string>& known_hosts, const secret_prompt& ask)
 {
-    return surveyor{where, known_hosts}.run(named, ask);
+    return cluster_explorer{where, known_hosts}.run(named, ask);
 }
 
 void apply_sql(const target& where, const survey& cluster, const std::string& sql)
@@ -405,8 +408,8 @@ void apply_sql(const target& where, const survey& cluster, const std::string& sq
     for (const auto& each : cluster.servers) servers.wait_for_row(each.where, has_role, until);
 }
 
-void wait_for_names(const target& where, const survey& cluster,
-                    const std::vector<std::string>& names)
+void wait_for_standby_names(const target& where, const survey& cluster,
+                            const std::vector<std::string>& names)
 {
     const server_access servers{where};
     const auto until = clock::now() + server_timeout;
@@ -419,8 +422,8 @@ void wait_for_names(const target& where, const survey& cluster,
     }
 }
 
-std::vector<std::string> run_generated(const target& where, const address& server,
-                                       const std::vector<std::string>& queries)
+std::vector<std::string> run_generated_sql(const target& where, const address& server,
+                                           const std::vector<std::string>& queries)
 {
     const server_access servers{where};
     std::vector<std::string> statements;

@@ -27,10 +27,10 @@ struct survey {
     std::string role;                   ///< An unused name for the monitoring role and its schema.
     bool is_superuser = false;          ///< The user in the connection string is a superuser.
     bool uses_md5 = false;              ///< password_encryption is md5.
-    bool creates_roles = false;
-    bool reads_passwords = false;   ///< The user can create the function for auth_query.
-    std::string synchronous_names;  ///< The primary's synchronous_standby_names.
-    int major = 0;                  ///< PostgreSQL's major version.
+    bool can_create_roles = false;
+    bool can_read_passwords = false;  ///< The user can create the function for auth_query.
+    std::string synchronous_names;    ///< The primary's synchronous_standby_names.
+    int major = 0;                    ///< PostgreSQL's major version.
 };
 
 /// Finds the primary among the servers of `where`, and the standbys that stream from it, directly
@@ -46,11 +46,11 @@ void apply_sql(const target& where, const survey& cluster, const std::string& sq
 
 /// Runs each query, and then the statement that it returns, as psql's \gexec does. Returns these
 /// statements. Throws `failure`.
-std::vector<std::string> run_generated(const target& where, const address& server,
-                                       const std::vector<std::string>& queries);
+std::vector<std::string> run_generated_sql(const target& where, const address& server,
+                                           const std::vector<std::string>& queries);
 
 /// Waits a few seconds at most until each standby streams under its name in `names`.
-void wait_for_names(const target& where, const survey& cluster,
-                    const std::vector<std::string>& names);
+void wait_for_standby_names(const target& where, const survey& cluster,
+                            const std::vector<std::string>& names);
 
 }  // namespace pgtorii::admin::init

@@ -38,7 +38,7 @@ void add_watchdog(metrics_page& page, const ha::watchdog_report& report)
         "Whether this watchdog node knows a leader, which needs a quorum.", report.leader >= 0);
     page.begin("pgtorii_watchdog_member_up", "gauge", "Whether a watchdog node is participating.");
     for (const auto& each : report.members)
-        page.add({{"member", std::to_string(each.id)}}, std::uint64_t{each.trouble.empty()});
+        page.add({{"member", std::to_string(each.id)}}, std::uint64_t{each.problem_reason.empty()});
 }
 
 void add_problems(metrics_page& page, const std::vector<problems::problem>& current)
@@ -172,8 +172,8 @@ void add_routes(metrics_page& page, const core::operations& proxy)
     add_purposes([](const core::internal_counts& each) { return each.time.count(); });
 }
 
-void add_states(metrics_page& page, const core::operations& proxy,
-                const std::vector<labelled_node>& nodes)
+void add_server_states(metrics_page& page, const core::operations& proxy,
+                       const std::vector<labelled_node>& nodes)
 {
     page.begin("pgtorii_server_info", "gauge", "Host and port of a server, as labels.");
     for (const auto& [node, id] : nodes) {
@@ -262,8 +262,8 @@ void add_statement_metrics(metrics_page& page, const core::operations& proxy,
     }
 }
 
-void add_checks(metrics_page& page, const core::operations& proxy,
-                const std::vector<labelled_node>& nodes)
+void add_health_and_failovers(metrics_page& page, const core::operations& proxy,
+                              const std::vector<labelled_node>& nodes)
 {
     const auto all = proxy.cluster()->check_statistics();
     page.begin("pgtorii_health_checks_total", "counter", "Health checks by result.");
@@ -345,11 +345,11 @@ std::string metrics_of(const core::operations& proxy, const std::vector<problems
     const auto loads = proxy.cluster()->pool_loads();
     add_longest_wait(page, loads);
     if (includes_pools) add_pools(page, proxy.cluster()->figures().pools(), loads);
-    add_states(page, proxy, nodes);
+    add_server_states(page, proxy, nodes);
     add_connections(page, proxy, nodes);
     add_routes(page, proxy);
     add_statement_metrics(page, proxy, nodes);
-    add_checks(page, proxy, nodes);
+    add_health_and_failovers(page, proxy, nodes);
     add_watchdog(page, proxy.watchdog());
     add_cache(page, core::report_of(proxy.cluster()->cache()));
     return page.take();

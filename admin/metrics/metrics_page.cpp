@@ -58,9 +58,9 @@ void metrics_page::add_sample(std::string_view suffix, labels label_set, std::st
 {
     text_ += name_;
     text_ += suffix;
-    char before = '{';
+    char separator = '{';
     const auto add_label = [&](std::string_view name, std::string_view text) {
-        text_ += std::exchange(before, ',');
+        text_ += std::exchange(separator, ',');
         text_ += name;
         text_ += "=\"";
         add_escaped(text_, text);
@@ -68,7 +68,7 @@ void metrics_page::add_sample(std::string_view suffix, labels label_set, std::st
     };
     for (const auto& [name, text] : label_set) add_label(name, text);
     if (!end.empty()) add_label("le", end);
-    if (before == ',') text_ += '}';
+    if (separator == ',') text_ += '}';
     text_ += ' ';
     text_ += value;
     text_ += '\n';

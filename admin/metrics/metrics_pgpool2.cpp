@@ -83,7 +83,7 @@ void add_backends(metrics_page& page, const result_table& source_table)
     struct process {
         std::uint64_t total = 0;
         std::uint64_t used = 0;
-        std::size_t slot = 0;
+        std::size_t label_index = 0;
     };
     const table_view table{source_table};
     std::map<std::string_view, process> processes;
@@ -105,7 +105,7 @@ void add_backends(metrics_page& page, const result_table& source_table)
     page.add({}, static_cast<double>(used_count) /
                      static_cast<double>(std::max<std::size_t>(table.rows().size(), 1)));
     std::erase_if(order, [&](std::string_view pid) { return processes[pid].used == 0; });
-    for (std::size_t i = 0; i < order.size(); ++i) processes[order[i]].slot = i;
+    for (std::size_t i = 0; i < order.size(); ++i) processes[order[i]].label_index = i;
     page.begin("pgpool2_backend_by_process_total", "gauge",
                "Server connection slots of a session.");
     for (std::size_t i = 0; i < order.size(); ++i)
@@ -120,7 +120,7 @@ void add_backends(metrics_page& page, const result_table& source_table)
     page.begin("pgpool2_backend_by_process_used", "gauge", "Server connection held by a session.");
     for (const auto& row : table.rows()) {
         if (table.at(row, "username").empty()) continue;
-        page.add({{"pool_pid", std::to_string(processes[table.at(row, "pool_pid")].slot)},
+        page.add({{"pool_pid", std::to_string(processes[table.at(row, "pool_pid")].label_index)},
                   {"pool_id", table.at(row, "pool_id")},
                   {"backend_id", table.at(row, "backend_id")},
                   {"username", table.at(row, "username")},

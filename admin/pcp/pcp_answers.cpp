@@ -40,12 +40,12 @@ void add_size(std::string& to, char letter, std::size_t row_count)
 }
 
 /// Returns Pgpool-II's status code: 0 unused, 1 waiting, 2 up, 3 down or in quarantine.
-int number_of(ha::node_status status)
+int status_code_of(ha::node_status status)
 {
     return std::min(static_cast<int>(status), 3);
 }
 
-std::string_view number_of_role(std::string_view role)
+std::string_view role_code_of(std::string_view role)
 {
     constexpr std::array<std::string_view, 4> words{"main", "replica", "primary", "standby"};
     constexpr std::array<std::string_view, 4> numbers{"0", "1", "2", "3"};
@@ -64,11 +64,11 @@ std::vector<std::string> node_row(const ha::node_view& node, const admin_source&
         node.last_status_change.time_since_epoch());
     std::vector<std::string> row{node.hostname,
                                  std::to_string(node.port),
-                                 std::to_string(number_of(node.status)),
+                                 std::to_string(status_code_of(node.status)),
                                  node.status == ha::node_status::quarantine ? "1" : "0",
                                  std::string{pg_status_of(node, source.settings)},
                                  fmt::format("{:.6f}", node.weight_normalized * weight_max),
-                                 std::string{number_of_role(role_of(node, source))},
+                                 std::string{role_code_of(role_of(node, source))},
                                  std::string{pg_role_of(node, source)}};
     // Clients read fields by position, so no single layout suits all versions.
     if (source.settings.pcp_client_version != config::pcp_version::v4_3)

@@ -220,9 +220,9 @@ awaitable<outcome> execute_pcp_command(core::operations& proxy, const pcp_reques
     }
     default: break;
     }
-    const auto order = cluster_command_of(command);
-    if (!order) co_return execute_immediately(proxy, command, out);
-    co_return co_await execute_on_all_nodes(proxy, command, out, *order);
+    const auto broadcast = cluster_command_of(command);
+    if (!broadcast) co_return execute_immediately(proxy, command, out);
+    co_return co_await execute_on_all_nodes(proxy, command, out, *broadcast);
 }
 
 std::optional<core::stop_mode> requested_stop_mode(const pcp_request& command)
@@ -238,7 +238,7 @@ std::optional<core::stop_mode> requested_stop_mode(const pcp_request& command)
 
 std::string describe_action(const pcp_request& command)
 {
-    const std::string everywhere = " on all watchdog nodes";
+    const std::string cluster_suffix = " on all watchdog nodes";
     switch (command.letter) {
     case 'C': return fmt::format("attach node {}", command.number);
     case 'D': return fmt::format("detach node {}", command.number);
@@ -250,11 +250,11 @@ std::string describe_action(const pcp_request& command)
     case 'O': return fmt::format("recover node {}", command.number);
     case 'S': return fmt::format("record the replication slot of node {}", command.number);
     case 'T': return "stop";
-    case 't': return "stop" + everywhere;
+    case 't': return "stop" + cluster_suffix;
     case 'U': return "pause automatic failover";
     case 'u': return "resume automatic failover";
-    case 'V': return "rotate the log" + (command.option == 'c' ? everywhere : "");
-    case 'Z': return "reload the configuration" + (command.option == 'c' ? everywhere : "");
+    case 'V': return "rotate the log" + (command.option == 'c' ? cluster_suffix : "");
+    case 'Z': return "reload the configuration" + (command.option == 'c' ? cluster_suffix : "");
     default: return {};
     }
 }

@@ -120,14 +120,14 @@ awaitable<bool> pcp_server::process_input(client_state& client)
 }
 
 /// Logs why the client is disconnected. After a wrong password, waits for auth_delay.
-awaitable<> pcp_server::log_rejection(client_state& client, bool is_denial)
+awaitable<> pcp_server::log_rejection(client_state& client, bool is_wrong_password)
 {
     const auto& error = client.conversation.last_error();
     log_client(client, message_level::fatal, {.message = error.message, .detail = error.detail});
-    if (!is_denial) co_return;
+    if (!is_wrong_password) co_return;
     runtime::timer pause{proxy_.admin_tasks().home(), proxy_.settings()->auth_delay};
-    const auto passed = co_await pause.async_wait(tuple_token);
-    static_cast<void>(passed);
+    const auto wait_result = co_await pause.async_wait(tuple_token);
+    static_cast<void>(wait_result);
 }
 
 /// Executes a command and appends the response. Returns false to close the connection.

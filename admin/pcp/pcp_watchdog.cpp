@@ -16,7 +16,7 @@ constexpr std::string_view not_set = "Not_Set";
 constexpr std::string_view no_leader = "Not Set";
 
 /// The keys and their order are those of Pgpool-II.
-json::object info_of(const ha::watchdog_member& member, const ha::watchdog_report& report)
+json::object info_of(const ha::watchdog_node_status& member, const ha::watchdog_report& report)
 {
     const auto address =
         report.delegate_ip.empty() ? not_set : std::string_view{report.delegate_ip};
@@ -48,10 +48,10 @@ ha::outcome add_watchdog_info(std::string& to, const ha::watchdog_report& report
         if (node < 0 || each.id == node) members.push_back(info_of(each, report));
     }
     const auto* const leader = report.find(report.leader);
-    const auto others = report.members.size() - 1;
+    const auto remote_count = report.members.size() - 1;
     const json::object info{
-        {"RemoteNodeCount", others},
-        {"MemberRemoteNodeCount", others},
+        {"RemoteNodeCount", remote_count},
+        {"MemberRemoteNodeCount", remote_count},
         {"NodesRequireForQuorum", report.votes_needed},
         {"QuorumStatus", static_cast<int>(report.quorum)},
         {"AliveNodeCount", leader ? report.alive_count - 1 : 0},

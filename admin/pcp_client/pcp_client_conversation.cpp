@@ -52,8 +52,9 @@ std::string error_text(std::string_view body)
 
 request make_request(const program& prog, const parsed_args& args)
 {
-    const bool is_special = prog.special_request != 0 && (args.is_graceful || args.is_for_cluster);
-    return {.type = is_special ? prog.special_request : prog.request,
+    const bool uses_alternate_request =
+        prog.alternate_request != 0 && (args.is_graceful || args.is_for_cluster);
+    return {.type = uses_alternate_request ? prog.alternate_request : prog.request,
             .body = prog.body(args),
             .answer = prog.answer};
 }
@@ -97,8 +98,8 @@ conversation::state conversation::on_packet(const protocol::pcp_packet& packet)
         trace_ += "BACKEND " + error_text(packet.body);
         return state_;
     }
-    if (state_ == state::wants_salt && packet.type == 'm') return on_salt(packet.body);
-    if (state_ == state::wants_login && packet.type == 'r') return on_login(packet.body);
+    if (state_ == state::awaiting_salt && packet.type == 'm') return on_salt(packet.body);
+    if (state_ == state::awaiting_login_result && packet.type == 'r') return on_login(packet.body);
     if (state_ == state::wants_answer && packet.type == request_.answer)
         return on_response(packet.body);
     return fail(fmt::format("ERROR: invalid PCP packet type =\"{}\"", letter));
@@ -109,15 +110,15 @@ conversation::state conversation::on_salt(std::string_view salt)
     const auto digest = protocol::pcp_digest(stored_hash_.view(), user_, salt);
     if (digest.empty()) return fail(invalid_response().what());
     protocol::add_pcp_packet(output_, 'R', {user_, digest});
-    return state::wants_login;
+    return state::awaiting_login_result;
 }
 
 conversation::state conversation::on_login(std::string_view body)
 {
-    const auto verdict = body.substr(0, body.find('\0'));
-    if (verdict != "AuthenticationOK")
-        return fail(
-            fmt::format("ERROR: authentication failed. reason=\"{}\"", config::printable(verdict)));
+    const auto login_status = body.substr(0, body.find('\0'));
+    if (login_status != "AuthenticationOK")
+        return fail(fmt::format("ERROR: authentication failed. reason=\"{}\"",
+                                config::printable(login_status)));
     protocol::add_raw_pcp_packet(output_, request_.type, request_.body);
     trace_ +=
         fmt::format("DEBUG: send: tos=\"{}\", len={}\n", request_.type, request_.body.size() + 4);
@@ -142,7 +143,7 @@ conversation::state conversation::on_response(std::string_view body)
 
 conversation::state conversation::fail(std::string why)
 {
-    is_login_refused_ = state_ == state::wants_login;
+    is_login_refused_ = state_ == state::awaiting_login_result;
     failure_ = std::move(why);
     return state::failed;
 }

@@ -24,8 +24,8 @@ request make_request(const program& prog, const parsed_args& args);
 class conversation {
 public:
     enum class state : std::uint8_t {
-        wants_salt,
-        wants_login,
+        awaiting_salt,
+        awaiting_login_result,
         wants_answer,
         done,    ///< rows() has the response.
         failed,  ///< failure() has the error message.
@@ -54,7 +54,7 @@ private:
     std::string user_;
     config::secret stored_hash_;
     request request_;
-    state state_ = state::wants_salt;
+    state state_ = state::awaiting_salt;
     std::string input_;
     std::string output_;
     std::string trace_;

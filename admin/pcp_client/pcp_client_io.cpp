@@ -130,7 +130,7 @@ connection connect_to(const std::string& host, int port, std::chrono::seconds li
 void run_conversation(conversation& exchange, const descriptor& socket, std::ostream* trace)
 {
     std::string buffer(read_bytes, '\0');
-    for (auto state = conversation::state::wants_salt;
+    for (auto state = conversation::state::awaiting_salt;
          state != conversation::state::done && state != conversation::state::failed;) {
         send_all(socket, exchange.take_output());
         const auto count = ::recv(socket.get(), buffer.data(), buffer.size(), 0);

@@ -48,12 +48,13 @@ constexpr option_row option_table[] = {
 
 std::vector<option_row> options_of(const program& prog)
 {
-    std::vector<option_row> own;
-    std::ranges::copy_if(option_table, std::back_inserter(own), [&](const option_row& each) {
-        return common_keys.find(each.key) != common_keys.npos ||
-               prog.options.find(each.key) != prog.options.npos;
-    });
-    return own;
+    std::vector<option_row> program_options;
+    std::ranges::copy_if(option_table, std::back_inserter(program_options),
+                         [&](const option_row& each) {
+                             return common_keys.find(each.key) != common_keys.npos ||
+                                    prog.options.find(each.key) != prog.options.npos;
+                         });
+    return program_options;
 }
 
 std::string help_hint(const program& prog)
@@ -116,10 +117,10 @@ void apply(const program& prog, char key, const std::string& value, parsed_args&
 
 void read_options(const program& prog, std::vector<char*>& words, parsed_args& args)
 {
-    const auto own = options_of(prog);
+    const auto program_options = options_of(prog);
     std::string short_options;
     std::vector<::option> long_options;
-    for (const auto& each : own) {
+    for (const auto& each : program_options) {
         // getopt reserves the question mark for reporting an invalid option.
         if (each.letter != '?') short_options += each.letter;
         if (each.argument != nullptr) short_options += ':';
@@ -135,9 +136,9 @@ void read_options(const program& prog, std::vector<char*>& words, parsed_args& a
             ::getopt_long(count, words.data(), short_options.c_str(), long_options.data(), &index);
         if (found == -1) return;
         if (found == '?' && index < 0) throw refused{help_hint(prog)};
-        const auto row =
-            index >= 0 ? own.begin() + index
-                       : std::ranges::find(own, static_cast<char>(found), &option_row::letter);
+        const auto row = index >= 0 ? program_options.begin() + index
+                                    : std::ranges::find(program_options, static_cast<char>(found),
+                                                        &option_row::letter);
         apply(prog, row->key, optarg != nullptr ? optarg : "", args);
     }
 }

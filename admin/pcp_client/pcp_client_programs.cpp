@@ -27,26 +27,26 @@ std::string empty_body(const parsed_args&)
     return {};
 }
 
-/// Returns the numeric argument as a request body, or `All` if none was given.
-template <int All>
+/// Returns the numeric argument as a request body, or `Default` if none was given.
+template <int Default>
 std::string number(const parsed_args& args)
 {
-    return std::to_string(args.number.value_or(All)) + '\0';
+    return std::to_string(args.number.value_or(Default)) + '\0';
 }
 
 /// Returns the body of a promotion request. In Pgpool-II, the option "s" also promotes the server,
 /// and "n" changes only the recorded role.
-std::string promotion(const parsed_args& args)
+std::string promotion_body(const parsed_args& args)
 {
     return fmt::format("{} ", args.number.value_or(0)) + '\0' + (args.is_switchover ? 's' : 'n');
 }
 
-std::string scope(const parsed_args& args)
+std::string scope_body(const parsed_args& args)
 {
     return args.is_for_cluster ? "c" : "l";
 }
 
-std::string mode(const parsed_args& args)
+std::string stop_mode_body(const parsed_args& args)
 {
     return {args.stop_mode};
 }
@@ -63,7 +63,7 @@ constexpr program programs[] = {
     {"pcp_invalidate_query_cache", "invalidate the query cache", "", nullptr, false,  //
      'G', 0, 'g', empty_body, print_done},
     {"pcp_log_rotate", "rotate the log file", "s", nullptr, false,  //
-     'V', 0, 'v', scope, print_done},
+     'V', 0, 'v', scope_body, print_done},
     {"pcp_node_count", "show the number of backend nodes", "", nullptr, false,  //
      'L', 0, 'l', empty_body, print_node_count},
     {"pcp_node_info", "show information about one or all backend nodes", "na", &node, false,  //
@@ -77,17 +77,17 @@ constexpr program programs[] = {
     {"pcp_proc_info", "show the connections of one or all processes", "PA", &process, false,  //
      'P', 0, 'p', number<0>, print_processes},
     {"pcp_promote_node", "promote a node to primary", "ngS", &node, true,  //
-     'J', 'j', 'd', promotion, print_done},
+     'J', 'j', 'd', promotion_body, print_done},
     {"pcp_recovery_node", "rebuild a node from the primary (online recovery)", "n", &node, true,  //
      'O', 0, 'c', number<0>, print_done},
     {"pcp_reload_config", "reload the configuration", "s", nullptr, false,  //
-     'Z', 0, 'z', scope, print_done},
+     'Z', 0, 'z', scope_body, print_done},
     {"pcp_resume_failover", "resume automatic failover", "", nullptr, false,  //
      'u', 0, 'u', empty_body, print_done},
     {"pcp_serve_alone", "let a watchdog node serve writes without a quorum", "", nullptr, false,  //
      'K', 0, 'k', empty_body, print_done},
     {"pcp_stop_pgpool", "stop the server", "ms", nullptr, false,  //
-     'T', 't', 't', mode, print_done},
+     'T', 't', 't', stop_mode_body, print_done},
     {"pcp_watchdog_info", "show the watchdog nodes", "N", &watchdog, false,  //
      'W', 0, 'w', number<-1>, print_watchdog},
 };

@@ -58,9 +58,9 @@ struct program {
     std::string_view options;   ///< The keys in option_table, besides the common options.
     const number_rule* number;  ///< Null if the program takes no numeric argument.
     bool needs_number;
-    char request;          ///< The type of the request packet.
-    char special_request;  ///< The request type with --gracefully or --scope=cluster.
-    char answer;           ///< The type of the response packets.
+    char request;            ///< The type of the request packet.
+    char alternate_request;  ///< The request type with --gracefully or --scope=cluster.
+    char answer;             ///< The type of the response packets.
     std::string (*body)(const parsed_args& args);
     /// Prints the response. Throws `refused` if it is invalid.
     void (*print)(const response_rows& rows, const parsed_args& args, std::ostream& out);

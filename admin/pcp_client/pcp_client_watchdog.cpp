@@ -52,31 +52,31 @@ std::string plus_one_text(std::int64_t count)
 
 void print_cluster(const object& cluster, bool is_verbose, std::ostream& out)
 {
-    const auto others = number_at(cluster, "RemoteNodeCount");
-    const auto members = number_at(cluster, "MemberRemoteNodeCount", -1);
+    const auto remote_count = number_at(cluster, "RemoteNodeCount");
+    const auto remote_member_count = number_at(cluster, "MemberRemoteNodeCount", -1);
     const auto* const escalated = number_at(cluster, "Escalated") != 0 ? "YES" : "NO";
     const auto leader = text_at(cluster, "LeaderNodeName");
     const auto leader_host = text_at(cluster, "LeaderHostName");
     if (!is_verbose) {
-        out << fmt::format("{} {} {} {} {}\n\n", plus_one_text(others), plus_one_text(members),
-                           escalated, leader, leader_host);
+        out << fmt::format("{} {} {} {} {}\n\n", plus_one_text(remote_count),
+                           plus_one_text(remote_member_count), escalated, leader, leader_host);
         return;
     }
-    out << fmt::format("Watchdog Cluster Information \n"
-                       "Total Nodes              : {}\n"
-                       "Remote Nodes             : {}\n"
-                       "Member Remote Nodes      : {}\n"
-                       "Alive Remote Nodes       : {}\n"
-                       "Nodes required for quorum: {}\n"
-                       "Quorum state             : {}\n"
-                       "Local node escalation    : {}\n"
-                       "Leader Node Name         : {}\n"
-                       "Leader Host Name         : {}\n\n"
-                       "Watchdog Node Information \n",
-                       plus_one_text(others), others, members, number_at(cluster, "AliveNodeCount"),
-                       number_at(cluster, "NodesRequireForQuorum", -1),
-                       quorum_text(number_at(cluster, "QuorumStatus")), escalated, leader,
-                       leader_host);
+    out << fmt::format(
+        "Watchdog Cluster Information \n"
+        "Total Nodes              : {}\n"
+        "Remote Nodes             : {}\n"
+        "Member Remote Nodes      : {}\n"
+        "Alive Remote Nodes       : {}\n"
+        "Nodes required for quorum: {}\n"
+        "Quorum state             : {}\n"
+        "Local node escalation    : {}\n"
+        "Leader Node Name         : {}\n"
+        "Leader Host Name         : {}\n\n"
+        "Watchdog Node Information \n",
+        plus_one_text(remote_count), remote_count, remote_member_count,
+        number_at(cluster, "AliveNodeCount"), number_at(cluster, "NodesRequireForQuorum", -1),
+        quorum_text(number_at(cluster, "QuorumStatus")), escalated, leader, leader_host);
 }
 
 void print_node(const object& node, bool is_verbose, std::ostream& out)

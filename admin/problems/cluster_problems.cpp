@@ -72,10 +72,10 @@ problem down_node(const ha::node_view& node, const ha::server_evidence& server)
 std::optional<problem> find_lag(const ha::delay_config& limits, const ha::node_view& node)
 {
     const bool is_by_time = limits.threshold_time.count() > 0;
-    const bool is_over =
+    const bool exceeds_threshold =
         is_by_time ? node.replication_delay_time > limits.threshold_time
                    : limits.threshold_bytes > 0 && node.replication_delay > limits.threshold_bytes;
-    if (!is_over) return std::nullopt;
+    if (!exceeds_threshold) return std::nullopt;
     return problem{
         .code = "replication_lag",
         .node = node.id,
@@ -156,18 +156,19 @@ private:
 
     void inspect_roles()
     {
-        auto members = evidence_;
-        for (auto& each : members.servers)
+        auto same_cluster = evidence_;
+        for (auto& each : same_cluster.servers)
             each.answers = each.answers && !ha::is_foreign(record_, each.facts);
-        append(problems_, find_extra_primaries(members, record_));
+        append(problems_, find_extra_primaries(same_cluster, record_));
     }
 
-    problem down_discovered(const ha::node_view& node, const ha::server_evidence& server) const
+    problem down_discovered_node(const ha::node_view& node, const ha::server_evidence& server) const
     {
         auto found = down_node(node, server);
         if (server.is_detached) return found;
         if (server.answers && node.id != record_.primary)
-            found = find_unverified(server, evidence_.find(record_.primary)).value_or(found);
+            found =
+                find_unverified_standby(server, evidence_.find(record_.primary)).value_or(found);
         // A server that is removed on purpose may stop before backend_discovery stops listing it.
         found.grace = std::chrono::seconds{1} + 4 * conf_.cluster.discovery_period;
         return found;
@@ -175,10 +176,10 @@ private:
 
     void inspect_server(const ha::node_view& node, const ha::server_evidence& server)
     {
-        const bool is_explained = std::ranges::count(problems_, node.id, &problem::node) > 0;
-        if (!is_explained &&
-            (node.status == ha::node_status::down || node.is_failing || server.stays_closed))
-            problems_.push_back(node.is_discovered ? down_discovered(node, server)
+        const bool has_problem = std::ranges::count(problems_, node.id, &problem::node) > 0;
+        if (!has_problem &&
+            (node.status == ha::node_status::down || node.is_failing || server.is_restart_overdue))
+            problems_.push_back(node.is_discovered ? down_discovered_node(node, server)
                                                    : down_node(node, server));
         else if (server.is_absent && server.is_unverified)
             problems_.push_back(
@@ -216,12 +217,12 @@ private:
             append(problems_, find_replay_problems(*standby, record_));
             append(problems_, find_wrong_standby_name(conf_, *standby));
             if (node.is_valid()) append(problems_, find_lag(conf_.cluster.delay, node));
-            if (conf_.cluster.compares_histories()) inspect_sender(*standby, *primary);
+            if (conf_.cluster.compares_histories()) inspect_upstream(*standby, *primary);
         }
         if (conf_.cluster.failover.promotes() && primary->answers) inspect_candidates();
     }
 
-    void inspect_sender(const ha::server_evidence& standby, const ha::server_evidence& primary)
+    void inspect_upstream(const ha::server_evidence& standby, const ha::server_evidence& primary)
     {
         const auto* const sender = ha::sender_of(record_, evidence_, standby);
         if (!sender || sender == &primary || !sender->is_writable()) return;

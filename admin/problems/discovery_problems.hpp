@@ -13,7 +13,7 @@ namespace pgtorii::admin::problems {
 std::optional<problem> find_failed_discovery(const configuration& conf, const std::string& failure);
 
 /// Explains why a discovered server that responds is not used as a standby. `primary` may be null.
-std::optional<problem> find_unverified(const ha::server_evidence& server,
-                                       const ha::server_evidence* primary);
+std::optional<problem> find_unverified_standby(const ha::server_evidence& server,
+                                               const ha::server_evidence* primary);
 
 }  // namespace pgtorii::admin::problems

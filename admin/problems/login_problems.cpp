@@ -26,8 +26,8 @@ struct login_parameters {
     std::string_view database;
 };
 
-constexpr login_parameters role_parameters{"sr_check_user", "sr_check_password",
-                                           "sr_check_database"};
+constexpr login_parameters sr_check_parameters{"sr_check_user", "sr_check_password",
+                                               "sr_check_database"};
 constexpr login_parameters health_parameters{"health_check_user", "health_check_password",
                                              "health_check_database"};
 constexpr login_parameters recovery_parameters{"recovery_user", "recovery_password",
@@ -40,12 +40,12 @@ login_parameters parameters_of(const configuration& conf, purpose what)
     case purpose::role:
         return conf.values.sr_check_user.empty() && !conf.values.health_check_user.empty()
                    ? health_parameters
-                   : role_parameters;
+                   : sr_check_parameters;
     case purpose::health: return health_parameters;
     case purpose::recovery: return recovery_parameters;
     case purpose::directory: return auth_query_parameters;
     }
-    return role_parameters;
+    return sr_check_parameters;
 }
 
 /// Whether pgpool.conf itself has the password.
@@ -257,8 +257,8 @@ std::optional<problem> find_lookup_problem(const configuration& conf, const look
     return failed_auth_query(conf, test.node, test.query_error);
 }
 
-std::optional<problem> find_closed_hba(const config::settings& values,
-                                       const core::login_rules& rules)
+std::optional<problem> find_hba_rejecting_all(const config::settings& values,
+                                              const core::login_rules& rules)
 {
     const auto rejects = [](const auto& each) { return each.method == config::hba_method::reject; };
     if (!values.enable_pool_hba || !std::ranges::all_of(rules.hba.records(), rejects))

@@ -47,8 +47,8 @@ problem failed_auth_query(const configuration& conf, int node, const std::string
 std::optional<problem> find_lookup_problem(const configuration& conf, const lookup_test& test);
 
 /// Reports a pool_hba.conf in which no record admits a client.
-std::optional<problem> find_closed_hba(const config::settings& values,
-                                       const core::login_rules& rules);
+std::optional<problem> find_hba_rejecting_all(const config::settings& values,
+                                              const core::login_rules& rules);
 
 /// Returns true if the failure found by `test` prevents all client logins. Logins remain possible
 /// if pool_passwd has clients, if pool_hba.conf accepts some without a stored password, or while an

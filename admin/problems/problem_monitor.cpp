@@ -102,17 +102,17 @@ problem_monitor::problem_monitor(core::operations& process, const core::command_
 void problem_monitor::start()
 {
     process_.admin_tasks().spawn([this] { return refresh_periodically(); });
-    process_.admin_tasks().spawn([this] { return test_pcp_conf(); });
+    process_.admin_tasks().spawn([this] { return monitor_pcp_conf(); });
     if (!process_.cluster()) return;
-    process_.admin_tasks().spawn([this] { return test_lookups(); });
-    process_.admin_tasks().spawn([this] { return test_server_files(); });
+    process_.admin_tasks().spawn([this] { return monitor_auth_query(); });
+    process_.admin_tasks().spawn([this] { return monitor_server_configs(); });
 }
 
 void problem_monitor::adopt_settings()
 {
     if (settings_ == process_.settings()) return;
     settings_ = process_.settings();
-    lookup_due_ = {};
+    next_lookup_test_at_ = {};
     configuration_.cluster = ha::cluster_config_of(*settings_);
     auto& written = configuration_.written = configuration_.values = *settings_;
     for (const auto& user : settings_->users_from_pool_passwd) {
@@ -133,10 +133,10 @@ const std::vector<problem>& problem_monitor::refresh()
         append(found, find_cluster_problems(configuration_, *cluster->view(), details.seen,
                                             details.record));
         append(found, find_failed_discovery(configuration_, details.discovery_failure));
-        for (const auto& each : server_file_errors_) {
+        for (const auto& each : server_config_errors_) {
             if (details.seen.find(each.node)) found.push_back(each);
         }
-        append(found, find_closed_hba(*settings_, *details.login));
+        append(found, find_hba_rejecting_all(*settings_, *details.login));
         if (details.seen.find(lookup_.node))
             append(found, find_lookup_problem(configuration_, lookup_));
         if (const auto* const passwords = ha::password_source::of(process_.admin_tasks().home()))
@@ -153,7 +153,7 @@ const std::vector<problem>& problem_monitor::refresh()
 bool problem_monitor::are_logins_blocked() const
 {
     const auto details = process_.cluster()->details();
-    return find_closed_hba(*process_.settings(), *details.login) ||
+    return find_hba_rejecting_all(*process_.settings(), *details.login) ||
            blocks_logins(lookup_, *process_.settings(), *details.login,
                          details.has_lookup_connection);
 }
@@ -163,8 +163,8 @@ runtime::awaitable<> problem_monitor::refresh_periodically()
     runtime::timer pause{process_.admin_tasks().home()};
     for (;;) {
         pause.expires_after(refresh_period);
-        const auto woken = co_await pause.async_wait(runtime::tuple_token);
-        if (std::get<0>(woken)) co_return;
+        const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(wait_result)) co_return;
         refresh();
         if (process_.cluster() && settings_->use_watchdog) report_impairment();
     }
@@ -187,25 +187,25 @@ void problem_monitor::report_impairment()
                           (report.leader != report.self || clock::now() > unimpaired_at_ + delay));
 }
 
-runtime::awaitable<> problem_monitor::test_pcp_conf()
+runtime::awaitable<> problem_monitor::monitor_pcp_conf()
 {
     constexpr std::chrono::seconds period{10};
     const auto executor = process_.admin_tasks().home();
     runtime::timer pause{executor};
     for (;;) {
-        runtime::background_job<std::optional<problem>> reading{
+        runtime::background_job<std::optional<problem>> read_job{
             executor, [path = pcp_file_] { return find_unreadable_pcp_conf(path); }};
-        co_await reading.wait(clock::time_point::max());
-        if (auto found = reading.take()) pcp_file_error_ = std::move(*found);
+        co_await read_job.wait(clock::time_point::max());
+        if (auto found = read_job.take()) pcp_file_error_ = std::move(*found);
         pause.expires_after(pcp_file_error_ ? refresh_period : period);
-        const auto woken = co_await pause.async_wait(runtime::tuple_token);
-        if (std::get<0>(woken)) co_return;
+        const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(wait_result)) co_return;
     }
 }
 
 /// Periodically checks the servers' configuration files for errors. The query makes a server parse
 /// those files, so it is not part of each replication check.
-runtime::awaitable<> problem_monitor::test_server_files()
+runtime::awaitable<> problem_monitor::monitor_server_configs()
 {
     constexpr std::chrono::seconds period_min{10};
     constexpr std::chrono::seconds query_timeout{5};
@@ -213,8 +213,8 @@ runtime::awaitable<> problem_monitor::test_server_files()
     runtime::timer pause{executor};
     for (;;) {
         pause.expires_after(std::max(period_min, process_.settings()->sr_check_period));
-        const auto woken = co_await pause.async_wait(runtime::tuple_token);
-        if (std::get<0>(woken)) co_return;
+        const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(wait_result)) co_return;
         std::vector<ha::server_evidence> servers;
         if (configuration_.cluster.failover.seals_standbys())
             servers = process_.cluster()->details().seen.servers;
@@ -226,22 +226,22 @@ runtime::awaitable<> problem_monitor::test_server_files()
             const auto error = co_await server.ask(ha::reload_error_query);
             if (!error.empty()) found.push_back(unreloadable_server(each.id(), shortened(error)));
         }
-        server_file_errors_ = std::move(found);
+        server_config_errors_ = std::move(found);
     }
 }
 
 /// Tests auth_query on new connections. The regular lookup connection would not reveal a changed
 /// password, because it stays open.
-runtime::awaitable<> problem_monitor::test_lookups()
+runtime::awaitable<> problem_monitor::monitor_auth_query()
 {
     const auto executor = process_.admin_tasks().home();
     runtime::timer pause{executor};
     for (;;) {
         pause.expires_after(refresh_period);
-        const auto woken = co_await pause.async_wait(runtime::tuple_token);
-        if (std::get<0>(woken)) co_return;
+        const auto wait_result = co_await pause.async_wait(runtime::tuple_token);
+        if (std::get<0>(wait_result)) co_return;
         adopt_settings();
-        if (clock::now() < lookup_due_) continue;
+        if (clock::now() < next_lookup_test_at_) continue;
         const auto details = process_.cluster()->details();
         const auto view = process_.cluster()->view();
         std::vector<ha::node_view> servers;
@@ -256,7 +256,7 @@ runtime::awaitable<> problem_monitor::test_lookups()
             lookup_ = {};
             continue;
         }
-        lookup_due_ = clock::now() + *period;
+        next_lookup_test_at_ = clock::now() + *period;
         lookup_ =
             co_await test_lookup(executor, std::move(servers), core::login_of_directory(*settings_),
                                  settings_->auth_query, process_.tls().servers);

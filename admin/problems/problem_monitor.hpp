@@ -29,9 +29,9 @@ public:
 
 private:
     runtime::awaitable<> refresh_periodically();
-    runtime::awaitable<> test_lookups();
-    runtime::awaitable<> test_server_files();
-    runtime::awaitable<> test_pcp_conf();
+    runtime::awaitable<> monitor_auth_query();
+    runtime::awaitable<> monitor_server_configs();
+    runtime::awaitable<> monitor_pcp_conf();
     void adopt_settings();
     void report_impairment();
 
@@ -39,9 +39,9 @@ private:
     core::operations::settings_ptr settings_;  // the source of configuration_
     configuration configuration_;
     lookup_test lookup_;  // the result of the last auth_query test
-    clock::time_point lookup_due_{};
+    clock::time_point next_lookup_test_at_{};
     clock::time_point unimpaired_at_{};  // when this node was last able to serve clients
-    std::vector<problem> server_file_errors_;
+    std::vector<problem> server_config_errors_;
     std::string pcp_file_;
     std::optional<problem> pcp_file_error_;
     problem_list list_;

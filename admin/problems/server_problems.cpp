@@ -64,8 +64,8 @@ problem extra_primary(const ha::server_evidence& extra, const ha::server_evidenc
 
 /// Whether PostgreSQL, a cluster manager or pgtorii advances this inactive replication slot on a
 /// standby.
-bool is_maintained(const configuration& conf, int node, const ha::replication_slot& slot,
-                   const ha::cluster_record& record)
+bool is_slot_maintained(const configuration& conf, int node, const ha::replication_slot& slot,
+                        const ha::cluster_record& record)
 {
     return slot.is_synced || conf.cluster.failover.has_manager ||
            std::ranges::any_of(record.slots, [&](const ha::created_slot& each) {
@@ -212,7 +212,7 @@ std::vector<problem> find_slot_problems(const configuration& conf,
             continue;
         }
         if (slot.is_active || slot.restart_lsn == 0 ||
-            (is_standby && is_maintained(conf, server.id(), slot, record)))
+            (is_standby && is_slot_maintained(conf, server.id(), slot, record)))
             continue;
         const int owner = server.id() == record.primary ? ha::slot_owner(record, slot.name) : -1;
         const auto bytes = std::max(server.facts.lsn, slot.restart_lsn) - slot.restart_lsn;

@@ -10,10 +10,11 @@ namespace pgtorii::admin::problems {
 
 namespace {
 
-std::optional<problem> find_member_problem(const ha::watchdog_member& member)
+std::optional<problem> find_watchdog_node_problem(const ha::watchdog_node_status& member)
 {
     using enum ha::watchdog_state;
-    const auto& cause = member.trouble.empty() ? member.connection_failure : member.trouble;
+    const auto& cause =
+        member.problem_reason.empty() ? member.connection_failure : member.problem_reason;
     if (cause.empty()) return std::nullopt;
     auto detail = fmt::format("{}:{}: {}", member.hostname, member.wd_port, cause);
     if (member.connection_failure.empty() && member.state != dead && member.state != lost &&
@@ -29,7 +30,7 @@ std::optional<problem> find_member_problem(const ha::watchdog_member& member)
     return found;
 }
 
-std::optional<problem> find_address_problem(const ha::watchdog_report& report)
+std::optional<problem> find_virtual_ip_problem(const ha::watchdog_report& report)
 {
     if (report.delegate_ip.empty()) return std::nullopt;
     problem found{.code = "virtual_ip_missing",
@@ -97,8 +98,8 @@ std::vector<problem> find_watchdog_problems(const ha::watchdog_report& report)
     if (!report.is_on) return found;
     if (report.leader < 0)
         found.push_back(missing_quorum(report.votes_needed, report.why_leaderless));
-    append(found, find_address_problem(report));
-    for (const auto& each : report.members) append(found, find_member_problem(each));
+    append(found, find_virtual_ip_problem(report));
+    for (const auto& each : report.members) append(found, find_watchdog_node_problem(each));
     return found;
 }
 

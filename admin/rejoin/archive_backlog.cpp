@@ -19,7 +19,7 @@ constexpr std::chrono::seconds archive_timeout{60};
 
 std::string archive_obstacle(const local_server& server)
 {
-    if (server.unfinished()) return "an earlier run was interrupted";
+    if (server.interrupted_run()) return "an earlier run was interrupted";
     if (server.setting("archive_mode") == "off") return "archive_mode is off";
     if (!server.setting("archive_library").empty())
         return "only a running server can use archive_library";
@@ -42,13 +42,13 @@ std::vector<fs::path> saved_wal_in(const fs::path& directory)
 archive_backlog::archive_backlog(const action_context& context)
     : context_(context),
       wal_(context.server.directory(), context.local.control),
-      unarchived_(context.server.save_directory() /
-                  fmt::format("unarchived-{}", context.local.control.system_identifier)),
-      obstacle_(archive_obstacle(context.server))
+      unarchived_directory_(context.server.save_directory() /
+                            fmt::format("unarchived-{}", context.local.control.system_identifier)),
+      why_not_archivable_(archive_obstacle(context.server))
 {
     const auto mode = context.server.setting("archive_mode");
     // After an interrupted run, the files in archive_status may be copies of the primary's.
-    if (context.local.unfinished || (mode != "on" && !context.chosen.copies())) return;
+    if (context.local.interrupted_run || (mode != "on" && !context.chosen.copies_data())) return;
     for (const auto& name : wal_.unarchived_files(mode != "off")) {
         if (is_common_wal(name, context.chosen.common, context.local.control.segment_bytes))
             pending_.push_back(name);
@@ -57,8 +57,8 @@ archive_backlog::archive_backlog(const action_context& context)
 
 void archive_backlog::print(std::ostream& out) const
 {
-    const bool archives = obstacle_.empty();
-    for (const auto& each : saved_wal_in(unarchived_))
+    const bool archives = why_not_archivable_.empty();
+    for (const auto& each : saved_wal_in(unarchived_directory_))
         out << (archives ? "Archive: " : "Keep: ") << each.string() << '\n';
     for (const auto& name : pending_)
         out << (archives ? "Archive: " : "Save: ") << "pg_wal/" << name << '\n';
@@ -71,22 +71,23 @@ void archive_backlog::clear()
         if (!archive("pg_wal/" + name)) save(name);
         wal_.mark_archived(name);
     }
-    const auto left = saved_wal_in(unarchived_);
+    const auto left = saved_wal_in(unarchived_directory_);
     if (left.empty()) return;
     context_.terminal << fmt::format(
         "WARNING:  could not archive {} WAL file(s), beginning with {}: {}\n"
         "DETAIL:  They are saved in \"{}\". Recovery from an earlier base backup needs them.\n"
         "HINT:  Move them to the archive, or correct archive_command and run this command again.\n",
         left.size(), left.front().filename().string(),
-        pcp_client::escape_for_terminal(config::without_passwords(obstacle_ + first_error_)),
-        unarchived_.c_str());
+        pcp_client::escape_for_terminal(
+            config::without_passwords(why_not_archivable_ + first_error_)),
+        unarchived_directory_.c_str());
 }
 
 /// Runs archive_command for one file. After a failure, later files are still tried: the command may
 /// reject a file that it stored just before the server crashed.
 bool archive_backlog::archive(const fs::path& file)
 {
-    if (!obstacle_.empty() || time_lost_ >= archive_timeout) return false;
+    if (!why_not_archivable_.empty() || failed_command_time_ >= archive_timeout) return false;
     const auto& server = context_.server;
     const auto line = expand_archive_command(server.setting("archive_command"), file.string());
     const auto began = clock::now();
@@ -99,7 +100,7 @@ bool archive_backlog::archive(const fs::path& file)
         return true;
     } catch (const failure& error) {
         if (first_error_.empty()) first_error_ = error.what();
-        time_lost_ += clock::now() - began;
+        failed_command_time_ += clock::now() - began;
         return false;
     }
 }
@@ -108,29 +109,30 @@ void archive_backlog::archive_saved_files()
 {
     // archive_command expects a relative path that needs no quotes, so use a symbolic link.
     const auto link = context_.server.directory() / fmt::format("{}.wal", temporary_prefix);
-    const auto files = saved_wal_in(unarchived_);
-    if (!files.empty()) replace_link(link, unarchived_);
+    const auto files = saved_wal_in(unarchived_directory_);
+    if (!files.empty()) replace_link(link, unarchived_directory_);
     for (const auto& each : files) {
         if (archive(link.filename() / each.filename())) fs::remove(each);
     }
     fs::remove(link);
     std::error_code not_empty;
-    fs::remove(unarchived_, not_empty);
+    fs::remove(unarchived_directory_, not_empty);
 }
 
 void archive_backlog::save(const std::string& name) const
 {
-    const auto incomplete = save_location(context_) / unarchived_.filename() / temporary_prefix;
+    const auto incomplete =
+        save_location(context_) / unarchived_directory_.filename() / temporary_prefix;
     try {
-        create_flushed(unarchived_);
-        copy_flushed(context_.server.directory() / "pg_wal" / name, incomplete);
-        fs::rename(incomplete, unarchived_ / name);
-        flush_path(unarchived_);
+        create_directory_durably(unarchived_directory_);
+        copy_file_durably(context_.server.directory() / "pg_wal" / name, incomplete);
+        fs::rename(incomplete, unarchived_directory_ / name);
+        flush_path(unarchived_directory_);
     } catch (const std::exception& error) {
         std::error_code ignored;
         fs::remove(incomplete, ignored);
         throw failure{fmt::format("could not archive or save WAL file {}: {}{}; {}", name,
-                                  obstacle_, first_error_, error.what()),
+                                  why_not_archivable_, first_error_, error.what()),
                       "Correct archive_command, or specify another place with --save-dir."};
     }
 }

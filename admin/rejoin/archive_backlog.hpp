@@ -28,11 +28,11 @@ private:
 
     const action_context& context_;
     wal_directory wal_;
-    fs::path unarchived_;  ///< The directory of the saved files.
+    fs::path unarchived_directory_;  ///< The directory of the saved files.
     std::vector<std::string> pending_;
-    std::string obstacle_;  ///< Why archive_command can't be used.
+    std::string why_not_archivable_;  ///< Why archive_command can't be used.
     std::string first_error_;
-    clock::duration time_lost_{};
+    clock::duration failed_command_time_{};
 };
 
 }  // namespace pgtorii::admin::rejoin

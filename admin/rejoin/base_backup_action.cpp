@@ -11,7 +11,7 @@
 namespace pgtorii::admin::rejoin {
 namespace {
 
-fs::path staging_in(const fs::path& directory)
+fs::path staging_directory_in(const fs::path& directory)
 {
     return directory / fmt::format("{}.new", temporary_prefix);
 }
@@ -38,16 +38,16 @@ std::string escape_mapping(std::string_view path)
 command pg_basebackup(const action_context& context)
 {
     const auto& server = context.server;
-    auto cmd =
-        with_connection({server.program("pg_basebackup"), "-D", staging_in(server.directory()),
-                         "--waldir", staging_in(server.directory() / "pg_wal"), "--checkpoint=fast",
-                         "--progress", "--no-password", "--no-manifest", "-d"},
-                        context.standby.conninfo);
+    auto cmd = with_connection(
+        {server.program("pg_basebackup"), "-D", staging_directory_in(server.directory()),
+         "--waldir", staging_directory_in(server.directory() / "pg_wal"), "--checkpoint=fast",
+         "--progress", "--no-password", "--no-manifest", "-d"},
+        context.standby.conninfo);
     cmd.environment.try_emplace("PGPASSWORD");  // do not inherit PGPASSWORD
     for (const auto& [oid, location] : tablespace_locations(context)) {
         cmd.words.push_back(fmt::format("--tablespace-mapping={}={}",
                                         escape_mapping(context.primary.tablespaces.at(oid)),
-                                        escape_mapping(staging_in(location).string())));
+                                        escape_mapping(staging_directory_in(location).string())));
     }
     if (server.setting("fsync") == "off") cmd.words.emplace_back("--no-sync");
     cmd.progress = &context.terminal;
@@ -75,7 +75,8 @@ void install_tablespaces(const action_context& context)
         if (fs::is_directory(link)) fs::remove_all(link / context.primary.version_directory);
         if (!locations.contains(link.filename())) fs::remove_all(link);
     }
-    for (const auto& staged : entries_of(staging_in(context.server.directory()) / "pg_tblspc")) {
+    for (const auto& staged :
+         entries_of(staging_directory_in(context.server.directory()) / "pg_tblspc")) {
         const auto link = links / staged.filename();
         const auto location = locations.find(staged.filename());
         // The tablespace is in-place, or was created during the backup.
@@ -94,10 +95,10 @@ void install_backup(const action_context& context)
 {
     const auto& directory = context.server.directory();
     install_tablespaces(context);
-    replace_contents(staging_in(directory / "pg_wal"), directory / "pg_wal");
+    replace_contents(staging_directory_in(directory / "pg_wal"), directory / "pg_wal");
     for (const auto* const name : {"tablespace_map", "backup_manifest", "postmaster.pid"})
         fs::remove(directory / name);
-    for (const auto& each : entries_of(staging_in(directory))) {
+    for (const auto& each : entries_of(staging_directory_in(directory))) {
         const auto name = each.filename().string();
         if (name == "backup_label")
             fs::rename(each, directory / name);
@@ -115,7 +116,7 @@ void check_tablespaces(const action_context& context)
     const auto links = context.server.directory() / "pg_tblspc";
     const auto is_free = [](const fs::path& location) {
         return std::ranges::all_of(entries_of(location), [&](const fs::path& each) {
-            return each == staging_in(location);
+            return each == staging_directory_in(location);
         });
     };
     for (const auto& [oid, location] : tablespace_locations(context)) {
@@ -132,17 +133,18 @@ void check_tablespaces(const action_context& context)
 void remove_partial_backup(const action_context& context)
 {
     const auto& directory = context.server.directory();
-    if (!fs::exists(staging_in(directory))) return;
-    for (const auto& each : tablespace_locations(context)) fs::remove_all(staging_in(each.second));
-    fs::remove_all(staging_in(directory / "pg_wal"));
-    fs::remove_all(staging_in(directory));
+    if (!fs::exists(staging_directory_in(directory))) return;
+    for (const auto& each : tablespace_locations(context))
+        fs::remove_all(staging_directory_in(each.second));
+    fs::remove_all(staging_directory_in(directory / "pg_wal"));
+    fs::remove_all(staging_directory_in(directory));
 }
 
 void take_base_backup(const action_context& context)
 {
     directory_change change{context};
     try {
-        fs::create_directory(staging_in(context.server.directory()));
+        fs::create_directory(staging_directory_in(context.server.directory()));
         run_checked(pg_basebackup(context));
     } catch (const std::exception&) {
         remove_partial_backup(context);

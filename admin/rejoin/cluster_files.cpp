@@ -40,16 +40,16 @@ bool is_common_wal(std::string_view name, const timeline_history& common,
                    std::uint64_t segment_bytes)
 {
     const auto id = ha::number_from<std::uint32_t>(name.substr(0, 8), 16);
-    const auto own = std::ranges::find(common, id.value_or(0), &timeline::id);
-    if (own == common.end()) return false;
-    if (name == history_file_name(own->id)) return true;
+    const auto file_timeline = std::ranges::find(common, id.value_or(0), &timeline::id);
+    if (file_timeline == common.end()) return false;
+    if (name == history_file_name(file_timeline->id)) return true;
     const auto segment = parse_segment_name(name.substr(0, name.find('.')), segment_bytes);
-    if (!segment || segment->start >= own->end) return false;
+    if (!segment || segment->start >= file_timeline->end) return false;
     if (name.ends_with(".backup")) return true;
-    if (name.ends_with(".partial")) return own->id != common.back().id;
+    if (name.ends_with(".partial")) return file_timeline->id != common.back().id;
     // Exclude the segment in which the timeline ends: its common part is also in the next
     // timeline's first segment.
-    return own->end - segment->start >= segment_bytes;
+    return file_timeline->end - segment->start >= segment_bytes;
 }
 
 }  // namespace pgtorii::admin::rejoin

@@ -88,10 +88,10 @@ directory_change::directory_change(const action_context& context)
     : context_(context),
       directory_(context.server.directory())
 {
-    if (context.local.unfinished) {
-        journal_ = *context.local.unfinished;
+    if (context.local.interrupted_run) {
+        journal_ = *context.local.interrupted_run;
         save_new_files();
-        remove_own_files();
+        remove_non_data_files();
         return;
     }
     const auto& server = context.server;
@@ -103,7 +103,7 @@ directory_change::directory_change(const action_context& context)
     const auto version = read_bytes(directory_ / "PG_VERSION");
     try {
         fs::create_directory(saved() / "files");
-        for (const auto& each : own_files(context))
+        for (const auto& each : non_data_files(context))
             duplicate(directory_ / each, saved() / "files" / each, hard_links::where_possible);
         replace_file(saved() / "settings", format_conninfo(server.settings()));
         save_wal(no_end);
@@ -112,7 +112,7 @@ directory_change::directory_change(const action_context& context)
         if (server.read_control(directory_) != context.local.control)
             throw failure{"the server was started in the meantime"};
     } catch (const std::exception&) {
-        if (server.unfinished()) replace_file(directory_ / "PG_VERSION", version);
+        if (server.interrupted_run()) replace_file(directory_ / "PG_VERSION", version);
         fs::remove_all(saved());
         throw;
     }
@@ -139,7 +139,7 @@ void directory_change::save_wal(std::uint64_t from) const
 void directory_change::save_new_files() const
 {
     std::vector<fs::path> found;
-    for (const auto& each : own_files(context_))
+    for (const auto& each : non_data_files(context_))
         add_new_files(directory_ / each, saved() / "files" / each, found);
     if (found.empty()) return;
     const auto to = make_dated_directory(saved(), "found-");
@@ -149,20 +149,20 @@ void directory_change::save_new_files() const
         "Files that appeared in the data directory meanwhile are in {}.\n", to.c_str());
 }
 
-void directory_change::remove_own_files() const
+void directory_change::remove_non_data_files() const
 {
-    for (const auto& each : own_files(context_)) fs::remove_all(directory_ / each);
+    for (const auto& each : non_data_files(context_)) fs::remove_all(directory_ / each);
 }
 
-void directory_change::release(bool seals)
+void directory_change::release(bool disables_streaming)
 {
     restore_links(context_, saved());
     set_condition(data_condition::intact);
-    remove_own_files();
+    remove_non_data_files();
     for (const auto& each : entries_of(saved() / "files"))
         duplicate(each, directory_ / each.filename(), hard_links::where_possible);
     configure_standby(context_);
-    if (seals)
+    if (disables_streaming)
         write_settings(context_.server,
                        {{"primary_conninfo", format_sealed(context_.standby.conninfo)}});
     replace_file(directory_ / "PG_VERSION", fmt::format("{}\n", journal_.major));

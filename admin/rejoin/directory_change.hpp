@@ -28,7 +28,7 @@ public:
     /// Saves the configuration, log and other non-data files that were created or replaced since
     /// the change began.
     void save_new_files() const;
-    void remove_own_files() const;
+    void remove_non_data_files() const;
     /// Restores the server's configuration and other non-data files, makes it a standby, and allows
     /// it to start.
     void finish() { release(false); }
@@ -37,7 +37,7 @@ public:
     void abandon() { release(context_.chosen.is_past_fork); }
 
 private:
-    void release(bool seals);
+    void release(bool disables_streaming);
 
     const action_context& context_;
     const fs::path& directory_;

@@ -31,7 +31,7 @@ void link_or_copy(const fs::path& from, const fs::path& to, hard_links links)
         flush_path(to);
     } else if (fs::is_regular_file(from) &&
                (links == hard_links::never || ::link(from.c_str(), to.c_str()) != 0)) {
-        copy_flushed(from, to);
+        copy_file_durably(from, to);
         fs::last_write_time(to, fs::last_write_time(from));
         // The copy of a root-owned key belongs to this user, so PostgreSQL forbids group access to
         // it.
@@ -83,10 +83,10 @@ void replace_link(const fs::path& link, const fs::path& target)
     flush_path(link.parent_path());
 }
 
-void create_flushed(const fs::path& directory)
+void create_directory_durably(const fs::path& directory)
 {
     if (fs::exists(directory)) return;
-    create_flushed(directory.parent_path());
+    create_directory_durably(directory.parent_path());
     fs::create_directory(directory);
     flush_path(directory.parent_path());
 }
@@ -107,7 +107,7 @@ std::vector<fs::path> entries_of(const fs::path& directory)
     return entries;
 }
 
-void copy_flushed(const fs::path& from, const fs::path& to)
+void copy_file_durably(const fs::path& from, const fs::path& to)
 {
     fs::copy_file(from, to, fs::copy_options::overwrite_existing);
     flush_path(to);
@@ -115,7 +115,7 @@ void copy_flushed(const fs::path& from, const fs::path& to)
 
 void duplicate(const fs::path& from, const fs::path& to, hard_links links)
 {
-    create_flushed(to.parent_path());
+    create_directory_durably(to.parent_path());
     link_or_copy(from, to, links);
     flush_path(to.parent_path());
 }

@@ -24,13 +24,13 @@ void replace_file(const fs::path& file, std::string_view contents);
 /// Creates or replaces a symbolic link atomically.
 void replace_link(const fs::path& link, const fs::path& target);
 /// Creates a directory and its parents, unless they exist.
-void create_flushed(const fs::path& directory);
+void create_directory_durably(const fs::path& directory);
 /// Flushes a file, or the entries of a directory.
 void flush_path(const fs::path& path);
 /// Returns the entries of a directory; none if it does not exist.
 std::vector<fs::path> entries_of(const fs::path& directory);
 /// Copies a file, which may exist already. The caller flushes the directory.
-void copy_flushed(const fs::path& from, const fs::path& to);
+void copy_file_durably(const fs::path& from, const fs::path& to);
 enum class hard_links : std::uint8_t { never, where_possible };
 /// Duplicates a file, link or tree, and creates the parents of `to`. Directories are merged.
 void duplicate(const fs::path& from, const fs::path& to, hard_links links);

@@ -65,7 +65,7 @@ control_data parse_control_data(std::string_view text)
                              lsn("Minimum recovery ending location")),
         .segment_bytes = number("Bytes per WAL segment"),
         .page_bytes = number("WAL block size"),
-        .logs_hints =
+        .wal_logs_hint_bits =
             values["wal_log_hints setting"] == "on" || number("Data page checksum version") != 0,
         .is_backup = lsn("Backup start location") != 0};
     if (!std::has_single_bit(control.segment_bytes) || !std::has_single_bit(control.page_bytes))

@@ -24,7 +24,7 @@ struct control_data {
     std::uint64_t position = 0;
     std::uint64_t segment_bytes = 16 << 20;
     std::uint64_t page_bytes = 8192;  ///< The WAL block size.
-    bool logs_hints = false;          ///< Data checksums or wal_log_hints are on.
+    bool wal_logs_hint_bits = false;  ///< Data checksums or wal_log_hints are on.
     bool is_backup = false;  ///< The data is not yet consistent after a base backup or a rewind.
     friend bool operator==(const control_data&, const control_data&) = default;
 };

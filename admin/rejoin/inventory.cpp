@@ -41,8 +41,8 @@ paths storage_directories(const action_context& context)
 
 /// Adds the entries of `parent` that are not part of the database cluster. `alias` is the path,
 /// possibly a symbolic link, through which PostgreSQL accesses `parent`.
-void add_own_files(const action_context& context, const fs::path& parent, const fs::path& alias,
-                   paths& found)
+void add_non_data_files(const action_context& context, const fs::path& parent,
+                        const fs::path& alias, paths& found)
 {
     const auto& root = context.server.directory();
     const auto storage = storage_directories(context);
@@ -57,8 +57,8 @@ void add_own_files(const action_context& context, const fs::path& parent, const 
         if (inner == storage.end())
             found.push_back(each);
         else if (!fs::is_symlink(root / each))
-            add_own_files(context, each, is_within(root / each, root / *inner) ? *inner : each,
-                          found);
+            add_non_data_files(context, each, is_within(root / each, root / *inner) ? *inner : each,
+                               found);
     }
 }
 
@@ -77,11 +77,11 @@ void add_unknown_files(const action_context& context, const paths& storage, cons
 /// rejoin halfway.
 void require_removable(const fs::path& path)
 {
-    struct stat own{};
+    struct stat path_status{};
     struct stat parent{};
-    if (::lstat(path.c_str(), &own) != 0 || !S_ISDIR(own.st_mode)) return;
+    if (::lstat(path.c_str(), &path_status) != 0 || !S_ISDIR(path_status.st_mode)) return;
     if (::access(path.c_str(), R_OK | W_OK | X_OK) != 0 ||
-        ::stat(path.parent_path().c_str(), &parent) != 0 || own.st_dev != parent.st_dev) {
+        ::stat(path.parent_path().c_str(), &parent) != 0 || path_status.st_dev != parent.st_dev) {
         throw failure{
             fmt::format("directory \"{}\" is not writable, or is a mount point", path.c_str()),
             "Move it out of the data directory, and leave a symbolic link."};
@@ -93,7 +93,7 @@ void require_removable(const fs::path& path)
 /// of the data directory temporarily.
 paths kept_files(const action_context& context)
 {
-    auto kept = own_files(context);
+    auto kept = non_data_files(context);
     for (const auto& each : kept) {
         const auto path = context.server.directory() / each;
         require_removable(path);
@@ -120,10 +120,10 @@ paths external_directories(const action_context& context)
     return found;
 }
 
-paths own_files(const action_context& context)
+paths non_data_files(const action_context& context)
 {
     paths found;
-    add_own_files(context, {}, {}, found);
+    add_non_data_files(context, {}, {}, found);
     return found;
 }
 
@@ -152,11 +152,11 @@ void review_inventory(const action_context& context, std::ostream& out)
 {
     const auto& local = context.local;
     const auto& chosen = context.chosen;
-    if (local.unfinished || chosen.what == action::nothing) return;
+    if (local.interrupted_run || chosen.what == action::nothing) return;
     const auto print = [&](std::string_view label, const fs::path& path) {
         out << label << ": " << pcp_client::escape_for_terminal(path.string()) << '\n';
     };
-    if (chosen.copies() || local.has_wal_past_fork) {
+    if (chosen.copies_data() || local.has_wal_past_fork) {
         print("Directory for saved files", save_location(context));
         for (const auto& each : kept_files(context)) print("Keep", each);
         const wal_directory wal{context.server.directory(), local.control};
@@ -165,10 +165,10 @@ void review_inventory(const action_context& context, std::ostream& out)
                 print("Save", "pg_wal/" + name);
         }
     }
-    if (chosen.copies()) {
+    if (chosen.copies_data()) {
         for (const auto& each : unknown_files(context)) print("Save", each);
     }
-    if (chosen.copies() || local.control.state != server_state::in_recovery) {
+    if (chosen.copies_data() || local.control.state != server_state::in_recovery) {
         for (const auto& each : children_of(context, "pg_replslot"))
             print("Drop replication slot", each.stem());
     }

@@ -13,7 +13,7 @@ std::vector<fs::path> external_directories(const action_context& context);
 
 /// Returns the server's own files in the data directory, such as configuration, logs and backups.
 /// They are put back after the action.
-std::vector<fs::path> own_files(const action_context& context);
+std::vector<fs::path> non_data_files(const action_context& context);
 
 /// Returns the unknown files among the data files. They are saved, but not put back: those of an
 /// extension may have to match the data.

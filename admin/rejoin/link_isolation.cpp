@@ -32,10 +32,10 @@ void isolate_links(const action_context& context, const fs::path& saved)
     for (const auto& alias : external_directories(context)) {
         const auto link = context.server.directory() / alias;
         const auto subdirectory = subdirectory_for(context, link);
-        create_flushed(saved / "links");
+        create_directory_durably(saved / "links");
         fs::copy_symlink(link, saved / "links" / link.filename());
         flush_path(saved / "links");
-        create_flushed(link / subdirectory);
+        create_directory_durably(link / subdirectory);
         move_cluster_files(context, alias, link, link / subdirectory);
         replace_link(link, fs::read_symlink(link) / subdirectory);
     }

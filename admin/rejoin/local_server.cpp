@@ -104,11 +104,11 @@ bool has_processes(const fs::path& directory)
     file >> pid;
     pid = std::labs(pid);  // negative in single-user mode
     if (pid != 0 && ::kill(static_cast<pid_t>(pid), 0) == 0) {
-        std::error_code unknown;
+        std::error_code access_error;
         const auto process = fs::path{"/proc"} / std::to_string(pid);
-        if (!fs::exists("/proc/self") || fs::equivalent(process / "cwd", directory, unknown))
+        if (!fs::exists("/proc/self") || fs::equivalent(process / "cwd", directory, access_error))
             return true;
-        if (unknown == std::errc::permission_denied &&
+        if (access_error == std::errc::permission_denied &&
             read_bytes(process / "comm").starts_with("post"))
             return true;
     }
@@ -155,18 +155,20 @@ local_server::local_server(const options& opts)
 void local_server::reload(const options& opts)
 {
     require_stopped();
-    const auto before = unfinished();
-    if (!before && fs::exists(directory_ / "recovery.signal") && !is_standby())
+    const auto earlier_run = interrupted_run();
+    if (!earlier_run && fs::exists(directory_ / "recovery.signal") && !is_standby())
         throw failure{"the server is set up for point-in-time recovery: recovery.signal exists"};
-    major_ = before ? before->major : std::atoi(read_bytes(directory_ / "PG_VERSION").c_str());
+    major_ =
+        earlier_run ? earlier_run->major : std::atoi(read_bytes(directory_ / "PG_VERSION").c_str());
     if (major_ < major_min)
         throw failure{fmt::format("PostgreSQL {} or later is required", major_min)};
-    const auto own_files = before ? fs::path{before->saved} / "files" : directory_;
-    if (!fs::exists(own_files)) {
-        throw failure{fmt::format(
-            "the configuration that an unfinished run saved in \"{}\" is gone", own_files.c_str())};
+    const auto non_data_files = earlier_run ? fs::path{earlier_run->saved} / "files" : directory_;
+    if (!fs::exists(non_data_files)) {
+        throw failure{
+            fmt::format("the configuration that an unfinished run saved in \"{}\" is gone",
+                        non_data_files.c_str())};
     }
-    const auto last_start = parse_postmaster_opts(read_bytes(own_files / "postmaster.opts"));
+    const auto last_start = parse_postmaster_opts(read_bytes(non_data_files / "postmaster.opts"));
     find_programs(opts, last_start);
     read_settings(opts, last_start);
 }
@@ -177,7 +179,7 @@ std::string local_server::setting(const std::string& name) const
     return found == settings_.end() ? "" : found->second;
 }
 
-std::optional<journal> local_server::unfinished() const
+std::optional<journal> local_server::interrupted_run() const
 {
     return parse_journal(read_bytes(directory_ / "PG_VERSION"));
 }
@@ -227,16 +229,17 @@ void local_server::find_programs(const options& opts, const start_options& last_
 
 void local_server::read_settings(const options& opts, const start_options& last_start)
 {
-    if (const auto before = unfinished()) {
-        settings_ =
-            ha::read_conninfo(read_bytes(fs::path{before->saved} / "settings")).value_or(settings_);
+    if (const auto earlier_run = interrupted_run()) {
+        settings_ = ha::read_conninfo(read_bytes(fs::path{earlier_run->saved} / "settings"))
+                        .value_or(settings_);
         for (const auto* const name : setting_names) {
             if (!settings_.contains(name))
-                throw failure{fmt::format("\"{}/settings\" is missing or damaged", before->saved)};
+                throw failure{
+                    fmt::format("\"{}/settings\" is missing or damaged", earlier_run->saved)};
         }
         return;
     }
-    const auto leads_here = [this](const command_result& shown) {
+    const auto is_this_data_directory = [this](const command_result& shown) {
         std::error_code ignored;
         return shown.succeeded && fs::equivalent(shown.output, directory_, ignored);
     };
@@ -247,11 +250,11 @@ void local_server::read_settings(const options& opts, const start_options& last_
     // copied from another server, so verify that they lead to this data directory.
     arguments_ = {"-D", opts.directory};
     arguments_.insert(arguments_.end(), last_start.arguments.begin(), last_start.arguments.end());
-    if (!leads_here(child_process{show("data_directory")}.finish())) {
+    if (!is_this_data_directory(child_process{show("data_directory")}.finish())) {
         arguments_.resize(2);
         if (!fs::exists(opts.directory / "postgresql.conf"))
             throw failure{"could not find postgresql.conf", "Specify its directory with -D."};
-        if (!leads_here(run_checked(show("data_directory"))))
+        if (!is_this_data_directory(run_checked(show("data_directory"))))
             throw failure{"data_directory in postgresql.conf names another directory"};
     }
     settings_.clear();

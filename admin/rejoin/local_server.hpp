@@ -41,7 +41,7 @@ public:
     std::string setting(const std::string& name) const;
     bool is_standby() const { return fs::exists(directory_ / "standby.signal"); }
     /// Returns the journal of an interrupted run, or nullopt.
-    std::optional<journal> unfinished() const;
+    std::optional<journal> interrupted_run() const;
 
     /// Reads pg_control. `root` is the data directory, or the directory of the saved files.
     control_data read_control(const fs::path& root) const;

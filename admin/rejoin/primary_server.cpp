@@ -68,7 +68,7 @@ primary_facts parse_facts(std::string_view output)
         fmt::format("PG_{}_{}", number("version", 10) / 10'000, number("catalog", 10));
     for (const auto* const name : standby_limits) facts.limits[name] = number(name, 10);
     facts.writes_full_pages = values["full_page_writes"] == "on";
-    facts.has_checkpoint = number("checkpoint", 10) == facts.history.back().id;
+    facts.has_checkpoint_on_timeline = number("checkpoint", 10) == facts.history.back().id;
     const auto segment_bytes = number("segment_bytes", 10);
     for (const auto name : config::split_list(values["segments"], ' ')) {
         if (const auto segment = parse_segment_name(name, segment_bytes))
@@ -126,9 +126,9 @@ command primary_server::psql(const std::vector<std::string>& statements,
 
 primary_facts primary_server::read_facts() const
 {
-    auto ask = psql({facts_sql});
-    ask.words.emplace_back("--record-separator-zero");
-    const auto answer = child_process{ask}.finish();
+    auto facts_command = psql({facts_sql});
+    facts_command.words.emplace_back("--record-separator-zero");
+    const auto answer = child_process{facts_command}.finish();
     if (answer.succeeded) return parse_facts(answer.output);
     throw no_primary{"could not query the primary: " + answer.errors,
                      "--conninfo must name a superuser, or the rejoin role of pgtorii init, that "
@@ -138,12 +138,13 @@ primary_facts primary_server::read_facts() const
 bool primary_server::wal_differs(const std::string& name, std::uint64_t offset,
                                  std::string_view bytes) const
 {
-    std::string own;
-    for (const char each : bytes) own += fmt::format("{:02x}", static_cast<unsigned char>(each));
-    const auto theirs =
+    std::string local_hex;
+    for (const char each : bytes)
+        local_hex += fmt::format("{:02x}", static_cast<unsigned char>(each));
+    const auto primary_hex =
         query(fmt::format("SELECT encode(pg_read_binary_file('pg_wal/{}', {}, {}, true), 'hex')",
                           name, offset, bytes.size()));
-    return !theirs.empty() && theirs != own;
+    return !primary_hex.empty() && primary_hex != local_hex;
 }
 
 bool primary_server::has_slot(const std::string& name) const
@@ -194,9 +195,9 @@ standby_settings primary_server::read_standby_settings(const init::address& serv
                               "current_setting('primary_conninfo')"},
                              {{"host", server.host}, {"port", std::to_string(server.port)}}))
                 .output;
-        const auto bar = row.find('|');
-        return {read_unsealed(row.substr(bar + 1)).value_or(ha::conninfo_options{}),
-                row.substr(0, bar)};
+        const auto separator = row.find('|');
+        return {read_unsealed(row.substr(separator + 1)).value_or(ha::conninfo_options{}),
+                row.substr(0, separator)};
     } catch (const failure&) {
         return {};
     }

@@ -53,7 +53,7 @@ proxy_report query_proxy(const init::address& proxy, const std::string& user)
     // primary.
     for (const auto& event : send_program_request("pcp_failover_history", proxy, user)) {
         if ((event[1] == "failover" || event[1] == "switchover") && event[7] == "in progress")
-            report.is_changing = true;
+            report.is_failover_running = true;
         if (event[1] == "pause" && event[7] == "in progress") report.is_paused = true;
     }
     std::map<std::string, std::string> settings;

@@ -13,8 +13,9 @@ struct proxy_report {
     init::address proxy;
     std::string user;
     std::vector<backend> backends{};
-    bool is_changing = false;  ///< A failover or switchover is in progress, and not blocked.
-    bool is_paused = false;    ///< Automatic failover is paused.
+    bool is_failover_running =
+        false;               ///< A failover or switchover is in progress, and not blocked.
+    bool is_paused = false;  ///< Automatic failover is paused.
     bool has_synchronous_mode = false;
 
     /// Returns null if there is no primary.

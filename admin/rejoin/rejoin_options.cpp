@@ -122,8 +122,8 @@ options parse_options(std::span<const std::string> arguments)
             break;
         case 'd': opts.source = source_from(value); break;
         case 'S': opts.slot = value; break;
-        case allow_basebackup: opts.allowed.allows_base_backup = true; break;
-        case discard_newer: opts.allowed.discards_newer = true; break;
+        case allow_basebackup: opts.permitted.allows_base_backup = true; break;
+        case discard_newer: opts.permitted.discards_newer = true; break;
         case bindir: opts.bin_directory = directory_from(value); break;
         case save_dir: opts.save_directory = directory_from(value); break;
         case replication_user: opts.replication_user = value; break;

@@ -26,7 +26,7 @@ struct options {
     std::string application_name;
     std::string slot;               ///< --slot, the name of a replication slot.
     std::chrono::seconds wait{10};  ///< --timeout
-    permissions allowed;
+    permissions permitted;
     bool is_dry_run = false;
     bool waits_until_replaced = false;
     bool wants_help = false;

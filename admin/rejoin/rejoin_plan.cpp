@@ -24,9 +24,10 @@ std::string rewind_obstacle(const local_facts& local, const primary_facts& prima
     if (local.rewind_has_failed) return "pg_rewind has failed";
     if (local.control.timeline_id == primary.history.back().id)
         return "pg_rewind cannot separate two timelines with the same ID";
-    if (!local.control.logs_hints) return "pg_rewind requires data checksums or wal_log_hints";
+    if (!local.control.wal_logs_hint_bits)
+        return "pg_rewind requires data checksums or wal_log_hints";
     if (!primary.writes_full_pages) return "pg_rewind requires full_page_writes on the primary";
-    if (local.control.is_backup || !local.has_own_wal)
+    if (local.control.is_backup || !local.has_required_wal)
         return "pg_rewind requires a server that has reached a consistent state";
     return wal_gap(local, primary, fork.end);
 }
@@ -52,14 +53,14 @@ plan plan_rewind(const local_facts& local, const primary_facts& primary, timelin
 plan plan_resumption(const local_facts& local, const primary_facts& primary,
                      std::optional<timeline> fork)
 {
-    const auto& before = *local.unfinished;
-    if (before.condition == data_condition::intact)
+    const auto& earlier_run = *local.interrupted_run;
+    if (earlier_run.condition == data_condition::intact)
         return {action::finish, "an earlier run was interrupted"};
-    if (before.condition == data_condition::unusable || !fork)
+    if (earlier_run.condition == data_condition::unusable || !fork)
         return {action::base_backup, "the data directory is incomplete"};
-    if (before.source != primary.identity())
+    if (earlier_run.source != primary.identity())
         return {action::base_backup, "the primary has changed since pg_rewind was interrupted"};
-    if (before.boot_id != local.boot_id || local.boot_id.empty())
+    if (earlier_run.boot_id != local.boot_id || local.boot_id.empty())
         return {action::base_backup, "the host has restarted since pg_rewind was interrupted"};
     return plan_rewind(local, primary, *fork);
 }
@@ -79,16 +80,17 @@ plan plan_follow(const local_facts& local, const primary_facts& primary, timelin
 
 /// Returns why the primary is not known to be the successor of this server; empty if it is.
 /// A pgtorii that has lost its state file, or its quorum, can name a former primary.
-std::string why_not_successor(const local_facts& local, const primary_facts& primary,
-                              std::optional<timeline> fork)
+std::string why_primary_may_be_stale(const local_facts& local, const primary_facts& primary,
+                                     std::optional<timeline> fork)
 {
-    const auto own = local.history.back().id;
+    const auto local_timeline = local.history.back().id;
     const auto current = primary.history.back().id;
-    if (own > current)
-        return fmt::format("its timeline {} is newer than the primary's {}", own, current);
-    if (!fork || local.differs_before_fork || (own == current && fork->end != no_end))
+    if (local_timeline > current)
+        return fmt::format("its timeline {} is newer than the primary's {}", local_timeline,
+                           current);
+    if (!fork || local.differs_before_fork || (local_timeline == current && fork->end != no_end))
         return "it was promoted or restored independently of the primary";
-    if (own < current) return {};
+    if (local_timeline < current) return {};
     if (!local.is_standby) return "it is not a standby, and is on the primary's own timeline";
     if (local.control.position > primary.position) return "it has more WAL than the primary";
     return {};
@@ -102,7 +104,7 @@ std::string primary_facts::identity() const
                        format_lsn(history.size() > 1 ? history[history.size() - 2].end : 0));
 }
 
-plan decide(const local_facts& local, const primary_facts& primary, permissions allowed)
+plan decide(const local_facts& local, const primary_facts& primary, permissions permitted)
 {
     if (local.control.system_identifier != primary.system_identifier) {
         return {action::refuse,
@@ -111,17 +113,19 @@ plan decide(const local_facts& local, const primary_facts& primary, permissions 
                             local.control.system_identifier, primary.system_identifier)};
     }
     const auto fork = find_fork(local.history, primary.history);
-    const auto objection = local.unfinished ? "" : why_not_successor(local, primary, fork);
-    if (!objection.empty() && !allowed.discards_newer) {
-        return {action::refuse, objection,
+    const auto stale_primary_reason =
+        local.interrupted_run ? "" : why_primary_may_be_stale(local, primary, fork);
+    if (!stale_primary_reason.empty() && !permitted.discards_newer) {
+        return {action::refuse, stale_primary_reason,
                 "This server may have the latest data. If it does not, use --discard-newer."};
     }
     plan chosen;
     bool has_diverged = true;
-    if (local.unfinished) {
+    if (local.interrupted_run) {
         chosen = plan_resumption(local, primary, fork);
-    } else if (!fork || local.differs_before_fork || (!objection.empty() && fork->end == no_end)) {
-        chosen = {action::base_backup, objection};
+    } else if (!fork || local.differs_before_fork ||
+               (!stale_primary_reason.empty() && fork->end == no_end)) {
+        chosen = {action::base_backup, stale_primary_reason};
     } else {
         has_diverged = local.control.position > fork->end ||
                        (local.control.state == server_state::crashed && local.has_wal_past_fork);
@@ -133,7 +137,7 @@ plan decide(const local_facts& local, const primary_facts& primary, permissions 
     }
     chosen.is_past_fork = has_diverged || local.has_wal_past_fork;
     chosen.forbids_start = has_diverged || !local.is_standby;
-    if (chosen.what == action::base_backup && !allowed.allows_base_backup) {
+    if (chosen.what == action::base_backup && !permitted.allows_base_backup) {
         chosen.what = action::refuse;
         chosen.hint += chosen.hint.empty() ? "Use" : " Or use";
         chosen.hint += " --allow-basebackup to replace its data with a copy of the primary.";

@@ -18,7 +18,7 @@ struct primary_facts {
     std::uint64_t position = 0;  ///< The WAL flush LSN.
     wal_segments segments{};
     bool writes_full_pages = true;
-    bool has_checkpoint = true;  ///< The latest checkpoint is on the current timeline.
+    bool has_checkpoint_on_timeline = true;  ///< The latest checkpoint is on the current timeline.
     std::map<std::string, std::string> tablespaces{};  ///< Absolute locations, by OID.
     std::string version_directory{};  ///< The subdirectory in each tablespace: "PG_15_202209061".
     /// The primary's max_connections and the other settings that a standby must at least match.
@@ -48,8 +48,8 @@ struct local_facts {
     bool has_wal_past_fork = false;  ///< WAL exists, or may exist, after the point of divergence.
     /// A WAL page differs from the primary's, although the timeline histories agree there.
     bool differs_before_fork = false;
-    bool has_own_wal = true;              ///< pg_wal has all WAL that the data files depend on.
-    std::optional<journal> unfinished{};  ///< The journal of an interrupted run.
+    bool has_required_wal = true;  ///< pg_wal has all WAL that the data files depend on.
+    std::optional<journal> interrupted_run{};  ///< The journal of an interrupted run.
     std::string boot_id{};
     bool rewind_has_failed = false;  ///< pg_rewind has failed in this run.
 };
@@ -82,9 +82,9 @@ struct plan {
     std::vector<timeline> common{};
 
     std::uint64_t common_end() const { return common.empty() ? 0 : common.back().end; }
-    bool copies() const { return what == action::rewind || what == action::base_backup; }
+    bool copies_data() const { return what == action::rewind || what == action::base_backup; }
 };
 
-plan decide(const local_facts& local, const primary_facts& primary, permissions allowed);
+plan decide(const local_facts& local, const primary_facts& primary, permissions permitted);
 
 }  // namespace pgtorii::admin::rejoin

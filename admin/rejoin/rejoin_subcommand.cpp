@@ -48,12 +48,12 @@ bool differs_before(timeline fork, const wal_directory& wal, const local_facts& 
                     const primary_server& source, const primary_facts& primary)
 {
     const auto& control = local.control;
-    const bool ends_later = control.state == server_state::crashed && fork.end != no_end;
-    const auto end = ends_later ? fork.end : std::min(fork.end, control.position);
+    const bool may_end_after_fork = control.state == server_state::crashed && fork.end != no_end;
+    const auto end = may_end_after_fork ? fork.end : std::min(fork.end, control.position);
     if (control.is_backup || end == 0 || end > primary.position) return false;
     const auto page = (end - 1) - (end - 1) % control.page_bytes;
     const auto id = segment_at(local.history, page, control.segment_bytes).timeline_id;
-    if (!ends_later && !wal.has_page(id, page)) return false;
+    if (!may_end_after_fork && !wal.has_page(id, page)) return false;
     const auto file = segment_at(primary.history, page, control.segment_bytes);
     auto bytes = wal.read(id, page, end - page);
     // After a rewind, the minimum recovery point can lie beyond the WAL that was copied.
@@ -77,8 +77,9 @@ local_facts inspect(const local_server& server, const primary_server& source,
                     const primary_facts& primary)
 {
     local_facts local;
-    local.unfinished = server.unfinished();
-    const auto root = local.unfinished ? fs::path{local.unfinished->saved} : server.directory();
+    local.interrupted_run = server.interrupted_run();
+    const auto root =
+        local.interrupted_run ? fs::path{local.interrupted_run->saved} : server.directory();
     const auto& control = local.control = server.read_control(root);
     const wal_directory wal{root, control};
     local.history = wal.history();
@@ -87,12 +88,12 @@ local_facts inspect(const local_server& server, const primary_server& source,
     local.has_archive = !server.setting("restore_command").empty();
     local.boot_id = read_bytes("/proc/sys/kernel/random/boot_id", 0, uuid_length);
     const auto fork = find_fork(local.history, primary.history);
-    if (!fork || local.unfinished) return local;
+    if (!fork || local.interrupted_run) return local;
     const auto last = control.position - 1;
     // After a WAL switch, the position is the end of a segment whose last pages are empty.
     const bool is_at_switch = control.position % control.segment_bytes == 0;
-    local.has_own_wal = wal.has_page(control.timeline_id,
-                                     is_at_switch ? last - last % control.segment_bytes : last);
+    local.has_required_wal = wal.has_page(
+        control.timeline_id, is_at_switch ? last - last % control.segment_bytes : last);
     local.has_wal_past_fork = local.history.back().id != fork->id || wal.continues_past(*fork);
     local.differs_before_fork = differs_before(*fork, wal, local, source, primary);
     return local;
@@ -140,28 +141,30 @@ private:
         const auto deadline = clock::now() + opts_.wait;
         for (bool is_first = true;; is_first = false) {
             // A failover or switchover may itself be waiting for a standby to start.
-            const bool is_needed = server.is_standby() && !server.unfinished();
+            const bool must_start_promptly = server.is_standby() && !server.interrupted_run();
             bool may_change = true;
             try {
                 auto report = query_proxies(opts_);
                 const auto* const primary = report.primary();
                 if (!primary) {
-                    may_change =
-                        !is_needed && !report.is_paused && (report.is_changing || is_first);
+                    may_change = !must_start_promptly && !report.is_paused &&
+                                 (report.is_failover_running || is_first);
                     throw no_primary{"pgtorii has no primary",
                                      "If this server was the primary and has not been replaced, "
                                      "start it. See pcp_failover_history."};
                 }
-                const auto* const own = report.local_backend(server.setting("port"));
-                forbids_start_ = forbids_start_ || (own && own != primary && !server.is_standby());
-                if (primary == own && !server.unfinished()) {
+                const auto* const local_node = report.local_backend(server.setting("port"));
+                forbids_start_ =
+                    forbids_start_ || (local_node && local_node != primary && !server.is_standby());
+                if (primary == local_node && !server.interrupted_run()) {
                     // pgtorii may be about to notice that the server has stopped.
-                    if (is_needed || !(report.is_changing || is_first) || clock::now() >= deadline)
+                    if (must_start_promptly || !(report.is_failover_running || is_first) ||
+                        clock::now() >= deadline)
                         return std::nullopt;
                     std::this_thread::sleep_for(retry_interval);
                     continue;
                 }
-                may_change = !is_needed;
+                may_change = !must_start_promptly;
                 primary_server source{server.program("psql"), opts_, primary->address};
                 auto facts = source.read_facts();
                 return found_primary{std::move(report), std::move(source), std::move(facts)};
@@ -183,11 +186,11 @@ private:
         }
         auto& [report, source, primary] = *found;
         const auto& address = report.primary()->address;
-        const auto* const own = report.local_backend(server.setting("port"));
+        const auto* const local_node = report.local_backend(server.setting("port"));
         standby_choice choice{opts_, server, source, report};
         const auto& standby = choice.settings();
         auto local = inspect(server, source, primary);
-        local.rewind_has_failed = failed_source_ == primary.identity();
+        local.rewind_has_failed = failed_rewind_source_ == primary.identity();
         local.sender = find_upstream(server.settings(), standby, report.backends);
         if (local.sender == upstream::primary && !standby.slot.empty() &&
             !source.has_slot(standby.slot))
@@ -195,11 +198,12 @@ private:
         // A failover in progress has disabled (sealed) primary_conninfo to keep this standby from
         // the old primary, so leave the setting alone.
         const auto seal = ha::seal_of(server.settings().at("primary_conninfo"));
-        if (report.is_changing && !seal.empty() && seal != own_seal) local.sender = upstream::other;
-        if (decide(local, primary, opts_.allowed).what == action::rewind)
+        if (report.is_failover_running && !seal.empty() && seal != rejoin_seal)
+            local.sender = upstream::other;
+        if (decide(local, primary, opts_.permitted).what == action::rewind)
             primary.read_error = source.find_unreadable_file();
 
-        const auto chosen = decide(local, primary, opts_.allowed);
+        const auto chosen = decide(local, primary, opts_.permitted);
         forbids_start_ = chosen.forbids_start;
         if (!opts_.is_dry_run && needs_seal(local, chosen, server.settings(), report.backends))
             seal_standby(server);
@@ -213,7 +217,7 @@ private:
         const action_context context{opts_,   server, local,   source,
                                      primary, chosen, standby, terminal_};
         // The configuration can't be corrected while a run is unfinished.
-        if (!local.unfinished) check_standby_limits(server.settings(), primary.limits);
+        if (!local.interrupted_run) check_standby_limits(server.settings(), primary.limits);
         if (chosen.what == action::nothing) {
             preserve_files(context);
             return true;
@@ -229,12 +233,12 @@ private:
         // An existing replication slot may be a copy made by pgtorii, which retains only a limited
         // amount of WAL until it is registered.
         const bool registers_slot = creates_slot || (!standby.slot.empty() && opts_.slot.empty());
-        const bool is_recorded = registers_slot && own && report.register_slot(*own);
+        const bool is_recorded = registers_slot && local_node && report.register_slot(*local_node);
         if (creates_slot && !is_recorded)
             terminal_ << fmt::format("WARNING:  pgtorii has not recorded replication slot \"{}\", "
                                      "and will not drop it\n",
                                      standby.slot);
-        if (local.unfinished) check_standby_limits(server.settings(), primary.limits);
+        if (local.interrupted_run) check_standby_limits(server.settings(), primary.limits);
         out_ << "The server can now be started as a standby.\n";
         return true;
     }
@@ -254,14 +258,15 @@ private:
     {
         const auto what = context.chosen.what;
         check_trigger_file(context);
-        if (context.chosen.copies()) check_tablespaces(context);
+        if (context.chosen.copies_data()) check_tablespaces(context);
         if (!opts_.is_dry_run && what != action::finish) context.source.hold_wal();
         if (what != action::finish) preserve_files(context);
         if (opts_.is_dry_run) {
             out_ << "This was a dry run: nothing was changed.\n";
             return true;
         }
-        if (context.local.unfinished) restore_links(context, context.local.unfinished->saved);
+        if (context.local.interrupted_run)
+            restore_links(context, context.local.interrupted_run->saved);
         remove_partial_backup(context);
         if (what == action::finish) {
             directory_change{context}.abandon();
@@ -283,7 +288,7 @@ private:
         } catch (const failure& error) {
             if (!error.hint.empty()) throw;  // the user can correct this error
             report_error(error, terminal_);
-            failed_source_ = context.primary.identity();
+            failed_rewind_source_ = context.primary.identity();
             return false;
         }
     }
@@ -292,7 +297,7 @@ private:
     std::ostream& out_;
     std::ostream& terminal_;
     bool forbids_start_ = false;
-    std::string failed_source_;  ///< The primary from which pg_rewind has failed.
+    std::string failed_rewind_source_;  ///< The primary from which pg_rewind has failed.
 };
 
 }  // namespace

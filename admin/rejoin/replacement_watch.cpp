@@ -43,8 +43,9 @@ std::optional<std::string> find_successor(const options& opts, const fs::path& d
     if (!port) return std::nullopt;
     const auto report = query_proxies(opts);
     const auto* const primary = report.primary();
-    const auto* const own = report.local_backend(*port);
-    if (!primary || !own || own == primary || report.is_changing || report.is_paused)
+    const auto* const local_node = report.local_backend(*port);
+    if (!primary || !local_node || local_node == primary || report.is_failover_running ||
+        report.is_paused)
         return std::nullopt;
     // A pgtorii in a network partition can name a former primary, so compare the timelines too.
     const auto bin =
@@ -52,13 +53,15 @@ std::optional<std::string> find_successor(const options& opts, const fs::path& d
             ? opts.bin_directory
             : fs::path{parse_postmaster_opts(read_bytes(directory / "postmaster.opts")).program}
                   .parent_path();
-    const auto theirs = primary_server{bin / "psql", opts, primary->address}.read_facts();
-    const auto ours =
+    const auto primary_state = primary_server{bin / "psql", opts, primary->address}.read_facts();
+    const auto local_control =
         parse_control_data(run_checked({{bin / "pg_controldata", "-D", directory}}).output);
-    const auto own_timeline = latest_timeline(directory, ours);
-    const bool is_ancestor = std::any_of(theirs.history.begin(), theirs.history.end() - 1,
-                                         [&](const auto& each) { return each.id == own_timeline; });
-    if (theirs.system_identifier != ours.system_identifier || !is_ancestor) return std::nullopt;
+    const auto own_timeline = latest_timeline(directory, local_control);
+    const bool is_ancestor =
+        std::any_of(primary_state.history.begin(), primary_state.history.end() - 1,
+                    [&](const auto& each) { return each.id == own_timeline; });
+    if (primary_state.system_identifier != local_control.system_identifier || !is_ancestor)
+        return std::nullopt;
     return primary->address.text();
 }
 

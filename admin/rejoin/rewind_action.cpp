@@ -96,8 +96,8 @@ private:
     void prepare_retry() const
     {
         for (const auto& each : entries_of(change_.saved() / "pg_wal"))
-            copy_flushed(each, directory_ / "pg_wal" / each.filename());
-        copy_flushed(change_.saved() / "global/pg_control", directory_ / "global/pg_control");
+            copy_file_durably(each, directory_ / "pg_wal" / each.filename());
+        copy_file_durably(change_.saved() / "global/pg_control", directory_ / "global/pg_control");
         fs::remove(directory_ / "backup_label");
         // pg_rewind creates a file before it fills it, and never overwrites a PG_VERSION.
         std::vector parents{directory_ / "base"};
@@ -111,11 +111,11 @@ private:
         }
     }
 
-    /// Runs pg_rewind. Removes own_files() first, because pg_rewind fails on links and read-only
-    /// files.
+    /// Runs pg_rewind. Removes non_data_files() first, because pg_rewind fails on links and
+    /// read-only files.
     command_result pg_rewind(const char* mode, std::ostream* progress) const
     {
-        change_.remove_own_files();
+        change_.remove_non_data_files();
         isolate_links(context_, change_.saved());
         auto cmd = with_connection({server_.program("pg_rewind"), mode, "--no-ensure-shutdown",
                                     "-D", directory_, "--source-server"},
@@ -144,7 +144,7 @@ private:
         const auto copied = wal.segments();
         for (const auto& each : saved.segments()) {
             if (each.start + segment_bytes_ <= fork_.end && !copied.contains(each))
-                copy_flushed(saved.file_of(each), wal.file_of(each));
+                copy_file_durably(saved.file_of(each), wal.file_of(each));
         }
         flush_path(directory_ / "pg_wal");
         const auto start = ha::lsn_from(
@@ -190,7 +190,8 @@ private:
 void rewind_directory(const action_context& context)
 {
     // Before PostgreSQL 16, pg_rewind takes the source's timeline from its last checkpoint.
-    if (!context.primary.has_checkpoint && context.server.major() < 16) context.source.checkpoint();
+    if (!context.primary.has_checkpoint_on_timeline && context.server.major() < 16)
+        context.source.checkpoint();
     rewinder{context}.run();
 }
 

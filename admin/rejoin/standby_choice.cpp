@@ -31,8 +31,8 @@ ha::conninfo_options with_environment(ha::conninfo_options login)
 /// Whether the replication slot belongs to one of this server's standbys that does not follow the
 /// new primary yet. If pgtorii has copied such a slot to the primary, it has also created the slot
 /// `substitute` there.
-bool is_slot_awaited(const local_server& server, const primary_server& source,
-                     const std::string& slot, const std::string& substitute)
+bool is_slot_reserved_for_standby(const local_server& server, const primary_server& source,
+                                  const std::string& slot, const std::string& substitute)
 {
     return !slot.empty() && !server.is_standby() &&
            fs::exists(server.directory() / "pg_replslot" / slot) &&
@@ -47,18 +47,19 @@ standby_choice::standby_choice(const options& opts, const local_server& server,
       server_(server),
       source_(source),
       report_(report),
-      own_(report.local_backend(server.setting("port"))),
+      local_backend_(report.local_backend(server.setting("port"))),
       settings_(make_standby_settings(server.settings(), opts, with_environment(opts.source),
                                       report.primary()->address,
-                                      own_ ? own_->application_name : ""))
+                                      local_backend_ ? local_backend_->application_name : ""))
 {
-    if (!own_) return;
+    if (!local_backend_) return;
     // primary_slot_name may be a copy of another standby's.
     if (opts.slot.empty() &&
-        (is_slot_taken() || is_slot_awaited(server, source, settings_.slot, own_->default_slot())))
-        settings_.slot = own_->default_slot();
-    if (report.has_synchronous_mode && !own_->application_name.empty())
-        settings_.conninfo["application_name"] = own_->application_name;
+        (is_slot_taken() || is_slot_reserved_for_standby(server, source, settings_.slot,
+                                                         local_backend_->default_slot())))
+        settings_.slot = local_backend_->default_slot();
+    if (report.has_synchronous_mode && !local_backend_->application_name.empty())
+        settings_.conninfo["application_name"] = local_backend_->application_name;
 }
 
 void standby_choice::complete(std::ostream& terminal)
@@ -66,7 +67,7 @@ void standby_choice::complete(std::ostream& terminal)
     // The primary still has the settings from its time as a standby.
     std::vector others{source_.read_standby_settings(report_.primary()->address)};
     for (const auto& each : report_.backends) {
-        if (each.is_up && !each.is_primary && &each != own_)
+        if (each.is_up && !each.is_primary && &each != local_backend_)
             others.push_back(source_.read_standby_settings(each.address));
     }
     choose_login(others);
@@ -76,7 +77,7 @@ void standby_choice::complete(std::ostream& terminal)
                       "Name another one with --slot."};
     const auto name = settings_.conninfo.find("application_name");
     if (name == settings_.conninfo.end()) {
-        if (!own_)
+        if (!local_backend_)
             terminal << "WARNING:  the standby has no name of its own; use --application-name\n";
     } else if (!opts_.application_name.empty() && name->second != opts_.application_name) {
         terminal << "WARNING:  --application-name is ignored because of synchronous_mode\n";
@@ -96,8 +97,8 @@ bool standby_choice::is_slot_taken() const
 void standby_choice::choose_slot(const std::vector<standby_settings>& others)
 {
     const bool has_streamed = server_.is_standby() && !server_.setting("primary_conninfo").empty();
-    if (!own_ || !opts_.slot.empty() || has_streamed) return;
-    const auto slot = own_->default_slot();
+    if (!local_backend_ || !opts_.slot.empty() || has_streamed) return;
+    const auto slot = local_backend_->default_slot();
     if ((needs_default_slot(settings_.slot, others) && source_.can_create_slot(slot)) ||
         (settings_.slot.empty() && source_.has_slot(slot)))
         settings_.slot = slot;

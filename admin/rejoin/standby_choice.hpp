@@ -29,7 +29,7 @@ private:
     const local_server& server_;
     const primary_server& source_;
     const proxy_report& report_;
-    const backend* own_;  // this server; null if pgtorii does not list it
+    const backend* local_backend_;  // this server; null if pgtorii does not list it
     standby_settings settings_;
 };
 

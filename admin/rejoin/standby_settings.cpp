@@ -127,22 +127,22 @@ void check_standby_limits(const ha::conninfo_options& current,
                           const std::map<std::string, std::uint64_t>& limits)
 {
     if (!current.contains("hot_standby") || current.at("hot_standby") != "on") return;
-    std::string lower;
+    std::string too_low;
     for (const auto& [name, needed] : limits) {
-        const auto& own = current.at(name);
-        if (ha::number_from<std::uint64_t>(own, 10) < needed)
-            lower += fmt::format("{}{} is {}, but {} on the primary", lower.empty() ? "" : "; ",
-                                 name, own, needed);
+        const auto& local_value = current.at(name);
+        if (ha::number_from<std::uint64_t>(local_value, 10) < needed)
+            too_low += fmt::format("{}{} is {}, but {} on the primary", too_low.empty() ? "" : "; ",
+                                   name, local_value, needed);
     }
-    if (!lower.empty())
-        throw failure{"the server could not replay the primary's WAL: " + lower,
+    if (!too_low.empty())
+        throw failure{"the server could not replay the primary's WAL: " + too_low,
                       "Set at least the primary's values in this server's configuration, or in "
                       "postmaster.opts if they are on its command line."};
 }
 
 std::string format_sealed(const ha::conninfo_options& conninfo)
 {
-    return fmt::format("{}{} {}", ha::seal_option, own_seal, format_conninfo(conninfo));
+    return fmt::format("{}{} {}", ha::seal_option, rejoin_seal, format_conninfo(conninfo));
 }
 
 std::optional<ha::conninfo_options> read_unsealed(std::string_view conninfo)
@@ -154,7 +154,7 @@ bool needs_seal(const local_facts& local, const plan& chosen, const ha::conninfo
                 const std::vector<backend>& backends)
 {
     const auto& text = current.at("primary_conninfo");
-    if (!chosen.is_past_fork || !local.is_standby || local.unfinished || text.empty() ||
+    if (!chosen.is_past_fork || !local.is_standby || local.interrupted_run || text.empty() ||
         is_sealed(text))
         return false;
     return chosen.forbids_start || upstream_at(conninfo_in(current), backends) != upstream::none;

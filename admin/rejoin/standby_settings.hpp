@@ -67,7 +67,7 @@ void check_standby_limits(const ha::conninfo_options& current,
                           const std::map<std::string, std::uint64_t>& limits);
 
 /// Marks a primary_conninfo as disabled ("sealed") by `pgtorii rejoin` rather than by a failover.
-inline constexpr std::string_view own_seal = "rejoin";
+inline constexpr std::string_view rejoin_seal = "rejoin";
 /// Formats a primary_conninfo with an invalid option, which keeps the standby from connecting.
 std::string format_sealed(const ha::conninfo_options& conninfo);
 /// Parses a primary_conninfo, ignoring the option that disables it (ha::seal_option). Returns

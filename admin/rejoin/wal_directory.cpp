@@ -29,10 +29,11 @@ timeline_history wal_directory::history() const
     if (all.empty() || control_.state != server_state::in_recovery)
         return history_of(control_.timeline_id);
     const auto newest = history_of(all.rbegin()->timeline_id);
-    const auto own = std::ranges::find(newest, control_.timeline_id, &timeline::id);
+    const auto control_timeline = std::ranges::find(newest, control_.timeline_id, &timeline::id);
     // A diverged standby receives the new timeline, too, but can't replay it.
-    const bool can_replay = own != newest.end() && own->end >= control_.position &&
-                            all.contains(segment_at(newest, own->end, control_.segment_bytes));
+    const bool can_replay =
+        control_timeline != newest.end() && control_timeline->end >= control_.position &&
+        all.contains(segment_at(newest, control_timeline->end, control_.segment_bytes));
     return can_replay ? newest : history_of(control_.timeline_id);
 }
 
@@ -88,7 +89,7 @@ void wal_directory::mark_archived(const std::string& name) const
         fs::rename(ready, done);
         flush_path(done.parent_path());
     } else if (!fs::exists(done)) {
-        create_flushed(done.parent_path());
+        create_directory_durably(done.parent_path());
         replace_file(done, {});
     }
 }
@@ -109,7 +110,7 @@ void wal_directory::save(std::uint64_t from, const fs::path& root) const
 {
     const auto to = root / "pg_wal";
     fs::create_directories(to);
-    for (const auto& name : files_from(from)) copy_flushed(path_ / name, to / name);
+    for (const auto& name : files_from(from)) copy_file_durably(path_ / name, to / name);
     flush_path(to);
     flush_path(root);
 }

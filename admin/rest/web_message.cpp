@@ -29,12 +29,12 @@ std::string text_of(boost::beast::string_view view)
 }
 
 /// Decodes percent-encoding. Returns nullopt for an invalid escape.
-std::optional<std::string> decode(std::string_view text, bool has_plus)
+std::optional<std::string> decode(std::string_view text, bool plus_means_space)
 {
     const auto encoded = boost::urls::make_pct_string_view(text);
     if (!encoded) return std::nullopt;
     boost::urls::encoding_opts options;
-    options.space_as_plus = has_plus;
+    options.space_as_plus = plus_means_space;
     return encoded->decode(options);
 }
 

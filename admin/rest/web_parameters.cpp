@@ -117,10 +117,10 @@ awaitable<web_response> explain_statement(web_call& call)
     const auto facts = routing::analyze({text.data(), text.size()}, {});
     const routing::session_traits session;
     const auto found = routing::decide(*facts, session, *view, rules);
-    const auto verdicts = routing::explain(*facts, session, *view, rules);
+    const auto explanations = routing::explain(*facts, session, *view, rules);
     const int node = found.target == routing::target::primary ? view->primary : -1;
     json::array lines;
-    for (const auto& line : routing::lines_of(found, node, verdicts))
+    for (const auto& line : routing::lines_of(found, node, explanations))
         lines.push_back(json_text(line));
     co_return json_response(json::object{{"target", json_text(routing::name_of(found.target))},
                                          {"reason", json_text(routing::name_of(found.reason))},

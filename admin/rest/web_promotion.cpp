@@ -17,7 +17,7 @@ namespace {
 namespace json = boost::json;
 using runtime::awaitable;
 
-json::array bound_sessions_of(const core::bound_list& bound)
+json::array pinned_sessions_json(const core::bound_list& bound)
 {
     json::array sessions;
     for (const auto& each : bound.sessions) {
@@ -78,12 +78,13 @@ awaitable<web_response> switch_over(web_call& call)
     core::promotion_request request{.is_switchover_only = true};
     if (auto invalid = read_switchover(call.body, request)) co_return std::move(*invalid);
     const auto result = co_await promote_node(call.service.proxy, request);
-    const auto& silent = result.bound.unresponsive_nodes;
-    json::object body{{"done", !result.refused && !request.is_dry_run},
-                      {"old_primary", json_optional(result.old_primary >= 0, result.old_primary)},
-                      {"candidate", json_optional(result.candidate >= 0, result.candidate)},
-                      {"sessions", bound_sessions_of(result.bound)},
-                      {"silent_watchdog_nodes", json::array(silent.begin(), silent.end())}};
+    const auto& unresponsive = result.bound.unresponsive_nodes;
+    json::object body{
+        {"done", !result.refused && !request.is_dry_run},
+        {"old_primary", json_optional(result.old_primary >= 0, result.old_primary)},
+        {"candidate", json_optional(result.candidate >= 0, result.candidate)},
+        {"sessions", pinned_sessions_json(result.bound)},
+        {"silent_watchdog_nodes", json::array(unresponsive.begin(), unresponsive.end())}};
     if (result.refused) {
         body["error"] = json_text(result.refused->message);
         body["detail"] = json_text(result.refused->detail);

@@ -191,8 +191,8 @@ awaitable<> web_server::delay_denial(client_state& client, const web_identity& i
     log_client(client.connection.address(), message_level::warning,
                fmt::format("REST: authentication failed for user \"{}\"", identity.name));
     runtime::timer pause{proxy_.admin_tasks().home(), proxy_.settings()->auth_delay};
-    const auto passed = co_await pause.async_wait(tuple_token);
-    static_cast<void>(passed);
+    const auto wait_result = co_await pause.async_wait(tuple_token);
+    static_cast<void>(wait_result);
 }
 
 }  // namespace pgtorii::admin

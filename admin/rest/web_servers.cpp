@@ -73,8 +73,9 @@ std::string_view known_role_of(const ha::node_view& node, const admin_source& so
     return is_unknown ? "unknown" : role;
 }
 
-void add_stream(json::object& server, const ha::node_view& node,
-                const ha::server_evidence& evidence, const core::cluster_details& details)
+void add_replication_state(json::object& server, const ha::node_view& node,
+                           const ha::server_evidence& evidence,
+                           const core::cluster_details& details)
 {
     const auto* const sender = ha::sender_of(details.record, details.seen, evidence);
     server["upstream"] = id_or_null(sender ? sender->id() : -1);
@@ -112,10 +113,10 @@ json::object server_of(const ha::node_view& node, const admin_source& source,
         {"last_status_change", json_time(node.last_status_change)},
     };
     const auto* const primary = details.seen.find(details.seen.primary);
-    const bool is_compared = primary && primary->answers && evidence.answers &&
-                             (node.is_valid() || evidence.is_standby());
-    add_delay(server, node, source.settings, primary == &evidence || is_compared);
-    add_stream(server, node, evidence, details);
+    const bool is_lag_known = primary && primary->answers && evidence.answers &&
+                              (node.is_valid() || evidence.is_standby());
+    add_delay(server, node, source.settings, primary == &evidence || is_lag_known);
+    add_replication_state(server, node, evidence, details);
     return server;
 }
 

@@ -11,7 +11,8 @@ namespace {
 
 namespace json = boost::json;
 
-json::object member_of(const ha::watchdog_member& member, const ha::watchdog_report& report)
+json::object watchdog_node_json(const ha::watchdog_node_status& member,
+                                const ha::watchdog_report& report)
 {
     return {{"id", member.id},
             {"host", json_text(member.hostname)},
@@ -21,7 +22,8 @@ json::object member_of(const ha::watchdog_member& member, const ha::watchdog_rep
             {"state", json_text(name_of(member.state))},
             {"is_local", member.id == report.self},
             {"is_witness", member.is_witness},
-            {"trouble", json_optional(!member.trouble.empty(), json_text(member.trouble))}};
+            {"trouble",
+             json_optional(!member.problem_reason.empty(), json_text(member.problem_reason))}};
 }
 
 }  // namespace
@@ -31,7 +33,7 @@ runtime::awaitable<web_response> get_watchdog(web_call& call)
     const auto report = call.service.proxy.watchdog();
     const std::chrono::duration<double> left = report.lease_left(clock::now());
     json::array members;
-    for (const auto& each : report.members) members.push_back(member_of(each, report));
+    for (const auto& each : report.members) members.push_back(watchdog_node_json(each, report));
     const auto or_null = [](const std::string& text) {
         return json_optional(!text.empty(), json_text(text));
     };

@@ -23,7 +23,7 @@ admin_connection::admin_connection(runtime::descriptor from, core::peer_address 
                                    const runtime::executor& executor)
     : socket_(std::move(from)),
       address_(std::move(where)),
-      watched_(executor, socket_.get()),
+      asio_socket_(executor, socket_.get()),
       timer_(executor)
 {
 }
@@ -31,7 +31,7 @@ admin_connection::admin_connection(runtime::descriptor from, core::peer_address 
 admin_connection::~admin_connection()
 {
     if (tls_) tls_->shut_down();
-    watched_.release();
+    asio_socket_.release();
 }
 
 void admin_connection::set_timeout(clock::duration limit)
@@ -57,7 +57,7 @@ void admin_connection::end()
 
 awaitable<bool> admin_connection::wait(bool for_writing)
 {
-    const auto [failure] = co_await watched_.async_wait(
+    const auto [failure] = co_await asio_socket_.async_wait(
         for_writing ? descriptor_base::wait_write : descriptor_base::wait_read, tuple_token);
     co_return !failure;
 }
@@ -67,9 +67,9 @@ awaitable<bool> admin_connection::start_tls(runtime::tls_context_ptr context)
     tls_ = std::make_unique<runtime::tls_stream>(socket_.get());
     if (tls_->accept(*context, {}, runtime::tls_protocol::http)) co_return false;
     for (;;) {
-        const auto reached = tls_->shake_hands();
-        if (reached.has_error()) co_return false;
-        if (*reached == runtime::handshake::done) co_return true;
+        const auto handshake_state = tls_->shake_hands();
+        if (handshake_state.has_error()) co_return false;
+        if (*handshake_state == runtime::handshake::done) co_return true;
         if (!co_await wait(tls_->wants_write())) co_return false;
     }
 }
@@ -88,10 +88,10 @@ awaitable<bool> admin_connection::receive(std::string& input)
 {
     for (;;) {
         std::array<std::byte, 4096> part;
-        const auto got = read_some(part);
-        if (got.has_error()) co_return false;
-        if (*got > 0) {
-            input.append(reinterpret_cast<const char*>(part.data()), *got);
+        const auto received = read_some(part);
+        if (received.has_error()) co_return false;
+        if (*received > 0) {
+            input.append(reinterpret_cast<const char*>(part.data()), *received);
             co_return true;
         }
         if (!co_await wait(tls_ && tls_->wants_write())) co_return false;

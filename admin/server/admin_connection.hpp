@@ -56,7 +56,7 @@ private:
     runtime::descriptor socket_;
     core::peer_address address_;
     boost::asio::posix::basic_stream_descriptor<runtime::executor>
-        watched_;  // never closes the socket
+        asio_socket_;  // never closes the socket
     std::unique_ptr<runtime::tls_stream> tls_;
     runtime::timer timer_;
     clock::time_point deadline_ = clock::time_point::max();

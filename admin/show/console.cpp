@@ -110,7 +110,7 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
         co_return;
     }
     std::optional<core::census> snapshot;
-    if (command->needs_census) {
+    if (command->needs_session_list) {
         snapshot = co_await proxy_.cluster()->list_sessions();
         if (!snapshot) {
             refuse(out, "could not collect the session list");
@@ -119,7 +119,7 @@ awaitable<> console::show(std::string_view what, protocol::message_buffer& out)
     }
     auto table = command->make(
         {.proxy = proxy_,
-         .everybody = snapshot ? &*snapshot : nullptr,
+         .session_list = snapshot ? &*snapshot : nullptr,
          .averages = period_.averages(proxy_.cluster()->figures().databases(), clock::now())});
     table.tag = "SHOW";
     encode(table, out);

@@ -62,7 +62,7 @@ bool is_paused(const core::operations& proxy, const std::string& database)
 
 struct wait_text {
     std::string seconds;
-    std::string rest;  // microseconds
+    std::string remaining_us;  // microseconds
 };
 
 wait_text text_of(std::chrono::microseconds length)
@@ -86,14 +86,14 @@ result_table pools_table(const console_source& source)
         std::chrono::microseconds wait{};
     };
     std::map<std::pair<std::string, std::string>, sum> sums;
-    for (const auto& each : source.everybody->sessions) {
+    for (const auto& each : source.session_list->sessions) {
         if (each.activity == core::session_activity::logging_in) continue;
         auto& pool = sums[{each.database, each.user}];
         ++(each.turn_wait.count() > 0 ? pool.waiting : pool.active);
         pool.servers += each.links.size();
         pool.wait = std::max(pool.wait, each.turn_wait);
     }
-    for (const auto& each : source.everybody->parked)
+    for (const auto& each : source.session_list->parked)
         ++sums[{each.database, each.user}].idle_servers;
     auto table = table_of({"database", "user", "+cl_active", "+cl_waiting", "+cl_active_cancel_req",
                            "+cl_waiting_cancel_req", "+sv_active", "+sv_active_cancel",
@@ -104,8 +104,8 @@ result_table pools_table(const console_source& source)
         const auto mode = config::pool_mode_of(*source.proxy.settings(), key.second, key.first);
         table.rows.push_back({key.first, key.second, to_string(each.active),
                               to_string(each.waiting), "0", "0", to_string(each.servers), "0", "0",
-                              to_string(each.idle_servers), "0", "0", "0", wait.seconds, wait.rest,
-                              std::string{name_of_mode(mode)}});
+                              to_string(each.idle_servers), "0", "0", "0", wait.seconds,
+                              wait.remaining_us, std::string{name_of_mode(mode)}});
     }
     return table;
 }
@@ -186,15 +186,15 @@ result_table connection_table()
 result_table clients_table(const console_source& source)
 {
     auto table = connection_table();
-    for (const auto& each : source.everybody->sessions) {
+    for (const auto& each : source.session_list->sessions) {
         const auto wait = text_of(each.turn_wait);
         const auto* const state = each.turn_wait.count() > 0 ? "waiting" : "active";
         const auto since = each.links.empty() ? each.began_at : each.links.front().leased_at;
         table.rows.push_back({"C", each.login_user, each.login_database, state, each.client_host,
                               to_string(each.client_port), "",
                               to_string(source.proxy.settings()->port), time_text(each.began_at),
-                              time_text(since), wait.seconds, wait.rest, "0", to_string(each.pid),
-                              "", "0", "", each.application_name});
+                              time_text(since), wait.seconds, wait.remaining_us, "0",
+                              to_string(each.pid), "", "0", "", each.application_name});
     }
     return table;
 }
@@ -211,11 +211,11 @@ result_table servers_table(const console_source& source)
                               "0", time_text(link.connected_at), time_text(link.leased_at), "0",
                               "0", "0", "", client, to_string(link.backend_pid), "", ""});
     };
-    for (const auto& each : source.everybody->sessions) {
+    for (const auto& each : source.session_list->sessions) {
         for (const auto& link : each.links)
             add(each.user, each.database, "active", link, to_string(each.pid));
     }
-    for (const auto& each : source.everybody->parked)
+    for (const auto& each : source.session_list->parked)
         add(each.user, each.database, "idle", each.link, "");
     return table;
 }
@@ -229,8 +229,9 @@ result_table databases_table(const console_source& source)
     const auto port = view.nodes.empty() ? "0" : to_string(view.nodes[main].port);
     std::map<std::string, std::uint64_t> counts;
     for (const auto& each : source.proxy.cluster()->figures().databases()) counts[each.name] = 0;
-    for (const auto& each : source.everybody->sessions) counts[each.database] += each.links.size();
-    for (const auto& each : source.everybody->parked) ++counts[each.database];
+    for (const auto& each : source.session_list->sessions)
+        counts[each.database] += each.links.size();
+    for (const auto& each : source.session_list->parked) ++counts[each.database];
     auto table = table_of({"name", "host", "+port", "database", "force_user", "+pool_size",
                            "+min_pool_size", "+reserve_pool", "pool_mode", "+max_connections",
                            "+current_connections", "+paused", "+disabled"});
@@ -269,7 +270,7 @@ result_table lists_table(const console_source& source)
     std::set<std::pair<std::string, std::string>> pools;
     std::size_t used = 0;
     std::size_t logging_in = 0;
-    for (const auto& each : source.everybody->sessions) {
+    for (const auto& each : source.session_list->sessions) {
         if (each.activity == core::session_activity::logging_in) {
             ++logging_in;
             continue;
@@ -278,7 +279,7 @@ result_table lists_table(const console_source& source)
         pools.emplace(each.database, each.user);
         used += each.links.size();
     }
-    const auto all = source.everybody->sessions.size();
+    const auto all = source.session_list->sessions.size();
     return table_of({"list", "+items"},
                     {{"databases", to_string(source.proxy.cluster()->figures().databases().size())},
                      {"users", to_string(users.size())},
@@ -286,7 +287,7 @@ result_table lists_table(const console_source& source)
                      {"free_clients", "0"},
                      {"used_clients", to_string(all - logging_in)},
                      {"login_clients", to_string(logging_in)},
-                     {"free_servers", to_string(source.everybody->parked.size())},
+                     {"free_servers", to_string(source.session_list->parked.size())},
                      {"used_servers", to_string(used)},
                      {"dns_names", "0"},
                      {"dns_zones", "0"},
@@ -297,7 +298,7 @@ result_table lists_table(const console_source& source)
 result_table users_table(const console_source& source)
 {
     std::set<std::string> users;
-    for (const auto& each : source.everybody->sessions) users.insert(each.user);
+    for (const auto& each : source.session_list->sessions) users.insert(each.user);
     auto table = table_of({"name", "pool_mode"});
     for (const auto& name : users) table.rows.push_back({name, ""});
     return table;
@@ -358,9 +359,10 @@ std::map<std::string, database_averages> stats_period::averages(const counts& no
     const auto& since = older_ ? older_ : newer_;
     if (!since) return found;
     for (const auto& each : now) {
-        const auto then = std::ranges::find(since->seen, each.name, &core::database_counts::name);
-        found[each.name] = averages_between(
-            then == since->seen.end() ? core::database_counts{} : *then, each, when - since->when);
+        const auto then = std::ranges::find(since->totals, each.name, &core::database_counts::name);
+        found[each.name] =
+            averages_between(then == since->totals.end() ? core::database_counts{} : *then, each,
+                             when - since->when);
     }
     return found;
 }

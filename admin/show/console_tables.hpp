@@ -38,7 +38,7 @@ public:
 
 private:
     struct sample {
-        counts seen;
+        counts totals;
         clock::time_point when;
     };
     std::optional<sample> older_;
@@ -48,7 +48,8 @@ private:
 /// The input data for the console's SHOW commands.
 struct console_source {
     const core::operations& proxy;
-    const core::census* everybody = nullptr;  ///< Null unless the command needs the session list.
+    const core::census* session_list =
+        nullptr;  ///< Null unless the command needs the session list.
     std::map<std::string, database_averages> averages{};
 };
 
@@ -56,7 +57,7 @@ struct console_source {
 struct console_table {
     std::string_view name;  ///< In lower case.
     result_table (*make)(const console_source&);
-    bool needs_census = false;
+    bool needs_session_list = false;
 };
 const console_table* find_console_table(std::string_view name);
 

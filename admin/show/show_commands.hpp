@@ -7,7 +7,7 @@
 #include "core/statistics/node_counters.hpp"
 #include "core/statistics/pin_board.hpp"
 #include "ha/monitor/check_statistics.hpp"
-#include "ha/recovery/recovery_board.hpp"
+#include "ha/recovery/recovery_progress.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "ha/view/failover_history.hpp"
 #include "ha/watchdog/watchdog_report.hpp"
@@ -57,8 +57,10 @@ show_answer change_parameter(const core::local_commands::question& asked);
 class show_commands final : public core::local_commands {
 public:
     show_commands(const core::node_counters& counters, const core::pin_board& pins,
-                  const ha::check_board& checks, const ha::recovery_board& recovery,
-                  const ha::failover_board& failovers, const ha::watchdog_board& watchdogs)
+                  const ha::shared_check_statistics& checks,
+                  const ha::shared_recovery_progress& recovery,
+                  const ha::shared_failover_history& failovers,
+                  const ha::shared_watchdog_report& watchdogs)
         : counters_(counters),
           pins_(pins),
           checks_(checks),
@@ -75,10 +77,10 @@ public:
 private:
     const core::node_counters& counters_;
     const core::pin_board& pins_;
-    const ha::check_board& checks_;
-    const ha::recovery_board& recovery_;
-    const ha::failover_board& failovers_;
-    const ha::watchdog_board& watchdogs_;
+    const ha::shared_check_statistics& checks_;
+    const ha::shared_recovery_progress& recovery_;
+    const ha::shared_failover_history& failovers_;
+    const ha::shared_watchdog_report& watchdogs_;
 };
 
 }  // namespace pgtorii::admin

@@ -7,11 +7,11 @@ namespace {
 
 /// Returns the most important problem of this watchdog node, or an empty string.
 const std::string& main_problem_of(const ha::watchdog_report& report,
-                                   const ha::watchdog_member& member)
+                                   const ha::watchdog_node_status& member)
 {
-    if (member.id != report.self) return member.trouble;
+    if (member.id != report.self) return member.problem_reason;
     if (!report.why_leaderless.empty()) return report.why_leaderless;
-    return member.trouble.empty() ? report.address_failure : member.trouble;
+    return member.problem_reason.empty() ? report.address_failure : member.problem_reason;
 }
 
 }  // namespace

@@ -160,7 +160,7 @@ std::optional<successor> former_settings::successor_of(const file_entry& entry) 
         return renamed(entry, std::string(former->current), entry.value);
     case change_kind::numbered: {
         auto replacement = renamed(entry, numbered_name(*former, entry.name), entry.value);
-        add_watchdog_parts(entry, replacement);
+        add_derived_watchdog_settings(entry, replacement);
         return replacement;
     }
     case change_kind::mode: return mode_of(entry);
@@ -198,7 +198,7 @@ successor former_settings::renamed(const file_entry& entry, const std::string& n
 /// Replaces an obsolete keyword in the value of a current parameter.
 std::optional<successor> former_settings::for_old_keyword(const file_entry& entry)
 {
-    const auto found = former_word_in(entry.name, entry.value);
+    const auto found = obsolete_keyword_in(entry.name, entry.value);
     if (!found) return std::nullopt;
     return successor{.message = fmt::format("{} was renamed to {}", found->old, found->current),
                      .settings = {{entry.name, found->value}},
@@ -213,11 +213,11 @@ successor former_settings::mode_of(const file_entry& entry) const
                               fmt::format("\"{}\" was replaced by \"{}\"", entry.name, mode_name),
                           .settings = {},
                           .hint = {}};
-    const bool is_main = entry.name == "master_slave_mode";
-    const bool is_set_by_main = !is_main && has("master_slave_mode");
-    if (has(mode_name) || is_set_by_main || is_on("replication_mode")) return replacement;
-    const auto is_wanted = is_main ? parse_boolean(entry.value) : std::optional{true};
-    if (!is_wanted) {
+    const bool is_master_slave_mode = entry.name == "master_slave_mode";
+    const bool has_master_slave_mode = !is_master_slave_mode && has("master_slave_mode");
+    if (has(mode_name) || has_master_slave_mode || is_on("replication_mode")) return replacement;
+    const auto is_enabled = is_master_slave_mode ? parse_boolean(entry.value) : std::optional{true};
+    if (!is_enabled) {
         replacement.level = severity::error;
         replacement.message = fmt::format("invalid value for parameter \"{}\": {}", entry.name,
                                           in_quotes(entry.value));
@@ -226,11 +226,11 @@ successor former_settings::mode_of(const file_entry& entry) const
     }
     const auto sub_mode = lower_case(value_of("master_slave_sub_mode"));
     const bool is_logical = sub_mode == "logical" || sub_mode == "slony";
-    const char* const mode = !*is_wanted  ? "raw"
+    const char* const mode = !*is_enabled ? "raw"
                              : is_logical ? "logical_replication"
                                           : "streaming_replication";
     replacement.settings = {{std::string(mode_name), mode}};
-    if (*is_wanted && !has("load_balance_mode")) {
+    if (*is_enabled && !has("load_balance_mode")) {
         replacement.message += ", and load_balance_mode was off by default";  // up to 4.2
         replacement.settings.emplace_back("load_balance_mode", "off");
     }
@@ -258,7 +258,8 @@ successor former_settings::for_removed(const file_entry& entry, std::string_view
 }
 
 /// Adds the watchdog settings that older versions derived from other parameters.
-void former_settings::add_watchdog_parts(const file_entry& entry, successor& replacement) const
+void former_settings::add_derived_watchdog_settings(const file_entry& entry,
+                                                    successor& replacement) const
 {
     if (replacement.settings.empty()) return;
     const auto add = [&](const char* name, std::string_view value) {
@@ -288,7 +289,7 @@ void former_settings::add_watchdog_parts(const file_entry& entry, successor& rep
     }
 }
 
-std::optional<former_word> former_word_in(std::string_view name, std::string_view value)
+std::optional<obsolete_keyword> obsolete_keyword_in(std::string_view name, std::string_view value)
 {
     struct word {
         std::string_view name;
@@ -305,13 +306,13 @@ std::optional<former_word> former_word_in(std::string_view name, std::string_vie
     const auto lower = lower_case(value);
     for (const auto& each : words) {
         if (name == each.name && lower == each.old)
-            return former_word{each.old, each.current, std::string(each.current)};
+            return obsolete_keyword{each.old, each.current, std::string(each.current)};
     }
     constexpr std::string_view old_flag = "ALWAYS_MASTER";
     constexpr std::string_view flag = "ALWAYS_PRIMARY";
     const auto at = value.find(old_flag);
     if (!name.starts_with("backend_flag") || at == value.npos) return std::nullopt;
-    return former_word{old_flag, flag, std::string(value).replace(at, old_flag.size(), flag)};
+    return obsolete_keyword{old_flag, flag, std::string(value).replace(at, old_flag.size(), flag)};
 }
 
 bool is_former_name(std::string_view name)

@@ -43,20 +43,20 @@ private:
     successor mode_of(const file_entry& entry) const;
     successor for_socket_directory(const file_entry& entry) const;
     successor for_removed(const file_entry& entry, std::string_view hint) const;
-    void add_watchdog_parts(const file_entry& entry, successor& replacement) const;
+    void add_derived_watchdog_settings(const file_entry& entry, successor& replacement) const;
 
     std::unordered_map<std::string_view, const file_entry*> last_;  // the last entry of each name
 };
 
 /// An obsolete keyword in a parameter value.
-struct former_word {
+struct obsolete_keyword {
     std::string_view old;
     std::string_view current;
     std::string value;  ///< The whole value with the keyword replaced.
 };
 
 /// Finds an obsolete keyword in the value of a current parameter. Returns nullopt if there is none.
-std::optional<former_word> former_word_in(std::string_view name, std::string_view value);
+std::optional<obsolete_keyword> obsolete_keyword_in(std::string_view name, std::string_view value);
 
 /// Returns true if `name` is a parameter that only older versions of Pgpool-II have.
 bool is_former_name(std::string_view name);

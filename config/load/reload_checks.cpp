@@ -129,7 +129,7 @@ struct reload_checker {
     }
 
     /// Whether `file` has lost more than an administrator usually deletes from its end.
-    bool has_lost_much(const std::string& file) const
+    bool has_lost_important_settings(const std::string& file) const
     {
         const auto backend_count = [](const settings& version) {
             return std::ranges::count(version.backends, true, &backend::configured);
@@ -164,7 +164,7 @@ struct reload_checker {
             const bool ends_in_word = !text.empty() && !is_blank(text.back()) &&
                                       !is_blank(lost.front()) &&
                                       lost.find('\n') != std::string_view::npos;
-            if (!ends_in_word && !has_lost_much(file)) continue;
+            if (!ends_in_word && !has_lost_important_settings(file)) continue;
             refuse(file,
                    fmt::format("the file appears to be truncated: it has only the first {} of its "
                                "{} bytes",

@@ -33,7 +33,7 @@ bool is_text(const parameter* row)
 bool is_valid_value(const parameter& row, std::string_view name, std::string_view value)
 {
     settings scratch;
-    const auto former = former_word_in(name, value);
+    const auto former = obsolete_keyword_in(name, value);
     return !assign(scratch, row, 0, name, former ? former->value : value);
 }
 

@@ -74,15 +74,16 @@ std::string conf_writer::text() const
 
 std::string conf_writer::text_of(const section& part) const
 {
-    std::vector<const line*> own;
+    std::vector<const line*> section_lines;
     for (const auto& each : lines_) {
         if (each.row >= part.rows.data() && each.row < part.rows.data() + part.rows.size())
-            own.push_back(&each);
+            section_lines.push_back(&each);
     }
-    if (own.empty()) return {};
-    std::ranges::sort(own, {}, [](const line* each) { return std::tuple{each->index, each->row}; });
+    if (section_lines.empty()) return {};
+    std::ranges::sort(section_lines, {},
+                      [](const line* each) { return std::tuple{each->index, each->row}; });
     auto output = fmt::format("\n# {}\n", part.name);
-    for (const auto* const each : own) output += each->text + '\n';
+    for (const auto* const each : section_lines) output += each->text + '\n';
     return output;
 }
 

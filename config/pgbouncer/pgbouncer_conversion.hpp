@@ -81,10 +81,10 @@ struct hba_source {
 };
 
 /// Returns a pool_hba.conf that accepts no client that PgBouncer rejects. `users` are the names in
-/// auth_file. `own_rules` is set if auth_type is hba.
+/// auth_file. `hba_file_rules` is set if auth_type is hba.
 std::string convert_hba(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                         const std::vector<std::string>& users,
-                        const std::optional<hba_source>& own_rules);
+                        const std::optional<hba_source>& hba_file_rules);
 
 /// Converts the authentication settings and passwords. `main_file` is the path of pgbouncer.ini.
 pgbouncer_logins convert_logins(pgbouncer_conversion& conversion, const std::string& main_file,

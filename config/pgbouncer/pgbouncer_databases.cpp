@@ -31,7 +31,7 @@ public:
         }
     }
 
-    void add_with_relatives(const pgbouncer_database& first)
+    void add_with_related_entries(const pgbouncer_database& first)
     {
         std::vector<const pgbouncer_database*> queue{&first};
         std::set<const pgbouncer_database*> known{&first};
@@ -45,8 +45,8 @@ public:
             const auto count = cluster_.servers.size();
             add(*current);
             if (at > 0 && count > 0 && cluster_.servers.size() > count &&
-                cluster_.joined_by == nullptr)
-                cluster_.joined_by = current;
+                cluster_.joined_by_name == nullptr)
+                cluster_.joined_by_name = current;
             for (const auto& server : current->servers) enqueue(take(by_server_, server.key()));
             if (!current->is_fallback()) enqueue(take(by_name_, current->server_dbname()));
         }
@@ -124,7 +124,7 @@ pgbouncer_cluster choose_cluster(std::span<const pgbouncer_database> all,
 {
     cluster_search search(all);
     if (wanted.empty()) {
-        if (!all.empty()) search.add_with_relatives(all.front());
+        if (!all.empty()) search.add_with_related_entries(all.front());
         return search.finish();
     }
     for (const auto& each : all) {

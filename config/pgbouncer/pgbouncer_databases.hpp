@@ -46,7 +46,7 @@ struct pgbouncer_cluster {
     std::vector<const pgbouncer_database*> others;  ///< The databases on other servers.
     /// The first entry whose servers were added to the cluster because of a shared database name,
     /// or null.
-    const pgbouncer_database* joined_by = nullptr;
+    const pgbouncer_database* joined_by_name = nullptr;
 };
 
 /// Returns the cluster of the first database. Servers that have a database of the same name are

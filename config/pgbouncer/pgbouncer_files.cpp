@@ -53,11 +53,15 @@ std::optional<std::string> take_quoted(std::string_view& rest, char quote)
 
 class ini_reader {
 public:
-    ini_reader(const std::string& path, const file_source& source) : main_(path), source_(source) {}
+    ini_reader(const std::string& path, const file_source& source)
+        : ini_path_(path),
+          source_(source)
+    {
+    }
 
     ini_file read()
     {
-        read_file(main_, 0, {main_, 0});
+        read_file(ini_path_, 0, {ini_path_, 0});
         return std::move(file_);
     }
 
@@ -94,7 +98,7 @@ private:
             if (has_control_character(line))
                 return fail(where, "the line contains a control character", "Retype the line.");
             if (line.starts_with(include_word) && line.find_first_of(blanks) == include_word.size())
-                return read_file(path_beside(main_, trimmed(line.substr(include_word.size()))),
+                return read_file(path_beside(ini_path_, trimmed(line.substr(include_word.size()))),
                                  depth + 1, where);
             if (line.front() != '[') return read_entry(line, where);
             const auto end = line.find(']');
@@ -144,7 +148,7 @@ private:
         is_stopped_ = true;
     }
 
-    const std::string& main_;
+    const std::string& ini_path_;
     const file_source& source_;
     ini_file file_;
     std::string section_;

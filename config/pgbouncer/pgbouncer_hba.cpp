@@ -115,7 +115,7 @@ public:
           auth_type_(lower_case(conversion.value("auth_type")))
     {
         for (const auto* const each : databases_) {
-            if (uses_first_lookup(conversion, cluster, *each)) with_lookup_.insert(each);
+            if (uses_first_lookup(conversion, cluster, *each)) auth_query_databases_.insert(each);
         }
         const auto tls = lower_case(conversion.value("client_tls_sslmode"));
         requires_certificate_ = tls.starts_with("verify");
@@ -160,7 +160,7 @@ private:
     user_limit limit_of(std::string_view method, const std::vector<std::string>& named) const
     {
         const auto is_limited = [&](const pgbouncer_database* each) {
-            return auth_type_ != "any" && needs_file_user(*each, method);
+            return auth_type_ != "any" && requires_auth_file_user(*each, method);
         };
         const auto has = [&](std::string_view name) { return std::ranges::count(named, name) > 0; };
         const bool is_indirect =
@@ -183,19 +183,19 @@ private:
     /// Returns true if this method would accept users that PgBouncer rejects because neither
     /// auth_file nor auth_query has them. In pgtorii, auth_query applies to all databases or to
     /// none.
-    bool needs_file_user(const pgbouncer_database& database, std::string_view method) const
+    bool requires_auth_file_user(const pgbouncer_database& database, std::string_view method) const
     {
         if (method.starts_with("pam") || method.starts_with("ldap") || method == "reject")
             return false;
         const bool has_no_password = method == "trust" || method == "cert";
         // With user= in the entry, the server never checks that the client's user exists.
-        if (with_lookup_.contains(&database))
+        if (auth_query_databases_.contains(&database))
             return has_no_password && !database.option("user").empty();
-        return has_no_password || method == "password" || !with_lookup_.empty();
+        return has_no_password || method == "password" || !auth_query_databases_.empty();
     }
 
     /// Returns the users in auth_file that match a user field of auth_hba_file.
-    std::string file_users_in(std::string_view field) const
+    std::string auth_file_users_in(std::string_view field) const
     {
         const auto named = hba_parts(field, ",");
         const auto has = [&named](const std::string& name) {
@@ -211,7 +211,7 @@ private:
     std::string records(const std::string& databases, bool is_limited,
                         const std::string& method) const
     {
-        const auto users = is_limited ? file_users_in("all") : "all";
+        const auto users = is_limited ? auth_file_users_in("all") : "all";
         if (users.empty()) return "# auth_file has no users: all clients are rejected.\n";
         std::string text;
         if (auth_type_ != "cert") text += fmt::format("local {} {} {}\n", databases, users, method);
@@ -262,7 +262,7 @@ private:
             fields[1] = fmt::format("{}", fmt::join(limit.exceptions, ","));
             return record_of(fields, at, !limit.is_default) + '\n' + rest;
         }
-        if (limit.is_default && !with_lookup_.empty())
+        if (limit.is_default && !auth_query_databases_.empty())
             conversion_.warn(
                 place, "the record applies only to the users in auth_file",
                 "Add the auth_query users to pool_hba.conf, for the databases that used "
@@ -276,14 +276,14 @@ private:
         if (!is_limited) return fmt::format("{}", fmt::join(fields, " "));
         // Reject the other users, so that they do not match a later record.
         auto others = rejecting_record(fields, method_at);
-        fields[2] = file_users_in(fields[2]);
+        fields[2] = auth_file_users_in(fields[2]);
         return fields[2].empty() ? others : fmt::format("{}\n{}", fmt::join(fields, " "), others);
     }
 
     pgbouncer_conversion& conversion_;
     const std::vector<const pgbouncer_database*>& databases_;
     const std::vector<std::string>& users_;
-    std::set<const pgbouncer_database*> with_lookup_;
+    std::set<const pgbouncer_database*> auth_query_databases_;
     std::string auth_type_;
     bool requires_tls_ = false;
     bool requires_certificate_ = false;
@@ -293,10 +293,10 @@ private:
 
 std::string convert_hba(pgbouncer_conversion& conversion, const pgbouncer_cluster& cluster,
                         const std::vector<std::string>& users,
-                        const std::optional<hba_source>& own_rules)
+                        const std::optional<hba_source>& hba_file_rules)
 {
     hba_converter converter{conversion, cluster, users};
-    return own_rules ? converter.from_file(*own_rules) : converter.from_auth_type();
+    return hba_file_rules ? converter.from_file(*hba_file_rules) : converter.from_auth_type();
 }
 
 }  // namespace pgtorii::config

@@ -258,13 +258,13 @@ private:
                             cluster.servers.empty() ? "" : cluster.servers[0].text()),
                 "One pgtorii instance serves one cluster. Use --database to import the other "
                 "cluster separately or, if it is the same cluster, to list all its databases.");
-        if (cluster.joined_by != nullptr)
+        if (cluster.joined_by_name != nullptr)
             conversion_.warn(
-                *cluster.joined_by->entry,
+                *cluster.joined_by_name->entry,
                 fmt::format(
                     "{} is assumed to be in the same cluster as {} because both have database {}",
-                    cluster.joined_by->servers.front().text(), cluster.servers[0].text(),
-                    in_quotes(cluster.joined_by->server_dbname())),
+                    cluster.joined_by_name->servers.front().text(), cluster.servers[0].text(),
+                    in_quotes(cluster.joined_by_name->server_dbname())),
                 "If it is not, select the databases to import with --database.");
         return cluster;
     }

@@ -21,7 +21,7 @@ public:
     login_converter(pgbouncer_conversion& conversion, const std::string& main_file,
                     const pgbouncer_cluster& cluster, const file_source& source)
         : conversion_(conversion),
-          main_(main_file),
+          ini_path_(main_file),
           cluster_(cluster),
           source_(source),
           auth_type_(lower_case(conversion.value("auth_type")))
@@ -34,8 +34,8 @@ public:
         add_server_passwords();
         conversion_.put("auth_type", "enable_pool_hba", "on");
         conversion_.put("auth_file", "pool_passwd", pool_passwd);
-        write_query();
-        write_check_user();
+        write_auth_query();
+        write_sr_check_user();
         pgbouncer_logins logins;
         logins.hba = hba_text();
         logins.passwords = std::move(users_.entries);
@@ -49,7 +49,7 @@ private:
     {
         const auto* const entry = conversion_.find(setting);
         if (entry == nullptr || entry->value.empty()) return false;
-        path = path_beside(main_, entry->value);
+        path = path_beside(ini_path_, entry->value);
         const int failure = source_.read(path, file_bytes_max, bytes);
         if (failure != 0) {
             conversion_.warn(*entry,
@@ -122,22 +122,22 @@ private:
         return "postgres";
     }
 
-    void write_query()
+    void write_auth_query()
     {
-        const auto taken = first_lookup(conversion_, cluster_);
-        if (taken.user.empty()) return;
-        conversion_.add("auth_query", taken.query, "auth_query");
-        conversion_.add("auth_user", taken.user, "its password is in pool_passwd");
-        const bool is_named = !taken.database.empty() && taken.database != "*";
-        const auto place = is_named ? taken.database : known_database();
-        conversion_.add("auth_dbname", place, "where auth_query runs");
+        const auto imported = first_lookup(conversion_, cluster_);
+        if (imported.user.empty()) return;
+        conversion_.add("auth_query", imported.query, "auth_query");
+        conversion_.add("auth_user", imported.user, "its password is in pool_passwd");
+        const bool is_named = !imported.database.empty() && imported.database != "*";
+        const auto auth_dbname = is_named ? imported.database : known_database();
+        conversion_.add("auth_dbname", auth_dbname, "where auth_query runs");
         for (const auto* const each : cluster_.databases) {
             const auto own = lookup_of(conversion_, *each);
-            if (own.user.empty() || (own == taken && own.database != "*")) continue;
+            if (own.user.empty() || (own == imported && own.database != "*")) continue;
             conversion_.warn(
                 *each->entry,
-                fmt::format("auth_query runs as {} in database {} only{}", in_quotes(taken.user),
-                            in_quotes(place),
+                fmt::format("auth_query runs as {} in database {} only{}", in_quotes(imported.user),
+                            in_quotes(auth_dbname),
                             uses_first_lookup(conversion_, cluster_, *each)
                                 ? ""
                                 : fmt::format(": {} accepts only the users in auth_file",
@@ -165,7 +165,7 @@ private:
     }
 
     /// Chooses sr_check_user. Any user with a known password can detect a server's role.
-    void write_check_user()
+    void write_sr_check_user()
     {
         std::vector<std::string> names{auth_user(), std::string{option_of_first("user")}};
         names.insert(names.end(), users_.names.begin(), users_.names.end());
@@ -210,7 +210,7 @@ private:
     }
 
     pgbouncer_conversion& conversion_;
-    const std::string& main_;
+    const std::string& ini_path_;
     const pgbouncer_cluster& cluster_;
     const file_source& source_;
     std::string auth_type_;

@@ -33,13 +33,14 @@ public:
         // not imported.
         std::vector<std::string> names;
         for (const auto* const each : has_fallback ? refused : served)
-            names.push_back(checked(*each, each->name()));
+            names.push_back(validated_name(*each, each->name()));
         write(has_fallback ? "denied_database_list" : "allowed_database_list", names,
               has_fallback ? "entries of [databases] that are not imported"
                            : "the entries of [databases]");
-        const auto* const rest = has_fallback ? *fallback : nullptr;
-        write("database_alias_list", pairs_of("dbname", served, rest), "dbname in [databases]");
-        write("server_user_list", pairs_of("user", served, rest), "user in [databases]");
+        const auto* const fallback_entry = has_fallback ? *fallback : nullptr;
+        write("database_alias_list", pairs_of("dbname", served, fallback_entry),
+              "dbname in [databases]");
+        write("server_user_list", pairs_of("user", served, fallback_entry), "user in [databases]");
         warn_of_standby_lines(served);
     }
 
@@ -57,7 +58,7 @@ private:
 
     /// Returns `name`, and reports an error if a list parameter would misread it. That could grant
     /// access to another database.
-    std::string checked(const pgbouncer_database& database, std::string_view name)
+    std::string validated_name(const pgbouncer_database& database, std::string_view name)
     {
         if (name.find_first_of(",:'\\") != name.npos || trimmed(name) != name) {
             conversion_.fail(
@@ -81,8 +82,8 @@ private:
             if (value == "*") conversion_.fail(*each->entry, fmt::format("{} cannot be *", option));
             if (option == "dbname" && value == each->name()) value = {};
             if (value.empty() && !has_default) continue;
-            pairs.push_back(fmt::format("{}:{}", checked(*each, each->name()),
-                                        value.empty() ? "*" : checked(*each, value)));
+            pairs.push_back(fmt::format("{}:{}", validated_name(*each, each->name()),
+                                        value.empty() ? "*" : validated_name(*each, value)));
         }
         return pairs;
     }

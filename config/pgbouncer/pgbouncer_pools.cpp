@@ -66,17 +66,18 @@ public:
     {
         const std::string default_mode{conversion_.value("pool_mode")};
         const auto fallback_mode = fallback_ ? fallback_->option("pool_mode") : std::string_view{};
-        const std::string rest{fallback_mode.empty() ? std::string_view{default_mode}
-                                                     : fallback_mode};
+        const std::string global_mode{fallback_mode.empty() ? std::string_view{default_mode}
+                                                            : fallback_mode};
         if (fallback_mode.empty())
-            conversion_.put("pool_mode", "pool_mode", lower_case(rest));
+            conversion_.put("pool_mode", "pool_mode", lower_case(global_mode));
         else
-            conversion_.put(*fallback_->entry, "pool_mode", lower_case(rest));
+            conversion_.put(*fallback_->entry, "pool_mode", lower_case(global_mode));
         pair_list modes(conversion_, "database_pool_mode_list");
         for (const auto* const each : databases_) {
-            const auto own = each->option("pool_mode");
-            const std::string mode{own.empty() ? std::string_view{default_mode} : own};
-            if (mode != rest) modes.add(*each->entry, each->name(), lower_case(mode));
+            const auto database_value = each->option("pool_mode");
+            const std::string mode{database_value.empty() ? std::string_view{default_mode}
+                                                          : database_value};
+            if (mode != global_mode) modes.add(*each->entry, each->name(), lower_case(mode));
         }
         modes.write("pool_mode of databases");
     }
@@ -119,18 +120,19 @@ private:
     /// Includes the reserve pool, because pgtorii opens connections only when clients wait.
     std::int64_t pool_size_of(const pgbouncer_database& database) const
     {
-        const auto own = number_of(database, "pool_size");
+        const auto database_value = number_of(database, "pool_size");
         const auto reserve =
             std::max(number_of(database, "reserve_pool"), number_of(database, "reserve_pool_size"));
-        return (own > 0 ? own : conversion_.number("default_pool_size")) +
+        return (database_value > 0 ? database_value : conversion_.number("default_pool_size")) +
                (reserve > 0 ? reserve : conversion_.number("reserve_pool_size"));
     }
 
     /// Returns the connection limit of the database, or 0 for none.
     std::int64_t limit_of(const pgbouncer_database& database, std::int64_t largest_pool) const
     {
-        const auto own = number_of(database, "max_db_connections");
-        const auto limit = own > 0 ? own : conversion_.number("max_db_connections");
+        const auto database_value = number_of(database, "max_db_connections");
+        const auto limit =
+            database_value > 0 ? database_value : conversion_.number("max_db_connections");
         if (limit > 0) return limit;
         const auto size = pool_size_of(database);
         return number_of(database, "pool_size") > 0 && size < largest_pool ? size : 0;
@@ -157,15 +159,15 @@ void convert_users(pgbouncer_conversion& conversion, const ini_file& file,
                 limits.add(entry, entry.name, std::to_string(limit));
         }
     }
-    const auto* const general = conversion.find("max_user_connections");
+    const auto* const global_entry = conversion.find("max_user_connections");
     const auto limit = conversion.number("max_user_connections");
-    if (general != nullptr && limit > 0) {
+    if (global_entry != nullptr && limit > 0) {
         for (const auto& each : users) {
             std::string_view name = each.user;
             if (name.starts_with(server_user_prefix)) name.remove_prefix(server_user_prefix.size());
-            limits.add(*general, name, std::to_string(limit));
+            limits.add(*global_entry, name, std::to_string(limit));
         }
-        conversion.warn(*general,
+        conversion.warn(*global_entry,
                         "max_user_connections applies only to users listed in auth_file or [users]",
                         "Add other users to user_connection_limit_list, as name:number.");
     }

@@ -10,7 +10,7 @@ constexpr auto pgbouncer = pgbouncer_section::pgbouncer;
 constexpr auto databases = pgbouncer_section::databases;
 constexpr auto users = pgbouncer_section::users;
 
-constexpr std::string_view for_one_pool =
+constexpr std::string_view global_only_hint =
     "The setting can only apply to all databases. Set it in [pgbouncer].";
 
 constexpr pgbouncer_row rows[] = {
@@ -156,9 +156,9 @@ constexpr pgbouncer_row rows[] = {
     {databases, "reserve_pool", custom},
     {databases, "reserve_pool_size", custom},
     {databases, "max_db_connections", custom},
-    {databases, "min_pool_size", missing, "", "", for_one_pool},
-    {databases, "query_wait_timeout", missing, "", "", for_one_pool},
-    {databases, "server_lifetime", missing, "", "", for_one_pool},
+    {databases, "min_pool_size", missing, "", "", global_only_hint},
+    {databases, "query_wait_timeout", missing, "", "", global_only_hint},
+    {databases, "server_lifetime", missing, "", "", global_only_hint},
     {databases, "max_db_client_connections", custom},
     {databases, "load_balance_hosts", ignored},
     {databases, "connect_query", missing, "", "",

@@ -10,17 +10,17 @@
 namespace pgtorii::config {
 namespace {
 
-struct version_word {
-    std::string_view theirs;
-    std::string_view ours;
+struct tls_version_name {
+    std::string_view pgbouncer_name;
+    std::string_view pgtorii_name;
 };
 
 /// Sorted from oldest to newest.
 constexpr std::array versions{
-    version_word{"tlsv1.0", "TLSv1"},
-    version_word{"tlsv1.1", "TLSv1.1"},
-    version_word{"tlsv1.2", "TLSv1.2"},
-    version_word{"tlsv1.3", "TLSv1.3"},
+    tls_version_name{"tlsv1.0", "TLSv1"},
+    tls_version_name{"tlsv1.1", "TLSv1.1"},
+    tls_version_name{"tlsv1.2", "TLSv1.2"},
+    tls_version_name{"tlsv1.3", "TLSv1.3"},
 };
 
 /// The index of the oldest version in a list like "tlsv1.2,tlsv1.3".
@@ -31,7 +31,7 @@ std::size_t oldest_version(std::string_view list)
     if (lower == "all" || lower == "legacy") return 0;
     std::size_t found = versions.size();
     for (const auto item : split_list(lower, ',')) {
-        const auto* const at = std::ranges::find(versions, item, &version_word::theirs);
+        const auto* const at = std::ranges::find(versions, item, &tls_version_name::pgbouncer_name);
         found = std::min(found, static_cast<std::size_t>(at - versions.begin()));
     }
     return found == versions.size() ? secure : found;
@@ -49,12 +49,12 @@ class tls_converter {
 public:
     tls_converter(pgbouncer_conversion& conversion, const std::string& main_file)
         : conversion_(conversion),
-          main_(main_file)
+          ini_path_(main_file)
     {
     }
 
     /// Returns whether clients may use TLS.
-    bool write_clients()
+    bool write_client_tls()
     {
         const auto mode = lower_case(conversion_.value("client_tls_sslmode"));
         if (mode == "disable") return false;
@@ -114,18 +114,19 @@ public:
             from = conversion_.find(names[side]);
         }
         if (from != nullptr)
-            conversion_.put(*from, "ssl_min_protocol_version", std::string{versions[oldest].ours});
+            conversion_.put(*from, "ssl_min_protocol_version",
+                            std::string{versions[oldest].pgtorii_name});
     }
 
 private:
     void put_file(std::string_view setting, const std::string& parameter)
     {
         const auto name = conversion_.value(setting);
-        if (!name.empty()) conversion_.put(setting, parameter, path_beside(main_, name));
+        if (!name.empty()) conversion_.put(setting, parameter, path_beside(ini_path_, name));
     }
 
     pgbouncer_conversion& conversion_;
-    const std::string& main_;
+    const std::string& ini_path_;
 };
 
 }  // namespace
@@ -133,7 +134,7 @@ private:
 void convert_tls(pgbouncer_conversion& conversion, const std::string& main_file)
 {
     tls_converter tls(conversion, main_file);
-    const bool has_clients = tls.write_clients();
+    const bool has_clients = tls.write_client_tls();
     const bool has_servers = tls.write_servers();
     tls.write_version(has_clients, has_servers);
 }

@@ -13,7 +13,7 @@ enum class ascii_kind : unsigned char { quote, blank, nothing, dash, equals };
 struct odd_range {
     char32_t first;
     char32_t last;
-    ascii_kind like;
+    ascii_kind resembles;
     std::string_view name;
 };
 
@@ -60,15 +60,15 @@ constexpr std::array windows_characters{
     windows_character{0x97, 0x2014}, windows_character{0x9b, 0x203a},
 };
 
-char32_t windows_point(unsigned char byte)
+char32_t windows_code_point(unsigned char byte)
 {
-    constexpr unsigned char first_same = 0xa0;  // from here on, the same as ISO 8859-1
+    constexpr unsigned char first_latin1_byte = 0xa0;  // from here on, the same as ISO 8859-1
     const auto* const found = std::ranges::find(windows_characters, byte, &windows_character::byte);
     if (found != windows_characters.end()) return found->point;
-    return byte >= first_same ? byte : U'\0';
+    return byte >= first_latin1_byte ? byte : U'\0';
 }
 
-char32_t utf8_point(std::string_view character)
+char32_t utf8_code_point(std::string_view character)
 {
     constexpr std::array<unsigned char, 5> head_masks{0, 0x7f, 0x1f, 0x0f, 0x07};
     auto point = static_cast<char32_t>(static_cast<unsigned char>(character[0]) &
@@ -98,14 +98,15 @@ std::string utf8_text(char32_t point)
 /// Describes the character for a message, and shows it if it is visible.
 std::string name_of(const odd_range& range, char32_t point)
 {
-    const bool is_visible = range.like != ascii_kind::blank && range.like != ascii_kind::nothing;
+    const bool is_visible =
+        range.resembles != ascii_kind::blank && range.resembles != ascii_kind::nothing;
     return fmt::format("{}{} (U+{:04X})", range.name, is_visible ? " " + utf8_text(point) : "",
                        static_cast<unsigned>(point));
 }
 
-std::string_view plain_of(ascii_kind like)
+std::string_view plain_of(ascii_kind resembles)
 {
-    switch (like) {
+    switch (resembles) {
     case ascii_kind::quote: return "'";
     case ascii_kind::blank: return " ";
     case ascii_kind::nothing: return "";
@@ -151,8 +152,8 @@ std::optional<odd_character> find_odd_character(std::string_view text)
 {
     for (std::size_t at = 0; at < text.size();) {
         const auto length = utf8_length(text.substr(at));
-        const auto point = length > 0 ? utf8_point(text.substr(at, length))
-                                      : windows_point(static_cast<unsigned char>(text[at]));
+        const auto point = length > 0 ? utf8_code_point(text.substr(at, length))
+                                      : windows_code_point(static_cast<unsigned char>(text[at]));
         const auto* const found = std::ranges::find_if(odd_ranges, [&](const odd_range& each) {
             return point >= each.first && point <= each.last;
         });
@@ -160,9 +161,9 @@ std::optional<odd_character> find_odd_character(std::string_view text)
             return odd_character{.at = at,
                                  .length = std::max<std::size_t>(length, 1),
                                  .name = name_of(*found, point),
-                                 .plain = plain_of(found->like),
-                                 .is_blank = found->like == ascii_kind::blank ||
-                                             found->like == ascii_kind::nothing};
+                                 .plain = plain_of(found->resembles),
+                                 .is_blank = found->resembles == ascii_kind::blank ||
+                                             found->resembles == ascii_kind::nothing};
         at += std::max<std::size_t>(length, 1);
     }
     return std::nullopt;

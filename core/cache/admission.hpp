@@ -31,19 +31,22 @@ public:
     }
 
     /// Returns true if a read may wait for a standby, so that its result can be cached.
-    bool may_wait(clock::time_point now) const { return paid_at_ < now + wait_burst * wait_ratio; }
+    bool may_wait(clock::time_point now) const
+    {
+        return wait_budget_full_at_ < now + wait_burst * wait_ratio;
+    }
     /// Charges the longest possible wait in advance, which limits concurrent waits too.
     void begin_wait(clock::time_point now, clock::duration limit)
     {
-        paid_at_ = std::max(paid_at_, now) + limit * wait_ratio;
+        wait_budget_full_at_ = std::max(wait_budget_full_at_, now) + limit * wait_ratio;
     }
-    void end_wait(clock::duration unused) { paid_at_ -= unused * wait_ratio; }
+    void end_wait(clock::duration unused) { wait_budget_full_at_ -= unused * wait_ratio; }
 
 private:
     clock::time_point second_ends_at_{};
     int first_runs_ = 0;
     // When the waits so far will again amount to no more than 1/wait_ratio of the elapsed time.
-    clock::time_point paid_at_{};
+    clock::time_point wait_budget_full_at_{};
 };
 
 }  // namespace pgtorii::core

@@ -61,9 +61,9 @@ public:
     }
 
     /// Records the hash of a cache key. Returns true if this worker has seen that hash recently.
-    bool note_seen(int worker, std::uint64_t hash)
+    bool note_key_seen(int worker, std::uint64_t hash)
     {
-        auto& slot = of(worker).seen[hash % seen_count];
+        auto& slot = of(worker).seen[hash % seen_key_count];
         const auto mark = static_cast<std::uint32_t>(hash >> 32);
         return std::exchange(slot, mark) == mark;
     }
@@ -82,10 +82,10 @@ public:
     void invalidate(std::string_view database, std::uint64_t ticket);
 
 private:
-    static constexpr std::size_t seen_count = 64 * 1024;
+    static constexpr std::size_t seen_key_count = 64 * 1024;
     /// Written by one worker, and read by any thread.
     struct alignas(64) worker_counts {
-        std::array<std::uint32_t, seen_count> seen{};  // hashes of recent cache keys
+        std::array<std::uint32_t, seen_key_count> seen{};  // hashes of recent cache keys
         cache_admission admission;
         std::map<int, std::uint64_t> replayed;  // the newest replayed logical timestamp, by node
         relaxed_counter hits;

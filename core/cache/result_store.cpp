@@ -99,8 +99,8 @@ void result_store::add(std::string key, cached_result result)
     new_entry->bytes = entry_bytes + key.size() + result.description.size() + result.rows.size() +
                        result.dependencies.size() * sizeof(table_dependency);
     new_entry->key = std::move(key);
-    new_entry->ends_at = limits_.life_time.count() > 0 ? result.made_at + limits_.life_time
-                                                       : clock::time_point::max();
+    new_entry->expires_at = limits_.life_time.count() > 0 ? result.made_at + limits_.life_time
+                                                          : clock::time_point::max();
     new_entry->result = std::move(result);
     if (new_entry->bytes > limits_.bytes_max || limits_.count_max == 0) return;
 

@@ -88,7 +88,7 @@ public:
         const reader_epochs::read_guard read_guard{epochs_, reader};
         for (const auto* each = bucket_of(hash).load(); each; each = each->next.load()) {
             if (each->hash != hash || each->key != key) continue;
-            if (now >= each->ends_at || !each->result.is_valid()) return false;
+            if (now >= each->expires_at || !each->result.is_valid()) return false;
             each->was_used.store(true, std::memory_order_relaxed);
             return use(each->result);
         }
@@ -136,7 +136,7 @@ private:
         std::uint64_t hash = 0;
         std::string key;
         cached_result result;
-        clock::time_point ends_at{};
+        clock::time_point expires_at{};
         mutable std::atomic<bool> was_used{false};  // since eviction last examined the entry
         std::atomic<entry*> next{nullptr};
         std::list<entry*>::iterator position{};  // in the eviction order

@@ -91,7 +91,7 @@ std::optional<cached_result> open_sealed(std::string_view name, std::string_view
     return result;
 }
 
-std::string short_name(std::string_view text)
+std::string hashed_name(std::string_view text)
 {
     digest output{};
     ::EVP_Digest(text.data(), text.size(), output.data(), nullptr, EVP_sha256(), nullptr);

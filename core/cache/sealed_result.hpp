@@ -24,6 +24,6 @@ std::optional<cached_result> open_sealed(std::string_view name, std::string_view
                                          std::string_view sealed, std::string_view secret);
 
 /// Hashes a text for use in an item name, which memcached limits to 250 bytes.
-std::string short_name(std::string_view text);
+std::string hashed_name(std::string_view text);
 
 }  // namespace pgtorii::core

@@ -34,20 +34,21 @@ std::string random_token()
     return fmt::format("{:08x}{:08x}", source(), source());
 }
 
-std::vector<std::string> short_names(const std::vector<std::string>& tables)
+std::vector<std::string> hashed_names(const std::vector<std::string>& tables)
 {
     std::vector<std::string> names;
-    for (const auto& each : tables) names.push_back(short_name(each));
+    for (const auto& each : tables) names.push_back(hashed_name(each));
     return names;
 }
 
 /// Returns a version suffix that changes every minute if a lease has expired. A statement of a dead
 /// pgtorii process may still be running, and may commit at any time.
-std::string expired_lease_suffix(const std::string& lapsed)
+std::string expired_lease_suffix(const std::string& expired_processes)
 {
-    if (lapsed.empty()) return {};
+    if (expired_processes.empty()) return {};
     const auto now = std::chrono::system_clock::now().time_since_epoch();
-    return fmt::format("/{}/{}", lapsed, std::chrono::floor<std::chrono::minutes>(now).count());
+    return fmt::format("/{}/{}", expired_processes,
+                       std::chrono::floor<std::chrono::minutes>(now).count());
 }
 
 /// This command follows those with noreply, so that there is a response to wait for.
@@ -57,7 +58,7 @@ std::string get_generation_command()
 }
 
 /// memcached would interpret more than 30 days as a Unix time.
-long life_time_of(const config::settings& settings)
+long expiry_seconds_of(const config::settings& settings)
 {
     constexpr std::chrono::seconds longest = std::chrono::days{30};
     return static_cast<long>(std::min(settings.memqcache_expire, longest).count());
@@ -72,7 +73,7 @@ void log(config::message_level level, std::string_view message, std::string_view
 
 shared_results::shared_results(boost::asio::io_context& control, const config::settings& settings)
     : control_(control),
-      life_time_(life_time_of(settings)),
+      expiry_seconds_(expiry_seconds_of(settings)),
       secret_(settings.memqcache_memcached_authkey.empty()
                   ? random_token() + random_token() + random_token() + random_token()
                   : settings.memqcache_memcached_authkey),
@@ -127,7 +128,7 @@ void shared_results::abandon(request& what)
 void shared_results::lookup(std::vector<std::string> tables, std::string item,
                             std::function<void(lookup_result)> callback)
 {
-    const auto names = std::make_shared<const std::vector<std::string>>(short_names(tables));
+    const auto names = std::make_shared<const std::vector<std::string>>(hashed_names(tables));
     auto text = [this, names, item](const std::string& generation, bool is_retry) {
         std::string commands;
         for (const auto& each : *names) {
@@ -154,7 +155,7 @@ void shared_results::lookup(std::vector<std::string> tables, std::string item,
             if (writers.is_written) seen.what = lookup_result::kind::being_written;
             const auto* const version = value_of(*found, item_name(generation, 'v', each));
             if (!version) return false;
-            seen.versions.push_back(*version + expired_lease_suffix(writers.lapsed));
+            seen.versions.push_back(*version + expired_lease_suffix(writers.expired_processes));
         }
         if (const auto* const result = value_of(*found, item_name(generation, 'r', item)))
             seen.result = *result;
@@ -168,7 +169,7 @@ void shared_results::keep(std::string item, std::string sealed)
 {
     add({.text = [this, item = std::move(item),
                   sealed = std::move(sealed)](const std::string& generation, bool) {
-        return set_command(item_name(generation, 'r', item), sealed, life_time_) +
+        return set_command(item_name(generation, 'r', item), sealed, expiry_seconds_) +
                get_generation_command();
     }});
 }
@@ -186,7 +187,7 @@ void shared_results::begin_writes(std::vector<std::string> tables,
     };
     add({.text = std::move(text),
          .callback = std::move(answer),
-         .first = [this, write, names = short_names(tables)] { leases_.begin(write, names); },
+         .first = [this, write, names = hashed_names(tables)] { leases_.begin(write, names); },
          .is_write = true});
 }
 
@@ -194,7 +195,7 @@ void shared_results::begin_writes(std::vector<std::string> tables,
 /// generation that began during the write may contain results from before its end.
 void shared_results::end_writes(std::vector<std::string> tables, std::string write_id)
 {
-    auto text = [this, names = short_names(tables)](const std::string& generation, bool) {
+    auto text = [this, names = hashed_names(tables)](const std::string& generation, bool) {
         std::string commands;
         for (const auto& each : names)
             commands += set_command(item_name(generation, 'v', each), random_token());
@@ -340,7 +341,7 @@ awaitable<bool> shared_results::send_batch(std::deque<request>& batch)
     connection->set_deadline(clock::now() +
                              (is_heartbeat_only_ ? retry_delay : fixed_limits.memcached));
     std::string out;
-    leases_.follow_members();
+    leases_.adopt_process_list();
     for (auto& each : batch) {
         if (each.first) std::exchange(each.first, {})();
         out += each.text(sent_generation, each.tries > 0);
@@ -377,7 +378,7 @@ void shared_results::complete(request done, const values& found, const std::stri
     const auto* const now = value_of(found, std::string{generation_item});
     if (now) generation_ = *now;
     if (generation_ != sent_generation) heartbeat_at_ = {};
-    leases_.note_members(sent_generation, found);
+    leases_.note_process_list(sent_generation, found);
     if (!now) invalidate_all();  // memcached has lost the generation, and perhaps other items
     if (!done.callback ||
         (now && *now == sent_generation && done.callback(sent_generation, &found)))

@@ -102,7 +102,7 @@ private:
     void give_up();  // disconnects, and fails all queued requests
 
     boost::asio::io_context& control_;
-    const long life_time_;  // in seconds
+    const long expiry_seconds_;  // in seconds
     const std::string secret_;
     ha::address_source addresses_;
     const std::string hostname_;

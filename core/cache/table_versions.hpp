@@ -28,7 +28,7 @@ public:
 
     state now() const { return state_.load(); }
     /// Returns true if no write is in progress.
-    static bool is_quiet(state at) { return (at & writers) == 0; }
+    static bool is_quiet(state at) { return (at & writer_count_mask) == 0; }
 
     /// Must be called before a server may commit the write.
     void begin_write() { state_.fetch_add(1); }
@@ -58,7 +58,8 @@ private:
     }
 
     static constexpr state one_write = state{1} << 32;  // the high half counts finished writes
-    static constexpr state writers = one_write - 1;     // the low half counts writes in progress
+    static constexpr state writer_count_mask =
+        one_write - 1;  // the low half counts writes in progress
 
     std::atomic<state> state_{0};
     std::atomic<std::uint64_t> ticket_;

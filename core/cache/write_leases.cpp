@@ -20,10 +20,10 @@ std::uint64_t writer_count_in(const std::string* text)
 }
 
 /// The list must be validated because its names become part of commands.
-bool is_member_list(std::string_view text)
+bool is_process_list(std::string_view text)
 {
     return text.size() % write_leases::name_bytes == 0 &&
-           text.size() <= write_leases::member_count_max * write_leases::name_bytes &&
+           text.size() <= write_leases::process_count_max * write_leases::name_bytes &&
            text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
 }
 
@@ -47,7 +47,7 @@ void write_leases::end(const std::string& write)
 
 std::string write_leases::lease_text() const
 {
-    if (write_counts_.size() > named_count_max) return std::string{any_table};
+    if (write_counts_.size() > lease_table_count_max) return std::string{any_table};
     std::string text;
     for (const auto& [table, count] : write_counts_) text.append(table).append(1, ' ');
     return text;
@@ -63,7 +63,7 @@ std::string write_leases::renew(const std::string& generation)
     std::string commands;
     std::erase_if(counted_, [&](const std::string& table) {
         if (write_counts_.contains(table)) return false;
-        commands += count_command(item_name(generation, 'w', table), false, member_share);
+        commands += count_command(item_name(generation, 'w', table), false, process_share);
         return true;
     });
     commands +=
@@ -75,7 +75,7 @@ std::string write_leases::renew(const std::string& generation)
     for (const auto& [table, writes] : write_counts_) {
         if (!counted_.insert(table).second) continue;
         const auto count = item_name(generation, 'w', table);
-        commands += add_command(count, "0") + count_command(count, true, member_share);
+        commands += add_command(count, "0") + count_command(count, true, process_share);
     }
     return commands;
 }
@@ -90,44 +90,46 @@ void write_leases::check_listing(const std::string& generation,
 std::string write_leases::items(const std::string& generation) const
 {
     auto names = " " + item_name(generation, 'm', {});
-    for (std::size_t at = 0; at < members_.size(); at += name_bytes)
-        names +=
-            " " + item_name(generation, 'l', std::string_view{members_}.substr(at, name_bytes));
+    for (std::size_t at = 0; at < process_list_.size(); at += name_bytes)
+        names += " " +
+                 item_name(generation, 'l', std::string_view{process_list_}.substr(at, name_bytes));
     return names;
 }
 
-void write_leases::note_members(const std::string& generation,
-                                const memcached_response::values& found)
+void write_leases::note_process_list(const std::string& generation,
+                                     const memcached_response::values& found)
 {
     const auto* const list = value_of(found, item_name(generation, 'm', {}));
-    if (list && *list != newest_members_ && is_member_list(*list)) newest_members_ = *list;
+    if (list && *list != newest_process_list_ && is_process_list(*list))
+        newest_process_list_ = *list;
 }
 
-void write_leases::follow_members()
+void write_leases::adopt_process_list()
 {
-    members_ = newest_members_;
+    process_list_ = newest_process_list_;
 }
 
-write_leases::verdict write_leases::judge(const std::string& generation, const std::string& table,
-                                          const memcached_response::values& found) const
+write_leases::write_status write_leases::judge(const std::string& generation,
+                                               const std::string& table,
+                                               const memcached_response::values& found) const
 {
     const auto count = writer_count_in(value_of(found, item_name(generation, 'w', table)));
-    verdict made{.is_written = count % member_share != 0};
-    if (count < member_share) return made;
+    write_status status{.is_written = count % process_share != 0};
+    if (count < process_share) return status;
     // The writer may be a process whose lease was not fetched.
     const auto* const list = value_of(found, item_name(generation, 'm', {}));
-    if (!list || *list != members_) return {.is_written = true};
-    for (std::size_t at = 0; at < members_.size(); at += name_bytes) {
-        const auto member = std::string_view{members_}.substr(at, name_bytes);
-        const auto* const lease = value_of(found, item_name(generation, 'l', member));
+    if (!list || *list != process_list_) return {.is_written = true};
+    for (std::size_t at = 0; at < process_list_.size(); at += name_bytes) {
+        const auto process = std::string_view{process_list_}.substr(at, name_bytes);
+        const auto* const lease = value_of(found, item_name(generation, 'l', process));
         if (!lease)
-            made.lapsed += member;
+            status.expired_processes += process;
         else if (*lease == any_table || lease->find(table) != std::string::npos)
-            made.is_written = true;
+            status.is_written = true;
     }
     // If no lease has expired, the nonzero count cannot come from a dead process.
-    if (made.lapsed.empty()) made.is_written = true;
-    return made;
+    if (status.expired_processes.empty()) status.is_written = true;
+    return status;
 }
 
 }  // namespace pgtorii::core

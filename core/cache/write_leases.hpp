@@ -18,7 +18,7 @@ namespace pgtorii::core {
 ///
 /// Each process is on the *process list* of the cache generation, and has a *lease*: an item that
 /// lists the tables being written, and that expires unless it is renewed. Each table has a writer
-/// count that never expires. A process adds `member_share` to the count while it writes the table.
+/// count that never expires. A process adds `process_share` to the count while it writes the table.
 /// An older release without leases adds 1, and treats any nonzero count as a write.
 ///
 /// Invariants:
@@ -32,10 +32,10 @@ public:
 
     static constexpr std::size_t name_bytes = 16;
     static constexpr std::chrono::seconds lease_life{8};
-    static constexpr std::uint64_t member_share = std::uint64_t{1} << 32;
+    static constexpr std::uint64_t process_share = std::uint64_t{1} << 32;
     /// With more tables than this, a lease has a wildcard instead of their names.
-    static constexpr std::size_t named_count_max = 32;
-    static constexpr std::size_t member_count_max = 256;
+    static constexpr std::size_t lease_table_count_max = 32;
+    static constexpr std::size_t process_count_max = 256;
 
     /// Begins a write to `tables`, which are hashed names. `write` is a unique ID.
     void begin(const std::string& write, std::vector<std::string> tables);
@@ -51,22 +51,22 @@ public:
     /// Returns the item names of the process list and of the leases, each preceded by a space. A
     /// `get` must have them after the writer counts and before the versions.
     std::string items(const std::string& generation) const;
-    /// Reads the process list from a response. It takes effect at the next follow_members().
-    void note_members(const std::string& generation, const memcached_response::values& found);
+    /// Reads the process list from a response. It takes effect at the next adopt_process_list().
+    void note_process_list(const std::string& generation, const memcached_response::values& found);
     /// Switches to the newest process list. Must not be called between items() and the judge() call
     /// for that response.
-    void follow_members();
+    void adopt_process_list();
 
-    struct verdict {
+    struct write_status {
         bool is_written = false;  ///< A write to the table may be in progress.
         /// The processes whose lease has expired, if one of them may have written the table. Such a
         /// write may have committed without a new version.
-        std::string lapsed{};
+        std::string expired_processes{};
     };
     /// Determines whether a table is being written. `found` is the response to a `get` of the
     /// table's count and items().
-    verdict judge(const std::string& generation, const std::string& table,
-                  const memcached_response::values& found) const;
+    write_status judge(const std::string& generation, const std::string& table,
+                       const memcached_response::values& found) const;
 
 private:
     std::string lease_text() const;
@@ -77,8 +77,8 @@ private:
     std::string announced_generation_;
     bool is_listed_ = false;         // this process is in the process list of that generation
     std::set<std::string> counted_;  // tables whose writer count includes this process
-    std::string members_;  // the concatenated names of the processes whose leases are fetched
-    std::string newest_members_;
+    std::string process_list_;  // the concatenated names of the processes whose leases are fetched
+    std::string newest_process_list_;
 };
 
 }  // namespace pgtorii::core

@@ -36,7 +36,7 @@ std::size_t catalog_bytes_max(const config::settings& settings)
 }
 
 /// Returns true for a key whose query can fail for a reason that concerns only its own session.
-bool is_risky(const entry_key& key)
+bool may_fail_for_session(const entry_key& key)
 {
     return key.kind == entry_kind::search_path || key.kind == entry_kind::converted_name ||
            std::ranges::any_of(key.name, routing::is_high);
@@ -109,7 +109,7 @@ std::vector<entry_key> catalog_reader::missing_keys()
             finish(lookups_, i);
             continue;
         }
-        if (i++ > 0) std::erase_if(missing, is_risky);
+        if (i++ > 0) std::erase_if(missing, may_fail_for_session);
         std::ranges::move(missing, std::back_inserter(keys));
     }
     catalog_.add_stale(keys);
@@ -162,14 +162,14 @@ task<catalog_reader::outcome> catalog_reader::connect(const lookup_request& requ
     connection_.release();
     if (node_ < 0)
         co_return internal_connection::error{failure_kind::no_server, "No server is available."};
-    co_return co_await connection_.open_soon(request.pool, node_);
+    co_return co_await connection_.open_with_retry(request.pool, node_);
 }
 
 /// Invalidates cached defaults and results after a server has reloaded its configuration, which
 /// changes the settings of open sessions too.
 void catalog_reader::note_reloads()
 {
-    if (!catalog_.note_reload_count(all_.reload_count())) return;
+    if (!catalog_.note_reload_count(catalogs_.reload_count())) return;
     home_.links.doubt_defaults();
     observers_.invalidate_results(database_);
 }
@@ -180,7 +180,7 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     if (const auto expire = home_.settings->relcache_expire; expire.count() > 0)
         new_check.path_lifetime = std::min<clock::duration>(new_check.path_lifetime, expire / 2);
     // Another database's check may just have taken the snapshot.
-    if (auto last = all_.last_snapshot();
+    if (auto last = catalogs_.last_snapshot();
         catalog_.is_confirmed(new_check.began) &&
         last.asked_at >= std::max(request.asked_at, new_check.began - new_check.interval / 10)) {
         new_check.began = last.asked_at;
@@ -197,7 +197,7 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
         if (tag == 1)
             new_check.snapshot = value[0];
         else if (tag == 3)
-            all_.note_load_time(node_, value[0]);
+            catalogs_.note_load_time(node_, value[0]);
         else if (const auto observed = routing::effect_check::read(value[0]))
             catalog_.keep_counters(observed->shared);
         return true;
@@ -212,7 +212,7 @@ task<catalog_reader::outcome> catalog_reader::begin_check(const lookup_request& 
     observers_.counters.count_internal(query_purpose::catalog_check,
                                        clock::now() - new_check.began);
     if (failure) co_return failure;
-    if (!new_check.snapshot.empty()) all_.note_snapshot({new_check.snapshot, new_check.began});
+    if (!new_check.snapshot.empty()) catalogs_.note_snapshot({new_check.snapshot, new_check.began});
     note_reloads();
     catalog_.begin_check(check_.emplace(std::move(new_check)));
     co_return std::nullopt;
@@ -228,7 +228,8 @@ bool catalog_reader::skip_unreadable(const internal_connection::error& failure,
     database_catalog::entry_list entries;
     for (const auto& [key, unused] : rows) {
         const auto known = catalog_.peek(key);
-        const bool is_suspect = key.object != 0 || (is_risky(key) && (!known || !known->exists()));
+        const bool is_suspect =
+            key.object != 0 || (may_fail_for_session(key) && (!known || !known->exists()));
         if (query_tag(key.kind) == failure.tag && is_suspect)
             entries.emplace_back(key, std::make_shared<routing::catalog_entry>());
     }
@@ -351,15 +352,15 @@ task<bool> catalog_reader::step()
 
 /// Returns true if the connection is worth keeping for a moment. It has the plans of the queries,
 /// and would be closed on release if it exceeds a limit.
-bool catalog_reader::expects_more()
+bool catalog_reader::expects_more_lookups()
 {
-    constexpr std::size_t few = 4;
-    constexpr std::size_t many = 100;
+    constexpr std::size_t burst_count_min = 4;
+    constexpr std::size_t long_burst_count = 100;
     if (!connection_.link()) return false;
     const auto count = catalog_.lookups.count_burst();
     const auto& pool = *connection_.link()->home();
-    return (count > few && home_.links.is_over_limit(pool, node_)) ||
-           (count > many && !link_pool::has_waiters(pool));
+    return (count > burst_count_min && home_.links.is_over_limit(pool, node_)) ||
+           (count > long_burst_count && !link_pool::has_waiters(pool));
 }
 
 task<> catalog_reader::run()
@@ -367,7 +368,7 @@ task<> catalog_reader::run()
     while (!has_stopped_) {
         while (co_await step()) {
         }
-        if (expects_more()) {
+        if (expects_more_lookups()) {
             wake_finished();
             if (co_await connection_.pause(std::chrono::milliseconds{20})) continue;
         }

@@ -28,7 +28,7 @@ public:
                    std::string database, const catalog_observers& observers)
         : home_(home),
           connection_(connection),
-          all_(all),
+          catalogs_(all),
           catalog_(*all.of(database)),
           database_(std::move(database)),
           observers_(observers)
@@ -51,7 +51,7 @@ private:
     void wake_finished();
     void note_reloads();
     bool must_begin_check();
-    bool expects_more();
+    bool expects_more_lookups();
     std::vector<routing::entry_key> missing_keys();
     int choose_node(bool wants_primary) const;
     runtime::task<outcome> connect(const lookup_request& request, bool wants_primary);
@@ -67,7 +67,7 @@ private:
 
     link_home& home_;
     internal_connection& connection_;
-    catalog_generations& all_;
+    catalog_generations& catalogs_;
     database_catalog& catalog_;
     std::string database_;
     const catalog_observers& observers_;

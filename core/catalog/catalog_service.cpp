@@ -126,7 +126,7 @@ const routing::catalog_facts* catalog_service::resolve(const asker& who,
                                                        const routing::query_facts_ptr& text,
                                                        routing::revision floor)
 {
-    if (routing::is_nameless(*text)) return &no_names_;
+    if (routing::has_no_catalog_names(*text)) return &no_names_;
     const auto& space = space_of(who);
     if (const auto* const known = memo_.find(space.get(), text.get(), floor)) return known;
     auto found = who.catalog.resolve(*space, *text, floor);

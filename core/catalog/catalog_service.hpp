@@ -41,7 +41,7 @@ public:
     const routing::catalog_facts* facts_for(const asker& who, const routing::query_facts_ptr& text)
     {
         if (!who.settings.is_certain()) return nullptr;
-        if (!is_confirmed(who)) return routing::is_nameless(*text) ? &no_names_ : nullptr;
+        if (!is_confirmed(who)) return routing::has_no_catalog_names(*text) ? &no_names_ : nullptr;
         const auto floor = who.catalog.min_revision_for(who.begun);
         const auto* const known =
             memo_.find(who.settings.known_namespace().get(), text.get(), floor);

@@ -187,9 +187,9 @@ void database_catalog::add_stale(std::vector<routing::entry_key>& keys)
                              [this](const auto& each) { return store_.peek(each) != nullptr; }))
         return;
     // A migration misses a few entries after each statement, and never needs the rest.
-    constexpr std::size_t few = 8;
+    constexpr std::size_t miss_count_min = 8;
     constexpr std::size_t batch_size = 256;
-    if (++stale_miss_count_ > few) store_.add_stale(batch_size, keys);
+    if (++stale_miss_count_ > miss_count_min) store_.add_stale(batch_size, keys);
 }
 
 routing::catalog_store::change database_catalog::put(entry_list entries, routing::revision read_at,

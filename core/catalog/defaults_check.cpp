@@ -7,7 +7,7 @@ runtime::task<> check_pool_defaults(internal_connection& connection, link_pool& 
 {
     using kind = internal_connection::error::kind;
     auto& history = target->family->history;
-    auto failure = co_await connection.open_soon(target, primary);
+    auto failure = co_await connection.open_with_retry(target, primary);
     const auto known = history.at(primary);
     bool is_confirmed = !failure && !known.defaults;  // the defaults cannot be read
     if (!failure && known.defaults) {

@@ -103,8 +103,8 @@ task<internal_connection::outcome> internal_connection::open(std::shared_ptr<poo
     co_return failure;
 }
 
-task<internal_connection::outcome> internal_connection::open_soon(std::shared_ptr<pool> target,
-                                                                  int node)
+task<internal_connection::outcome>
+internal_connection::open_with_retry(std::shared_ptr<pool> target, int node)
 {
     // Logins and the lookups of other databases hold the reserve pool slots only briefly.
     const auto until = clock::now() + std::chrono::milliseconds{100};

@@ -44,7 +44,7 @@ public:
     /// Checks out an idle connection unless `must_be_new`, or opens one.
     runtime::task<outcome> open(std::shared_ptr<pool> target, int node, bool must_be_new = false);
     /// Works like open(), but waits a moment if a connection limit is reached.
-    runtime::task<outcome> open_soon(std::shared_ptr<pool> target, int node);
+    runtime::task<outcome> open_with_retry(std::shared_ptr<pool> target, int node);
     /// Returns null if no connection is checked out.
     server_link* link() const { return link_.get(); }
 

@@ -16,14 +16,14 @@ namespace {
 
 /// Truncates a text that a client has chosen, so that a page of sessions fits in one watchdog
 /// message.
-std::string bound_field(std::string_view text)
+std::string truncated_field(std::string_view text)
 {
     constexpr std::size_t bytes_max = 96;
     return config::printable(text.substr(0, bytes_max));
 }
 
-bound_session judge_bound(const session_facts& session, const bound_query& query,
-                          std::chrono::seconds idle_limit)
+bound_session classify_bound_session(const session_facts& session, const bound_query& query,
+                                     std::chrono::seconds idle_limit)
 {
     using namespace std::chrono_literals;
     using enum session_activity;
@@ -39,11 +39,11 @@ bound_session judge_bound(const session_facts& session, const bound_query& query
                             ? session.bound_by
                             : fmt::format("{} that began {} s ago", session.bound_by, age / 1s);
     return {.pid = session.pid,
-            .user = bound_field(session.login_user),
-            .database = bound_field(session.login_database),
-            .address = bound_field(session.client_host),
-            .application = bound_field(session.application_name),
-            .reason = bound_field(reason),
+            .user = truncated_field(session.login_user),
+            .database = truncated_field(session.login_database),
+            .address = truncated_field(session.client_host),
+            .application = truncated_field(session.application_name),
+            .reason = truncated_field(reason),
             .is_blocking = (has_state || is_old) && !will_be_evicted,
             // A session with state may finish its present transaction first.
             .is_terminated =
@@ -53,19 +53,20 @@ bound_session judge_bound(const session_facts& session, const bound_query& query
 
 }  // namespace
 
-std::vector<bound_session> select_bound(std::span<const session_facts> sessions,
-                                        const bound_query& query, std::chrono::seconds idle_limit)
+std::vector<bound_session> select_bound_sessions(std::span<const session_facts> sessions,
+                                                 const bound_query& query,
+                                                 std::chrono::seconds idle_limit)
 {
     std::vector<bound_session> found;
     for (const auto& each : sessions) {
         if (query.node >= 0 && each.bound_node == query.node && each.pid > query.after_pid)
-            found.push_back(judge_bound(each, query, idle_limit));
+            found.push_back(classify_bound_session(each, query, idle_limit));
     }
     std::ranges::sort(found, {}, &bound_session::pid);
     return found;
 }
 
-void narrow_suspects(std::vector<bound_session>& suspects, std::span<const bound_session> later)
+void keep_still_bound(std::vector<bound_session>& suspects, std::span<const bound_session> later)
 {
     std::map<std::pair<int, std::uint32_t>, const bound_session*> present;
     for (const auto& each : later) present[{each.watchdog_node, each.pid}] = &each;
@@ -82,8 +83,8 @@ void narrow_suspects(std::vector<bound_session>& suspects, std::span<const bound
     suspects = std::move(remaining);
 }
 
-std::string describe_bound(std::span<const bound_session> sessions, int node, std::size_t count_max,
-                           std::string_view separator)
+std::string describe_bound_sessions(std::span<const bound_session> sessions, int node,
+                                    std::size_t count_max, std::string_view separator)
 {
     std::string text;
     for (const auto& each : sessions.first(std::min(sessions.size(), count_max))) {

@@ -53,17 +53,18 @@ inline constexpr std::size_t bound_page_size = 25;
 
 /// Returns the sessions that cannot leave the primary, sorted by pid, and marks those that the
 /// caller is to terminate. `idle_limit` is client_idle_limit_in_recovery.
-std::vector<bound_session> select_bound(std::span<const session_facts> sessions,
-                                        const bound_query& query, std::chrono::seconds idle_limit);
+std::vector<bound_session> select_bound_sessions(std::span<const session_facts> sessions,
+                                                 const bound_query& query,
+                                                 std::chrono::seconds idle_limit);
 
 /// Removes the sessions that are missing from a `later` list, or have finished their transaction. A
 /// blocking session stays blocking while it is listed, because a running statement may hide its
 /// session state.
-void narrow_suspects(std::vector<bound_session>& suspects, std::span<const bound_session> later);
+void keep_still_bound(std::vector<bound_session>& suspects, std::span<const bound_session> later);
 
 /// Names up to `count_max` sessions, for an error message.
-std::string describe_bound(std::span<const bound_session> sessions, int node, std::size_t count_max,
-                           std::string_view separator);
+std::string describe_bound_sessions(std::span<const bound_session> sessions, int node,
+                                    std::size_t count_max, std::string_view separator);
 
 /// The messages between watchdog nodes. Decoding returns nullopt for malformed text.
 std::string encode_bound_query(const bound_query& query);

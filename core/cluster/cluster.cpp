@@ -98,10 +98,10 @@ cluster::cluster(process_parts process, cluster_status& status, settings_ptr set
                                        status.failovers, clients, watchdog, discards_status);
     discovery_ = std::make_unique<ha::discovery>(
         control.get_executor(), settings_, *monitor_,
-        ha::discovery::node_tests{
+        ha::discovery::node_predicates{
             .may_be_primary = std::bind_front(&ha::failover::may_be_primary, failover_.get()),
             .has_connections = std::bind_front(&cluster::has_connections, this)});
-    failover_->share_members(std::bind_front(&ha::discovery::on_members, discovery_.get()));
+    failover_->set_member_listener(std::bind_front(&ha::discovery::on_members, discovery_.get()));
     recovery_ = std::make_unique<ha::recovery>(control, status.recovery,
                                                [this](int node) { return attach(node); });
     causal_watch_ = std::make_unique<ha::causal_watch>(control, settings_, causal_, [this] {
@@ -130,7 +130,7 @@ std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
         .runs = status_.runs,
         .users = users_,
         .iteration_count = iteration_count_,
-        .report_trouble = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
+        .request_health_check = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
         .report_shutdown = [this](int node) { monitor_->kick(node, ha::trouble::shutdown); },
         .report_disk_full = [this](int node) { monitor_->kick(node, ha::trouble::disk_full); },
         .report_connected = [this](int node) { monitor_->session_connected(node); },
@@ -195,8 +195,8 @@ void cluster::reconfigure(settings_ptr settings, login_rules_ptr login)
     tables_.set_limits(table_limits_of(*settings_));
     pool_.set_limits(slot_limits_of(*settings_));
     if (is_resized) {
-        checked_counts_.clear();
-        for (const auto& node : view_->nodes) check_budget(node);
+        checked_limits_.clear();
+        for (const auto& node : view_->nodes) check_connection_limit(node);
     }
     users_.reconfigure(settings_, login_->names_roles);
 }
@@ -236,7 +236,7 @@ void cluster::publish_view()
         const bool is_new =
             &before == &node || before.hostname != node.hostname || before.port != node.port;
         if (is_new && node.port != 0) clear_statistics(node.id);
-        check_budget(node);
+        check_connection_limit(node);
     }
     for (auto removed = view->nodes.size(); removed < view_->nodes.size(); ++removed)
         pool_.drop_node(static_cast<int>(removed));
@@ -252,22 +252,22 @@ void cluster::publish_view()
     users_.on_view(view);
     roles_.on_view(view);
     on_each_context(
-        [view, ended = has_new_primary ? cache_.get() : nullptr](cluster_context& context) {
+        [view, stale_cache = has_new_primary ? cache_.get() : nullptr](cluster_context& context) {
             context.publish(view);
-            if (!ended) return;
+            if (!stale_cache) return;
             pending_writes everything;
-            everything.add(ended->tables.of({}, {}));
+            everything.add(stale_cache->tables.of({}, {}));
             everything.begin();
         });
 }
 
 /// Warns once for each connection limit that a node reports.
-void cluster::check_budget(const ha::node_view& node)
+void cluster::check_connection_limit(const ha::node_view& node)
 {
     if (node.connection_count_max == 0) return;
     const auto index = static_cast<std::size_t>(node.id);
-    if (checked_counts_.size() <= index) checked_counts_.resize(index + 1);
-    if (std::exchange(checked_counts_[index], node.connection_count_max) ==
+    if (checked_limits_.size() <= index) checked_limits_.resize(index + 1);
+    if (std::exchange(checked_limits_[index], node.connection_count_max) ==
         node.connection_count_max) {
         return;
     }

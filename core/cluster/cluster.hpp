@@ -29,11 +29,11 @@ namespace pgtorii::core {
 /// The status that a cluster publishes for the SHOW commands, which read it on any thread.
 struct cluster_status {
     node_counters counters;
-    pin_board pins;                ///< The pinned sessions.
-    primary_runs runs;             ///< Counts the restarts and changes of the primary.
-    ha::check_board checks;        ///< Health check statistics.
-    ha::recovery_board recovery;   ///< The progress of online recovery.
-    ha::failover_board failovers;  ///< The failover history.
+    pin_board pins;                         ///< The pinned sessions.
+    primary_runs runs;                      ///< Counts the restarts and changes of the primary.
+    ha::shared_check_statistics checks;     ///< Health check statistics.
+    ha::shared_recovery_progress recovery;  ///< The progress of online recovery.
+    ha::shared_failover_history failovers;  ///< The failover history.
 };
 
 /// Owns the components for a primary and its standbys: the view, monitoring, failover and recovery,
@@ -133,7 +133,7 @@ public:
 
 private:
     ha::cluster_view_ptr allowed_view();
-    void check_budget(const ha::node_view& node);
+    void check_connection_limit(const ha::node_view& node);
     void clear_statistics(int node);
     bool has_connections(int node);
     void log_outage(clock::time_point now);
@@ -195,7 +195,7 @@ private:
     std::unique_ptr<ha::discovery> discovery_;
     std::unique_ptr<ha::recovery> recovery_;
     std::unique_ptr<ha::causal_watch> causal_watch_;
-    std::vector<int> checked_counts_;  // by node: the server's connection limit, as last checked
+    std::vector<int> checked_limits_;  // by node: the server's connection limit, as last checked
     std::size_t next_opener_ = 0;      // the worker that opens the next spare connection
 };
 

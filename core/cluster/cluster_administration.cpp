@@ -47,7 +47,7 @@ void refuse_for_blockers(promotion_result& result)
     result.refused = ha::not_promotable(fmt::format(
         "the switchover is blocked by {}, which \"pgtorii switchover --terminate\" would end\n{}",
         counted(blockers.size(), "session"),
-        describe_bound(blockers, result.old_primary, named_blocker_count_max, "\n")));
+        describe_bound_sessions(blockers, result.old_primary, named_blocker_count_max, "\n")));
 }
 
 }  // namespace

@@ -44,7 +44,7 @@ awaitable<bound_list> switchover_sessions::observe(bound_query query, clock::dur
     while (!suspects.sessions.empty()) {
         co_await pause(observation_period);
         const auto later = co_await list(query, suspects.unresponsive_nodes);
-        narrow_suspects(suspects.sessions, later.sessions);
+        keep_still_bound(suspects.sessions, later.sessions);
         suspects.unresponsive_nodes = later.unresponsive_nodes;
         const bool is_blocked = std::ranges::any_of(suspects.sessions, &bound_session::is_blocking);
         if (clock::now() >= begun + (is_blocked ? timeout : limit)) break;
@@ -62,7 +62,7 @@ awaitable<std::string> switchover_sessions::wait_until_left(int node,
         if (std::ranges::count(found.unresponsive_nodes, self_) > 0)
             co_return "could not collect the session list";
         if (found.sessions.empty() || clock::now() >= until)
-            co_return describe_bound(found.sessions, node, stored_session_count_max, "; ");
+            co_return describe_bound_sessions(found.sessions, node, stored_session_count_max, "; ");
         co_await pause(held_poll_period);
     }
 }
@@ -87,7 +87,7 @@ awaitable<> switchover_sessions::terminate(bound_query query, clock::duration ti
             known->push_back(each);
             runtime::log::write(config::message_level::log, {},
                                 {.message = "terminating a session that blocks the switchover",
-                                 .detail = describe_bound({&each, 1}, query.node, 1, {})});
+                                 .detail = describe_bound_sessions({&each, 1}, query.node, 1, {})});
         }
     }
 }
@@ -120,7 +120,8 @@ awaitable<switchover_sessions::session_list> switchover_sessions::list_local(bou
     if (!all) co_return std::nullopt;
     const bool is_held = query.node >= 0 && cluster_.view()->leaving == query.node;
     query.terminates = query.terminates && is_held;
-    auto found = select_bound(all->sessions, query, settings_->client_idle_limit_in_recovery);
+    auto found =
+        select_bound_sessions(all->sessions, query, settings_->client_idle_limit_in_recovery);
     found.resize(std::min(found.size(), count_max));
     for (auto& each : found) {
         each.watchdog_node = self_;

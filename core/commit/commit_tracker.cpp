@@ -69,7 +69,7 @@ void commit_tracker::note_message()
     request_.has_results = true;
 }
 
-commit_tracker::step commit_tracker::take_mark()
+commit_tracker::step commit_tracker::request_mark()
 {
     request_.awaits_mark = true;
     return request_.commits ? step::mark_and_withhold : step::mark;
@@ -81,7 +81,7 @@ commit_tracker::step commit_tracker::before_commit()
     if (!request_.is_provable) return step::none;
     request_.commits = true;
     const bool is_ready = !may_have_xid_ || (mark_.xid != 0 && !request_.has_results);
-    return is_ready ? step::none : take_mark();
+    return is_ready ? step::none : request_mark();
 }
 
 commit_tracker::step commit_tracker::before_sync(bool commits)
@@ -89,7 +89,7 @@ commit_tracker::step commit_tracker::before_sync(bool commits)
     if (!request_.is_provable || request_.commits || !may_have_xid_) return step::none;
     request_.commits = commits;
     // Sent with the first write of a transaction block, the commit mark costs no round trip.
-    return commits || (request_.writes_rows && mark_.xid == 0) ? take_mark() : step::none;
+    return commits || (request_.writes_rows && mark_.xid == 0) ? request_mark() : step::none;
 }
 
 void commit_tracker::on_mark(std::optional<commit_mark> mark)

@@ -68,7 +68,7 @@ private:
         bool awaits_mark = false;  // a committing message is withheld meanwhile
     };
 
-    step take_mark();
+    step request_mark();
 
     commit_mark mark_;
     side_effects effects_;

@@ -33,7 +33,7 @@ struct slot_request {
 private:
     friend class pool_budget;
     friend struct slot_queue;
-    std::uint64_t ticket_ = 0;  // the sequence number in its queue
+    std::uint64_t sequence_ = 0;  // the sequence number in its queue
     boost::intrusive::list_member_hook<> in_queue_;
     boost::intrusive::list_member_hook<> in_worker_;
 };

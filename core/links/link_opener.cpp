@@ -8,15 +8,15 @@
 namespace pgtorii::core {
 
 link_opener::link_opener(link_home& home, server_link& link,
-                         const server_dial::listener& dial_events, std::uint32_t key_bit,
+                         const server_dial::listener& dial_events, std::uint32_t secret_event,
                          std::string packet, std::string_view user, bool relays)
     : home_(home),
       link_(link),
       dial_events_(dial_events),
-      key_bit_(key_bit),
+      secret_event_(secret_event),
       packet_(std::move(packet)),
       user_(user),
-      relays_(relays),
+      relays_challenges_(relays),
       secrets_(credential::for_servers(link.home()->credential)),
       dial_(std::in_place, link.transport, dial_events, home.place_of(link.node()))
 {
@@ -82,7 +82,7 @@ link_opener::step link_opener::advance_connect()
     link_.connected_at = home_.loop.now();
     link_.plan_age.note_no_plans(link_.connected_at, false);
     runtime::set_keepalive_times(link_.transport.fd(), *home_.settings);
-    login_.emplace(link_, user_, relays_);
+    login_.emplace(link_, user_, relays_challenges_);
     login_->verify(identity_);
     login_->use(secrets_.current);
     if (attempts_) login_->ask_defaults(*attempts_);
@@ -97,11 +97,11 @@ link_opener::step link_opener::advance_login()
     for (;;) {
         if (!link_.flush()) return fail(lost);
         auto next = login_step::need_more;
-        if (!keys_) {
+        if (!scram_keys_) {
             next = login_->next();
-        } else if (keys_->is_there()) {
-            next = login_->on_keys(keys_->take());
-            keys_.reset();
+        } else if (scram_keys_->is_there()) {
+            next = login_->on_keys(scram_keys_->take());
+            scram_keys_.reset();
         } else {
             return step::waits;
         }
@@ -115,8 +115,8 @@ link_opener::step link_opener::advance_login()
             break;
         }
         case login_step::derive:
-            keys_.emplace(home_.loop, dial_events_.events, key_bit_);
-            home_.derive_keys(secrets_.current, login_->wanted(), *keys_);
+            scram_keys_.emplace(home_.loop, dial_events_.events, secret_event_);
+            home_.derive_keys(secrets_.current, login_->wanted(), *scram_keys_);
             break;
         case login_step::answer: link_.send(login_->answer()); break;
         case login_step::ask: return step::prompt_client;

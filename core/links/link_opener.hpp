@@ -30,11 +30,11 @@ public:
         over,           ///< The login has succeeded or failed; see outcome().
     };
 
-    /// `packet` is the startup message. The event `key_bit` is raised when SCRAM keys or a password
-    /// arrive. With `relays`, the server's challenges go to the client if the pool has no
+    /// `packet` is the startup message. The event `secret_event` is raised when SCRAM keys or a
+    /// password arrive. With `relays`, the server's challenges go to the client if the pool has no
     /// credential. All arguments except the packet must outlive this object.
     link_opener(link_home& home, server_link& link, const server_dial::listener& dial_events,
-                std::uint32_t key_bit, std::string packet, std::string_view user, bool relays);
+                std::uint32_t secret_event, std::string packet, std::string_view user, bool relays);
 
     /// Accepts the role and defaults that the server gives, and moves the connection to the pool
     /// that has them. Otherwise the connection gets those of its pool. Call it before go_on().
@@ -51,7 +51,7 @@ private:
     // Defaults: link_opener_defaults.cpp
     void begin_attempts();
     bool must_log_in_again();
-    bool take_verdict();
+    bool evaluate_login();
     bool close_for_next_attempt();
     void note_settings();
 
@@ -73,16 +73,16 @@ private:
     link_home& home_;
     server_link& link_;
     server_dial::listener dial_events_;
-    std::uint32_t key_bit_;
+    std::uint32_t secret_event_;
     std::string packet_;
     std::string_view user_;
-    bool relays_;  // the client may answer the server's challenges
+    bool relays_challenges_;  // the client may answer the server's challenges
     credential::server_secrets secrets_;
     std::shared_ptr<command_login> command_;  // null without server_password_command
     std::optional<server_dial> dial_;         // never empty
     // Created after connecting, since channel binding needs TLS.
     std::optional<link_login> login_;
-    std::optional<awaited_keys> keys_;  // set while SCRAM keys are being derived
+    std::optional<awaited_keys> scram_keys_;  // set while SCRAM keys are being derived
     // Verifies that this is the expected server; each login gets a copy.
     ha::identity_check identity_;
     opening outcome_;

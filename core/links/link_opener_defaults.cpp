@@ -17,7 +17,7 @@ void link_opener::begin_attempts()
                                         is_for_new_session_ ? nullptr : links.defaults_of(*of),
                                     .allows_empty = home_.settings->allow_empty_custom_settings};
     // A client answers only one challenge, so its own login cannot be repeated with options.
-    const bool is_repeatable = !relays_ || of->credential;
+    const bool is_repeatable = !relays_challenges_ || of->credential;
     if (is_for_new_session_ && is_repeatable && link_.node() != home_.view->primary)
         options.latest = links.current_defaults(*of);
     attempts_.emplace(std::move(options), clock::now());
@@ -30,7 +30,7 @@ bool link_opener::must_log_in_again()
         attempts_->on_refused(outcome_.error.message, clock::now());
         return true;
     }
-    if (outcome_.what != opening::outcome::ready || take_verdict()) return false;
+    if (outcome_.what != opening::outcome::ready || evaluate_login()) return false;
     protocol::message_buffer message;
     message.terminate();
     link_.send(message.bytes());
@@ -38,7 +38,7 @@ bool link_opener::must_log_in_again()
 }
 
 /// Checks the role and defaults that the login has got. Returns false if another attempt is due.
-bool link_opener::take_verdict()
+bool link_opener::evaluate_login()
 {
     using enum login_attempts::verdict;
     const auto verdict = attempts_->on_ready(clock::now(), home_.links.roles_altered_at());

@@ -75,7 +75,7 @@ link_opener::step link_opener::advance_with_command()
     if (!is_missing && !(is_password_rejected() && outcome_.error.sqlstate.starts_with("28")))
         return step::over;
     link_.transport.close();
-    attempts.request_next(next.emplace(home_.loop, dial_events_.events, key_bit_).deliver());
+    attempts.request_next(next.emplace(home_.loop, dial_events_.events, secret_event_).deliver());
     return step::waits;
 }
 

@@ -154,7 +154,7 @@ public:
     explicit link_pool(slot_limits limits, recall_function recall = {});
     ~link_pool();
 
-    static constexpr std::size_t extra_turn_count_max = pool_budget::extra_count_max;
+    static constexpr std::size_t extra_turn_count_max = pool_budget::reserve_slot_count;
 
     std::size_t link_count_max() const;
     /// Connections beyond the new limits are closed as they become idle.

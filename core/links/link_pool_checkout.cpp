@@ -142,7 +142,7 @@ link_pool::look_up_turn link_pool::take_look_up_turn(pool& of, int worker)
 {
     const std::lock_guard guard{mutex_};
     if (budget_.take({&of.family->accounts->primary(), worker})) return look_up_turn::session;
-    return budget_.take_extra() ? look_up_turn::extra : look_up_turn::none;
+    return budget_.take_reserve_slot() ? look_up_turn::extra : look_up_turn::none;
 }
 
 void link_pool::return_look_up_turn(pool& of, int worker, look_up_turn which)
@@ -150,7 +150,7 @@ void link_pool::return_look_up_turn(pool& of, int worker, look_up_turn which)
     if (which == look_up_turn::session) return_slot({&of.family->accounts->primary(), worker});
     if (which != look_up_turn::extra) return;
     const std::lock_guard guard{mutex_};
-    budget_.release_extra();
+    budget_.release_reserve_slot();
 }
 
 /// If `change` more connections would exceed a limit of the account, moves the oldest idle
@@ -183,7 +183,7 @@ bool link_pool::evict_oldest(const budget_limit* limit, int node, link_list& clo
 
 void link_pool::evict_surplus(link_list& closed)
 {
-    const auto extra = static_cast<std::ptrdiff_t>(budget_.extra_count());
+    const auto extra = static_cast<std::ptrdiff_t>(budget_.used_reserve_count());
     for (auto& [key, each] : pools_) {
         for (auto& [node, links] : each->parked) {
             while (!links.empty() && evict_for(*links.front()->counted_in_, -extra, closed)) {
@@ -222,7 +222,8 @@ bool link_pool::is_over_limit(const pool& of, int node)
 /// is removed by closing their connections. The caller holds the mutex.
 bool link_pool::must_close(const server_link& link, clock::time_point now, bool is_for_lookup) const
 {
-    const auto extra = is_for_lookup ? 0 : static_cast<std::ptrdiff_t>(budget_.extra_count());
+    const auto extra =
+        is_for_lookup ? 0 : static_cast<std::ptrdiff_t>(budget_.used_reserve_count());
     return now < link.home()->left_until || is_outdated(link) ||
            pool_budget::would_exceed(*link.counted_in_, -extra);
 }

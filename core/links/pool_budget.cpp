@@ -45,7 +45,8 @@ slot_recall recall_of(const budget_limit& limit, int server)
 std::size_t pool_budget::limit_of_server(int server) const
 {
     auto listed = limit_in(limits_.node_limits, server == primary_budget ? primary_ : server);
-    if (server == primary_budget) listed = listed > extra_count_max ? listed - extra_count_max : 1;
+    if (server == primary_budget)
+        listed = listed > reserve_slot_count ? listed - reserve_slot_count : 1;
     return std::min(listed, limits_.count_max);
 }
 
@@ -64,7 +65,7 @@ void pool_budget::set_limits(slot_limits limits)
     std::vector<budget_limit*> awaited;
     for (auto& queues : queues_) {
         for (auto& queue : queues) {
-            drop_claim(queue);
+            drop_user_claim(queue);
             awaited.push_back(queue.blocked_by);
         }
     }
@@ -187,7 +188,7 @@ void pool_budget::list(slot_queue& queue)
     queues_[first.is_unauthenticated].insert(queue);
 }
 
-void pool_budget::drop_claim(slot_queue& queue)
+void pool_budget::drop_user_claim(slot_queue& queue)
 {
     queue.miss_count = 0;
     if (std::exchange(queue.has_user_claim, false))
@@ -199,7 +200,7 @@ void pool_budget::dequeue(slot_request& request)
     auto& queue = queue_of(request);
     unlist(queue);
     if (&request == &queue.requests.front()) {
-        drop_claim(queue);
+        drop_user_claim(queue);
         queue.passed_over_at.reset();
     }
     queue.requests.erase(queue.requests.iterator_to(request));
@@ -221,7 +222,7 @@ void pool_budget::publish(const budget_account& owner)
     }
 }
 
-slot_queue* pool_budget::oldest_with_room(std::span<budget_limit* const> limits) const
+slot_queue* pool_budget::oldest_unblocked_queue(std::span<budget_limit* const> limits) const
 {
     slot_queue* oldest = nullptr;
     for (auto* const limit : limits) {
@@ -240,7 +241,7 @@ slot_queue* pool_budget::oldest_with_room(std::span<budget_limit* const> limits)
 /// Grants pool slots until each of these limits is exhausted or blocks no queue.
 void pool_budget::serve(std::span<budget_limit* const> limits)
 {
-    while (auto* const queue = oldest_with_room(limits)) {
+    while (auto* const queue = oldest_unblocked_queue(limits)) {
         auto& first = queue->requests.front();
         const auto& own = first.slot.account->limits_;
         if (const auto* const obstacle = blocking_limit_of(first)) {
@@ -299,7 +300,7 @@ pool_budget::outcome pool_budget::take_or_queue(slot_request& request)
     if (!make_room_in_queue(request)) return outcome::refused;
     auto& queue = queue_of(request);
     unlist(queue);
-    request.ticket_ = queue.requests.empty() ? 0 : queue.requests.back().ticket_ + 1;
+    request.sequence_ = queue.requests.empty() ? 0 : queue.requests.back().sequence_ + 1;
     queue.requests.push_back(request);
     entry_of_worker(queue.by_worker, request.slot.worker).push_back(request);
     ++waiting_[request.is_unauthenticated];
@@ -381,17 +382,17 @@ void pool_budget::end_authentication()
     serve(std::array{unauthenticated_.get()});
 }
 
-bool pool_budget::take_extra()
+bool pool_budget::take_reserve_slot()
 {
-    if (extra_count_ == extra_count_max) return false;
-    ++extra_count_;
+    if (used_reserve_count_ == reserve_slot_count) return false;
+    ++used_reserve_count_;
     return true;
 }
 
-void pool_budget::release_extra()
+void pool_budget::release_reserve_slot()
 {
-    always_assert(extra_count_ > 0);
-    --extra_count_;
+    always_assert(used_reserve_count_ > 0);
+    --used_reserve_count_;
 }
 
 std::array<const budget_limit*, 4> pool_budget::exceeded_limits(const budget_account& owner,
@@ -415,7 +416,7 @@ bool pool_budget::add_connection(pool_accounts& owner, int node)
     for (std::size_t i = 0; i < limits.size(); ++i) {
         // A pool slot that was taken before a limit was lowered still allows a connection.
         const auto allowed = std::max(limits[i]->count_max, slots[i]->slot_count);
-        if (limits[i]->connection_count >= allowed + extra_count_max) return false;
+        if (limits[i]->connection_count >= allowed + reserve_slot_count) return false;
     }
     for (const auto& limit : limits) ++limit->connection_count;
     return true;
@@ -445,7 +446,8 @@ void pool_budget::expire_spares(clock::time_point now)
 std::size_t pool_budget::count_ahead_of(const slot_request& request)
 {
     const auto& requests = queue_of(request).requests;
-    return std::min<std::size_t>(request.ticket_ - requests.front().ticket_, requests.size() - 1);
+    return std::min<std::size_t>(request.sequence_ - requests.front().sequence_,
+                                 requests.size() - 1);
 }
 
 slot_recall pool_budget::recall_for(const slot_request& request)

@@ -30,7 +30,7 @@ struct slot_recall {
 /// they were one client: they cannot starve, and only one goes ahead of any other client.
 class pool_budget {
 public:
-    static constexpr std::size_t extra_count_max = 2;  ///< The number of reserve pool slots.
+    static constexpr std::size_t reserve_slot_count = 2;  ///< The number of reserve pool slots.
     /// A client on the worker that releases a connection may overtake clients that have waited at
     /// most this much longer.
     static constexpr std::chrono::milliseconds local_preference{5};
@@ -84,9 +84,9 @@ public:
     /// to release the slot.
     void end_authentication();
     /// Takes one of the reserve pool slots, which serve brief work that must not wait.
-    bool take_extra();
-    void release_extra();
-    std::size_t extra_count() const { return extra_count_; }
+    bool take_reserve_slot();
+    void release_reserve_slot();
+    std::size_t used_reserve_count() const { return used_reserve_count_; }
 
     // Connections, including idle ones, are counted in the account of their node.
     /// Returns the limits that `change` more connections would exceed, narrowest first, then nulls.
@@ -128,9 +128,9 @@ private:
     void unlist(slot_queue& queue);
     void list(slot_queue& queue);
     void dequeue(slot_request& request);
-    static void drop_claim(slot_queue& queue);
+    static void drop_user_claim(slot_queue& queue);
     void publish(const budget_account& owner);  // updates is_contended of its limits
-    slot_queue* oldest_with_room(std::span<budget_limit* const> limits) const;
+    slot_queue* oldest_unblocked_queue(std::span<budget_limit* const> limits) const;
     void serve(std::span<budget_limit* const> limits);
     void serve(const budget_account& owner);
 
@@ -147,7 +147,7 @@ private:
     // The numbers of authenticated and unauthenticated waiters.
     std::array<std::size_t, 2> waiting_{};
     std::size_t slot_count_ = 0;
-    std::size_t extra_count_ = 0;
+    std::size_t used_reserve_count_ = 0;
     effects pending_;
 };
 

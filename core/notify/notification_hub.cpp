@@ -16,7 +16,7 @@ void notification_hub::subscribe(subscription_ptr added, int node)
     home_.loop.post([this, added = std::move(added), node] {
         auto& connection = connections_[added->login->database];
         if (connection && !connection->is_done()) return connection->add(added, node);
-        take_settings();
+        copy_host_settings();
         is_in_use_ = true;
         connection = std::make_unique<listening_connection>(
             home_, added, node, [this] { home_.loop.post([this] { review_connections(); }); });
@@ -36,7 +36,7 @@ void notification_hub::publish(ha::cluster_view_ptr view)
 {
     home_.loop.post([this, view = std::move(view)] {
         home_.view = view;
-        take_settings();
+        copy_host_settings();
         for (const auto& [database, each] : connections_) each->on_view_changed();
         review_connections();
     });
@@ -57,7 +57,7 @@ void notification_hub::when_settled(std::function<void()> done)
     });
 }
 
-void notification_hub::take_settings()
+void notification_hub::copy_host_settings()
 {
     home_.settings = host_.settings;
     home_.tls = host_.tls;

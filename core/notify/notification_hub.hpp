@@ -29,7 +29,7 @@ public:
     void when_settled(std::function<void()> done);
 
 private:
-    void take_settings();
+    void copy_host_settings();
     void review_connections();
 
     const link_home& host_;

@@ -8,7 +8,7 @@ namespace pgtorii::core {
 namespace {
 
 /// The journal is compacted only if at least this many entries are answered.
-constexpr std::size_t move_count_min = 1024;
+constexpr std::size_t compaction_threshold = 1024;
 
 }  // namespace
 
@@ -185,7 +185,8 @@ void portals::note_answered(char type, std::uint32_t number)
     if (oldest.type != type || oldest.number != number) return;
     oldest = {};
     ++answered_count_;
-    const bool is_long = answered_count_ >= move_count_min && answered_count_ > journal_.size() / 2;
+    const bool is_long =
+        answered_count_ >= compaction_threshold && answered_count_ > journal_.size() / 2;
     if (answered_count_ != journal_.size() && !is_long) return;
     journal_.erase(journal_.begin(),
                    journal_.begin() + static_cast<std::ptrdiff_t>(answered_count_));

@@ -19,15 +19,15 @@ public:
     /// Returns null if no statement has this name.
     prepared_ptr find(const std::string& name, const prepared_statements& accepted) const;
     /// Returns the statement that this request has prepared under the name, or null.
-    const prepared_ptr& made(const std::string& name) const { return made_.get(name); }
+    const prepared_ptr& made(const std::string& name) const { return prepared_.get(name); }
     /// Returns all named statements that currently exist.
     std::vector<prepared_ptr> all(const prepared_statements& accepted) const;
 
     void make(const prepared_ptr& statement);
     void close(std::string_view name) { closed_.emplace(name); }
     /// Removes a statement after a server has run DEALLOCATE.
-    void forget(const std::string& name) { made_.erase(name); }
-    void forget_named() { made_.clear_named(); }
+    void forget(const std::string& name) { prepared_.erase(name); }
+    void forget_named() { prepared_.clear_named(); }
 
     /// Saves the state of a name in the undo log, before a Parse or Close changes it.
     void keep(std::string_view name);
@@ -44,7 +44,7 @@ private:
         bool was_closed = false;
     };
 
-    statements_by_name made_;  // the statements that this request has prepared
+    statements_by_name prepared_;  // the statements that this request has prepared
     std::unordered_set<std::string> closed_;
     std::vector<undo_entry> undo_log_;  // the undo log of the current segment, oldest first
 };

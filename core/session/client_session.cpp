@@ -29,7 +29,8 @@ std::unique_ptr<hosted_session> make_client_session(session_home& home, std::uin
 client_session::~client_session()
 {
     // A session that was cut short (the gate is closing).
-    if (session_.client.has_key) session_.home().services.cancels.remove(session_.client.pid);
+    if (session_.client.has_cancel_key)
+        session_.home().services.cancels.remove(session_.client.pid);
 }
 
 void client_session::start()
@@ -109,8 +110,9 @@ task<> client_session::leave()
             session_.work = session_.home().take_work();  // an exception took it away
         if (has_queued(*session_.work)) co_await abandon_pipeline(session_);
         if (session_.client.pool) session_.lease.forget_sequence_values();
-        if (!session_.client.is_ending && !has_queued(*session_.work)) release_links(session_);
-        co_await reset_and_release_links(session_);
+        if (!session_.client.is_ending && !has_queued(*session_.work))
+            release_idle_connections(session_);
+        co_await reset_and_release_connections(session_);
     } catch (const std::exception&) {
         is_clean = false;
     }
@@ -118,7 +120,7 @@ task<> client_session::leave()
         session_.lease.links.clear();
         session_.home().replies.clear();
     }
-    session_.lease.release_slots();
+    session_.lease.release_pool_slots();
 }
 
 /// The client is served no more; what follows is for its links.
@@ -131,7 +133,7 @@ void client_session::end_service()
     client.note_activity(session_activity::leaving);
     if (!client.is_gone) client.flush();
     client.is_served = false;
-    if (client.settings->log_disconnections && client.has_key) log_end();
+    if (client.settings->log_disconnections && client.has_cancel_key) log_end();
     // Before the close, so that a client that sees it can reconnect.
     const auto slot = std::exchange(client.slot, client_slot::none);
     if (slot == client_slot::counted)
@@ -140,26 +142,27 @@ void client_session::end_service()
     client.socket.close();
     client.input.consume(client.input.size());
     client.output.clear();
-    if (std::exchange(client.has_key, false)) services.cancels.remove(client.pid);
+    if (std::exchange(client.has_cancel_key, false)) services.cancels.remove(client.pid);
 }
 
 void client_session::on_view_changed()
 {
     const auto& lease = session_.lease;
-    if (lease.waits_for_view || lease.has_dead_link() || has_link_to_leave(session_))
+    if (lease.waits_for_view || lease.has_dead_connection() || has_connection_to_close(session_))
         wake(event_view);
 }
 
 void client_session::evict_if_idle(int node, node_wait awaited)
 {
     const auto limit = session_.client.settings->client_idle_limit_in_recovery;
-    const auto* const link = session_.lease.link_to(node);
+    const auto* const link = session_.lease.connection_to(node);
     if (limit.count() == 0 || !link || !session_.idle_time.is_counting()) return;
     if (session_.home().loop.now() - session_.idle_time.since() < limit) return;
     const auto* const listener = session_.lease.listener();
     if (listener && listener->is_pin_brief && !session_.transaction.is_open()) return;
-    const bool holds_up = awaited == node_wait::connections ? !must_leave(session_, *link)
-                                                            : describe().bound_node == node;
+    const bool holds_up = awaited == node_wait::connections
+                              ? !must_close_connection(session_, *link)
+                              : describe().bound_node == node;
     if (holds_up) wake(event_evicted);
 }
 
@@ -206,7 +209,8 @@ bool client_session::is_busy_since(clock::time_point then) const
 {
     const auto& client = session_.client;
     if (session_.idle_time.is_counting() && !session_.transaction.is_open()) return false;
-    if (!client.is_logged_in || !client.has_key || client.is_replication || client.wants_console())
+    if (!client.is_logged_in || !client.has_cancel_key || client.is_replication ||
+        client.wants_console())
         return false;
     const auto facts = describe();
     return client.home.loop.now() - std::max(facts.transaction_time, facts.state_time) <= then;
@@ -230,7 +234,7 @@ void client_session::make_room(bool is_told)
                    fmt::format("login from host={} port={}", client.peer_name(), client.peer_port));
     }
     // Before its startup message, a client may be in the middle of a TLS handshake.
-    if (client.has_key) {
+    if (client.has_cancel_key) {
         client.send_fatal(
             {.sqlstate = "53300",
              .message = "sorry, too many clients already",

@@ -38,7 +38,7 @@ public:
     {
         return session_.client.is_in(cluster);
     }
-    bool is_of(std::string_view database) const override
+    bool uses_database(std::string_view database) const override
     {
         return session_.client.database() == database;
     }

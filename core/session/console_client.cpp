@@ -26,7 +26,7 @@ constexpr std::size_t command_bytes_max = 4096;
 task<> answer_console(client& client, std::string text)
 {
     client.wants_cancel = false;
-    client.take_settings();  // a reload may have changed admin_users
+    client.refresh_settings();  // a reload may have changed admin_users
     runtime::awaited_value<std::string> answer{client.home.loop, client.events, event_login};
     client.home.services.ask_console(
         {.text = std::move(text),

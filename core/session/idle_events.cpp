@@ -12,7 +12,7 @@ namespace pgtorii::core {
 namespace {
 
 /// Forwards a server's asynchronous messages. Returns false if the connection is lost.
-bool read_idle_connection(query_parts session, server_link& link)
+bool read_idle_connection(internal_query_access session, server_link& link)
 {
     auto& own = session.work().own;
     bool is_alive = !session.lease().is_dead(link) && link.flush();
@@ -30,12 +30,12 @@ bool read_idle_connection(query_parts session, server_link& link)
 }
 
 /// Handles the loss of an idle session's connection. Returns false if the session must end.
-bool lose_idle_link(connection_parts session, server_link& link)
+bool handle_idle_connection_loss(connection_access session, server_link& link)
 {
     auto& work = session.work();
     // The view may have no primary now, or another one.
     const bool is_main =
-        &link == session.lease().main_link() || link.node() == session.pinning().state_node();
+        &link == session.lease().main_connection() || link.node() == session.pinning().state_node();
     if (link.skip_bytes > 0 && link.skip_is_forwarded) {
         link.residue.add(residue::broken);
         return false;  // an error cannot follow a partly forwarded message
@@ -46,7 +46,7 @@ bool lose_idle_link(connection_parts session, server_link& link)
         work.lost_error && !work.lost_error->sqlstate.starts_with("57P0");
     if (is_main && has_transaction && !has_unmovable_state(session.lease(), session.pinning()) &&
         !has_specific_error) {
-        session.cluster().report_trouble(node);
+        session.cluster().request_health_check(node);
         lose_idle_transaction(session, link);
         return true;
     }
@@ -59,29 +59,29 @@ bool lose_idle_link(connection_parts session, server_link& link)
         return false;
     }
     // No work was in progress, so the next statement simply gets a new connection.
-    if (!work.lost_error) session.cluster().report_trouble(node);
-    drop_link(session.client(), session.lease(), work, link);
+    if (!work.lost_error) session.cluster().request_health_check(node);
+    drop_connection(session.client(), session.lease(), work, link);
     if (is_main) session.pinning().unpin();  // any state left by user code is gone
     return true;
 }
 
 }  // namespace
 
-bool handle_idle_events(connection_parts session)
+bool handle_idle_events(connection_access session)
 {
     auto& links = session.lease().links;
     session.client().wants_cancel = false;  // there is no statement to cancel
     for (std::size_t i = 0; i < links.size();) {
         auto& link = *links[i];
         const bool is_alive = read_idle_connection(session, link);
-        if (is_alive && !must_leave(session, link)) {
+        if (is_alive && !must_close_connection(session, link)) {
             ++i;
             continue;
         }
         if (is_alive) {
             if (session.lease().balanced_node == link.node()) session.lease().balanced_node = -1;
-            drop_link(session.client(), session.lease(), session.work(), link);
-        } else if (!lose_idle_link(session, link)) {
+            drop_connection(session.client(), session.lease(), session.work(), link);
+        } else if (!handle_idle_connection_loss(session, link)) {
             return false;
         }
     }

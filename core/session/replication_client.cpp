@@ -16,9 +16,9 @@ namespace {
 
 /// A connection with replication=database can also run SQL, so each of its commands invalidates the
 /// catalog cache and the query cache.
-class command_watch {
+class command_watcher {
 public:
-    explicit command_watch(const client& client) : client_(client)
+    explicit command_watcher(const client& client) : client_(client)
     {
         for (const auto& [name, value] : protocol::startup_settings(client.pool->key))
             runs_sql_ |= name == "replication" && value == "database";
@@ -35,7 +35,7 @@ public:
             header_.clear();
             body_bytes_ = header->body_size();
             if (header->type != 'Z') continue;
-            client_.cluster().suspect_catalog(client_.catalog());
+            client_.cluster().note_possible_ddl(client_.catalog());
             client_.cluster().invalidate_results(client_.database());
         }
         body_bytes_ -= std::min(body_bytes_, bytes.size());
@@ -49,7 +49,7 @@ private:
 };
 
 /// Returns true if bytes were forwarded, in which case more may be waiting.
-bool pass_to_server(client& client, server_link& link)
+bool forward_to_server(client& client, server_link& link)
 {
     if (link.output.size() >= server_link::output_bytes_max) return false;
     if (client.input.is_empty() && client.socket.is_readable()) (void)client.read(1);
@@ -60,7 +60,7 @@ bool pass_to_server(client& client, server_link& link)
 }
 
 /// Returns false if the server has closed the connection and all its output has been forwarded.
-bool pass_to_client(client& client, server_link& link, command_watch& commands)
+bool forward_to_client(client& client, server_link& link, command_watcher& commands)
 {
     for (int round = 0; client.output.is_empty() && link.transport.is_readable(); ++round) {
         const auto scratch = client.home.loop.scratch();
@@ -70,7 +70,7 @@ bool pass_to_client(client& client, server_link& link, command_watch& commands)
         commands.read(scratch.first(*bytes_read));
         client.send(scratch.first(*bytes_read));
         if (round == 16) {  // let the worker's other sessions run
-            client.events.yield(event_link_in);
+            client.events.yield(event_server_in);
             return true;
         }
     }
@@ -84,21 +84,21 @@ bool pass_to_client(client& client, server_link& link, command_watch& commands)
 task<> serve_replication(client& client, lease& lease)
 {
     auto& link = *lease.links.front();
-    command_watch commands{client};
+    command_watcher commands{client};
     link.residue.add(residue::broken);
     link.residue.add(residue::closing);  // only the client sends Terminate
     while (!client.is_over() && !client.is_finishing && !lease.is_dead(link)) {
         if (std::exchange(client.wants_cancel, false) && link.cancels_under_way == 0)
             lease.cancel_now(link);
         if (!link.flush() || !client.flush()) break;
-        const bool has_sent = pass_to_server(client, link);
-        const bool is_open = pass_to_client(client, link, commands);
+        const bool has_sent = forward_to_server(client, link);
+        const bool is_open = forward_to_client(client, link, commands);
         if (!is_open) break;
         if (has_sent) client.events.yield(event_client_in);  // let the worker's other sessions run
         client.note(co_await client.wait());
     }
     // Forward the client's last messages, such as CopyDone or Terminate.
-    if (client.is_gone) (void)pass_to_server(client, link);
+    if (client.is_gone) (void)forward_to_server(client, link);
 }
 
 }  // namespace pgtorii::core

@@ -123,10 +123,10 @@ task<bool> serve_request(session_state& session, unit request)
         link = check_out_at_once(session, request, route);
         // On a full pool every request queues. Waiting here saves the coroutine frame of
         // check_out().
-        bool has_slot = link || session.lease.has_slot_for(route.node) ||
+        bool has_slot = link || session.lease.has_pool_slot_for(route.node) ||
                         (work.process_ids && take_slot_for_signal(session, request));
         if (!has_slot) {
-            has_slot = has_taken_slot(client, co_await take_slot(session, route));
+            has_slot = has_taken_pool_slot(client, co_await take_slot(session, route));
             if (has_slot) link = check_out_after_queue(session, request, route);
         }
         if (has_slot && !link) link = co_await check_out(session, request, route);
@@ -143,8 +143,8 @@ task<bool> serve_request(session_state& session, unit request)
         bypasses_primary = bypasses_primary && link->node() != session.lease.main_node();
         work.way.reason = route.choice.reason;  // the checkout may have changed the route
         work.timer.wait_time = client.home.loop.now() - client.state_since;
-        result.watch.emplace(client.home.figures, link->node(), route.choice,
-                             client.home.loop.now());
+        result.stopwatch.emplace(client.home.figures, link->node(), route.choice,
+                                 client.home.loop.now());
         send_request(session, *link, request);
         relay_state state{link};
         while (state.is_running()) {
@@ -154,8 +154,8 @@ task<bool> serve_request(session_state& session, unit request)
                 take_relay_events(session, state, co_await client.wait());
         }
         // Use a coroutine only if ending the request must wait for a server.
-        if (must_settle(work, state))
-            result.take(co_await settle_request(session, state));
+        if (must_wait_to_close(work, state))
+            result.take(co_await wait_and_close_request(session, state));
         else
             result.take(close_request(session, state.link));
     }
@@ -176,35 +176,35 @@ task<bool> serve_pipeline(session_state& session)
     auto& work = *session.work;
     const bool is_on_standby = work.pipeline->node() != work.pipeline->main_node();
     for (std::size_t count = 1; has_queued(work); ++count) {
-        relay_state state{session.lease.link_to(work.pipeline->node())};
-        const auto what = work.pipeline->queued().front().as_unit();
+        relay_state state{session.lease.connection_to(work.pipeline->node())};
+        const auto framed = work.pipeline->queued().front().framing();
         const bool wants_cancel = client.wants_cancel;
         begin_request(session);
         client.wants_cancel = wants_cancel;
-        client.gather_output();
+        client.batch_output();
         request_result result;
         result.was_in_transaction = session.transaction.status() != 'I';
         result.route = {state.link->node(), resume_queued(session, *state.link).choice};
-        result.watch.emplace(client.home.figures, result.route.node, result.route.choice,
-                             client.home.loop.now());
-        apply_kept_replies(session, *state.link);
-        if (state.link->ledger.is_idle() && !work.repair.is_due() &&
+        result.stopwatch.emplace(client.home.figures, result.route.node, result.route.choice,
+                                 client.home.loop.now());
+        apply_saved_replies(session, *state.link);
+        if (state.link->ledger.is_idle() && !work.retry_buffer.is_due() &&
             !state.link->residue.has(residue::lost))
             state.now = relay_state::status::done;
         while (state.is_running()) {
-            if (auto pending_step = relay(session, state, what))
+            if (auto pending_step = relay(session, state, framed))
                 co_await pending_step;
             else if (state.is_running())
                 take_relay_events(session, state, co_await client.wait());
         }
-        if (must_settle(work, state))
-            result.take(co_await settle_request(session, state));
+        if (must_wait_to_close(work, state))
+            result.take(co_await wait_and_close_request(session, state));
         else
             result.take(close_request(session, state.link));
         if (!finish_request(client, session.transaction, work, result)) co_return false;
         // With a fast client and a fast server, nothing else would let other sessions run.
         if (count % pipeline::request_count_max == 0) {
-            client.events.yield(event_link_in);
+            client.events.yield(event_server_in);
             const auto events = co_await client.wait();
             client.note(events);
             note_idle(client, session.lease, session.idle_time, events);
@@ -220,7 +220,7 @@ task<bool> serve_pipeline(session_state& session)
 
 /// Returns true if pgtorii is shutting down, and the client has all its replies and no open
 /// transaction.
-bool is_finished(inspect_parts session)
+bool is_finished(inspection_access session)
 {
     return session.client().is_finishing && !session.transaction().is_open() &&
            session.client().output.is_empty() && !session.lease().has_partial_reply() &&
@@ -229,7 +229,7 @@ bool is_finished(inspect_parts session)
 
 // These functions wrap the waits between requests as tasks for begin_work().
 
-task<bool> check_state(check_parts session)
+task<bool> check_state(state_check_access session)
 {
     co_await check_session_state(session);
     session.work().own.prefetched.clear();
@@ -242,7 +242,7 @@ task<bool> check_standbys(session_state& session)
     co_return !is_session_over(session);
 }
 
-task<bool> wait_for_message(idle_parts session)
+task<bool> wait_for_message(idle_access session)
 {
     co_await wait_for_rest(session);
     co_return true;
@@ -252,9 +252,9 @@ task<bool> wait_for_message(idle_parts session)
 /// come first.
 bool try_release(session_state& session)
 {
-    note_hidden_pin(session);
+    pin_if_tracker_pinned(session);
     if (is_state_check_due(session)) return false;
-    release_links(session);
+    release_idle_connections(session);
     return true;
 }
 
@@ -266,11 +266,11 @@ task<bool> go_idle(session_state& session, bool& is_over)
     is_over =
         is_session_over(session) || session.idle_time.has_expired(session.transaction.is_open());
     if (is_over) return {};
-    const bool keeps_links = session.effects.ddl_series.is_under_way() &&
-                             session.lease.shares_links() && !session.lease.links.empty() &&
-                             !session.transaction.is_open() &&
-                             expects_more_ddl(client, *session.work);
-    if (session.lease.shares_links() && !keeps_links && !try_release(session))
+    const bool keeps_connections = session.effects.ddl_series.is_under_way() &&
+                                   session.lease.shares_connections() &&
+                                   !session.lease.links.empty() && !session.transaction.is_open() &&
+                                   expects_more_ddl(client, *session.work);
+    if (session.lease.shares_connections() && !keeps_connections && !try_release(session))
         return check_state(session);
     // Read now what a function may have set on a standby, which could be lost while the client is
     // idle.
@@ -285,7 +285,7 @@ task<bool> go_idle(session_state& session, bool& is_over)
                              ? session_activity::idle
                              : session_activity::idle_in_transaction);
     if (session.stream.has_partial_request(client.input.size())) return wait_for_message(session);
-    if (session.transaction.status() == 'I' && !keeps_links && session.work->is_done())
+    if (session.transaction.status() == 'I' && !keeps_connections && session.work->is_done())
         session.home().rest(session.work);
     return {};
 }
@@ -322,11 +322,11 @@ task<bool> begin_work(session_state& session, bool& is_over)
         return {};
     }
     // A client that never pauses must also release its connections if others wait.
-    if (session.lease.shares_links() &&
+    if (session.lease.shares_connections() &&
         (session.lease.has_waiting_clients() || session.cluster().paused) && !try_release(session))
         return check_state(session);
-    const auto what = read_request(session);
-    switch (what.type) {
+    const auto framed = read_request(session);
+    switch (framed.type) {
     case unit::kind::none: return go_idle(session, is_over);
     case unit::kind::terminate:
         client.log_received(client.input.bytes().first(protocol::frame_header::size));
@@ -336,7 +336,7 @@ task<bool> begin_work(session_state& session, bool& is_over)
     default:
         session.idle_time.end();
         client.note_activity(session_activity::serving);
-        return serve_request(session, what);
+        return serve_request(session, framed);
     }
 }
 

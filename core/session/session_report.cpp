@@ -12,18 +12,18 @@ namespace pgtorii::core {
 namespace {
 
 /// In transaction pooling, the state check after a transaction may still end a pin.
-bool has_lasting_state(report_parts session, const session_facts& facts)
+bool has_lasting_state(report_access session, const session_facts& facts)
 {
     const auto& pins = session.pinning();
     const auto* const listener = session.lease().listener();
     if (pins.state_description().empty() || (listener && listener->is_pin_brief)) return false;
     if (facts.activity == session_activity::leaving) return false;
-    return facts.activity == session_activity::idle || pins.is_lasting() ||
-           !session.lease().shares_links();
+    return facts.activity == session_activity::idle || pins.is_permanent() ||
+           !session.lease().shares_connections();
 }
 
 /// Reports what keeps the session on a server, for commands that wait for it to leave.
-void report_pinning(report_parts session, session_facts& facts)
+void report_pinning(report_access session, session_facts& facts)
 {
     if (!session.client().is_logged_in || session.lease().links.empty()) return;
 
@@ -48,7 +48,7 @@ void report_pinning(report_parts session, session_facts& facts)
         facts.bound_by = session.pinning().state_description();
 }
 
-session_wait wait_of(report_parts session, session_activity activity)
+session_wait wait_of(report_access session, session_activity activity)
 {
     const auto& client = session.client();
     if (session.lease().waits_since()) return session_wait::pool;
@@ -61,7 +61,7 @@ session_wait wait_of(report_parts session, session_activity activity)
 }
 
 /// Adds what the session waits for or holds, and for how long.
-void report_pool_use(report_parts session, session_facts& facts)
+void report_pool_use(report_access session, session_facts& facts)
 {
     const auto& client = session.client();
     const auto now = session.home().loop.now();
@@ -95,7 +95,7 @@ void report_pool_use(report_parts session, session_facts& facts)
 
 }  // namespace
 
-session_facts facts_of(report_parts session)
+session_facts facts_of(report_access session)
 {
     session_facts facts{.pid = session.client().pid,
                         .activity = session_activity::serving,
@@ -114,7 +114,7 @@ session_facts facts_of(report_parts session)
                         .statement = {}};
     if (!session.client().is_logged_in) {
         facts.activity = session_activity::logging_in;
-    } else if (!session.client().has_key) {
+    } else if (!session.client().has_cancel_key) {
         facts.activity = session_activity::leaving;
     } else if (session.idle_time().is_counting()) {
         facts.activity = session.transaction().is_open() ? session_activity::idle_in_transaction

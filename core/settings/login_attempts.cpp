@@ -10,7 +10,7 @@ namespace pgtorii::core {
 login_attempts::login_attempts(request options, clock::time_point now)
     : request_(std::move(options)),
       known_(request_.history.at(request_.node)),
-      must_list_(!known_.defaults)
+      must_list_values_(!known_.defaults)
 {
     if (known_.defaults) expected_version_ = known_.defaults->version;
     // Try again to read defaults that were denied, since the privileges may have been granted.
@@ -18,7 +18,7 @@ login_attempts::login_attempts(request options, clock::time_point now)
     plan(now);
     // The servers behind a reader endpoint have different load times. Listing the values at once
     // saves a second login.
-    must_list_ |= !is_restoring() && known_.reloaded_at > now - std::chrono::minutes{1};
+    must_list_values_ |= !is_restoring() && known_.reloaded_at > now - std::chrono::minutes{1};
 }
 
 const login_defaults_ptr& login_attempts::wanted() const
@@ -27,7 +27,7 @@ const login_defaults_ptr& login_attempts::wanted() const
     return request_.latest && found()->xmax <= request_.latest->xmax ? request_.latest : found();
 }
 
-restoration login_attempts::needed() const
+restoration login_attempts::needed_restoration() const
 {
     if (wanted() == found()) return {};
     if (!refusal_.empty()) return {{}, refusal_};
@@ -40,7 +40,7 @@ restoration login_attempts::needed() const
 void login_attempts::plan(clock::time_point now)
 {
     began_ = now;
-    plan_ = must_list_ ? restoration{} : needed();
+    plan_ = must_list_values_ ? restoration{} : needed_restoration();
 }
 
 login_attempts::verdict login_attempts::repeat(clock::time_point now)
@@ -55,7 +55,7 @@ login_attempts::verdict login_attempts::repeat(clock::time_point now)
 login_query& login_attempts::begin_query(bool is_last)
 {
     is_last_ = is_last;
-    query_ = {known_.method, must_list_ || is_last};
+    query_ = {known_.method, must_list_values_ || is_last};
     return query_;
 }
 
@@ -86,11 +86,12 @@ login_attempts::verdict login_attempts::on_ready(clock::time_point now,
         if (known_.defaults) listed->inherit(*known_.defaults);
         known_.defaults = std::move(listed);
     }
-    must_list_ = answer.version != found()->version || answer.loaded_at != found()->loaded_at;
-    if (must_list_ || (!is_certain && !is_last_)) return repeat(now);
+    must_list_values_ =
+        answer.version != found()->version || answer.loaded_at != found()->loaded_at;
+    if (must_list_values_ || (!is_certain && !is_last_)) return repeat(now);
     history.note_login(request_.node, found(), known_.method, began_);
     if (is_restoring()) return verdict::accepted;
-    plan_ = needed();
+    plan_ = needed_restoration();
     if (!plan_.obstacle.empty()) return verdict::impossible;
     return is_restoring() ? repeat(now) : verdict::accepted;
 }

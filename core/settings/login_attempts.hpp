@@ -57,7 +57,7 @@ public:
 private:
     void plan(clock::time_point now);
     verdict repeat(clock::time_point now);
-    restoration needed() const;
+    restoration needed_restoration() const;
 
     request request_;
     login_history::entry known_;
@@ -66,9 +66,10 @@ private:
     restoration plan_;
     login_query query_{login_query::method::none, false};
     clock::time_point began_;
-    unsigned count_ = 0;  // of repeated attempts
-    bool must_list_;  // the query must list all values, because `known_` is missing or out of date
-    bool is_last_ = false;  // the login cannot be repeated
+    unsigned count_ = 0;     // of repeated attempts
+    bool must_list_values_;  // the query must list all values, because `known_` is missing or out
+                             // of date
+    bool is_last_ = false;   // the login cannot be repeated
 };
 
 }  // namespace pgtorii::core

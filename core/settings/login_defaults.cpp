@@ -16,7 +16,7 @@ namespace {
 
 /// Returns true for settings whose defaults are not restored. Only superusers may set them, and no
 /// result depends on them. application_name is replayed separately.
-bool follows_server(std::string_view name)
+bool is_never_restored(std::string_view name)
 {
     constexpr auto prefixes = std::to_array<std::string_view>(
         {"application_name", "auto_explain.", "deadlock_timeout", "log_", "pg_stat_statements.",
@@ -104,11 +104,12 @@ restoration restore_defaults(std::string_view packet, const login_defaults& want
         if (name == "role" && existing != found.values.end() && existing->second == value &&
             wanted.default_role != found.default_role)
             return {{}, "The name of the default role belongs to another role."};
-        if ((existing == found.values.end() || existing->second != value) && !follows_server(name))
+        if ((existing == found.values.end() || existing->second != value) &&
+            !is_never_restored(name))
             append_startup_option(options, name, value);
     }
     for (const auto& [name, unused] : found.values) {
-        if (wanted.values.contains(name) || follows_server(name) ||
+        if (wanted.values.contains(name) || is_never_restored(name) ||
             is_in_startup_message(packet, name))
             continue;
         const auto value = value_without_default(name, wanted, found);

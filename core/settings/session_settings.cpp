@@ -300,7 +300,8 @@ std::vector<std::string> session_settings::give_up(std::string_view sql)
         if (each.sql == sql || is_made_there) lost.push_back(name);
     }
     for (const auto& name : lost)
-        apply({setting_change::reset, name, reset_of(name), kept().entries.at(name).from});
+        apply(
+            {setting_change::reset, name, reset_statement_of(name), kept().entries.at(name).from});
     return lost;
 }
 
@@ -332,7 +333,7 @@ void session_settings::adopt(const found_setting& found)
 {
     const bool is_reset = found.sql.empty();
     apply({is_reset ? setting_change::reset : setting_change::set, found.name,
-           is_reset ? reset_of(found.name) : found.sql, origin_of(found.name)});
+           is_reset ? reset_statement_of(found.name) : found.sql, origin_of(found.name)});
 }
 
 void session_settings::observe_namespace(std::vector<std::string> statements)

@@ -71,7 +71,7 @@ inline bool is_ascii_sql(std::string_view text)
 
 /// Returns a RESET statement. Each part of the name is quoted, since it may be a keyword:
 /// "app"."user".
-inline std::string reset_of(std::string_view name)
+inline std::string reset_statement_of(std::string_view name)
 {
     std::string sql = "RESET \"";
     for (const char each : name) {

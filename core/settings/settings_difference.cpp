@@ -110,7 +110,7 @@ std::optional<std::vector<std::string>> change_differing(setting_list existing, 
         if (const auto next = after.values.find(name); next != after.values.end())
             keeps_any |= next->second == value;
         else if (value.role.empty() || value.role == role)
-            statements.push_back(reset_of(name));
+            statements.push_back(reset_statement_of(name));
         else
             return std::nullopt;  // RESET needs the same privilege as SET
     }

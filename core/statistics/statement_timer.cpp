@@ -51,8 +51,8 @@ bool statement_timer::is_batch_over(clock::time_point now) const
     // The completion of a BEGIN arrives with the first rows of the next statement, and the time
     // belongs to that statement. But a pipeline of only fast statements must not grow the batch
     // forever.
-    constexpr std::size_t quick_count_max = 16;
-    return now != answered_at_ && (batch().size() > quick_count_max ||
+    constexpr std::size_t fast_statement_count_max = 16;
+    return now != answered_at_ && (batch().size() > fast_statement_count_max ||
                                    std::ranges::any_of(batch(), &statement::may_be_slow));
 }
 

@@ -27,10 +27,10 @@ void ticket_history::add(const sample& newest, std::span<const std::uint64_t> in
     if (samples_.size() <= sample_count_max) return;
     std::uint64_t previous = 0;
     auto dropped = samples_.begin();
-    const auto needs_it = [&](std::uint64_t ticket) {
+    const auto is_needed_by = [&](std::uint64_t ticket) {
         return previous <= ticket && ticket <= dropped->ticket;
     };
-    while (std::ranges::any_of(in_use, needs_it)) previous = (dropped++)->ticket;
+    while (std::ranges::any_of(in_use, is_needed_by)) previous = (dropped++)->ticket;
     samples_.erase(dropped);
 }
 

@@ -16,9 +16,9 @@ derive_login_keys(const std::string& password, const protocol::scram_client::der
 
 /// Returns the keys only if they are cached.
 std::optional<protocol::scram_client_keys>
-known_login_keys(const std::string& password, const protocol::scram_client::derivation& wanted);
+cached_login_keys(const std::string& password, const protocol::scram_client::derivation& wanted);
 
 /// Derives the SCRAM keys that a login is waiting for. It is empty if the login needs none.
-using key_maker = std::function<result<protocol::scram_client_keys>()>;
+using key_derivation = std::function<result<protocol::scram_client_keys>()>;
 
 }  // namespace pgtorii::ha

@@ -6,19 +6,19 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr std::chrono::milliseconds password_pause_min{100};
-constexpr std::chrono::seconds password_retry_pause_max{1};
-constexpr std::chrono::seconds password_fault_pause_max{5};
+constexpr std::chrono::milliseconds password_backoff_min{100};
+constexpr std::chrono::seconds password_retry_backoff_max{1};
+constexpr std::chrono::seconds password_fault_backoff_max{5};
 /// How long logins wait for a run of a command that keeps failing, and so may hang again.
 constexpr std::chrono::seconds password_fault_wait{2};
 /// How long after the last login a fault is reported, and a failed command repeated.
-constexpr std::chrono::minutes password_fault_life{5};
+constexpr std::chrono::minutes password_fault_retention{5};
 /// How long an expired and unused password is kept, in case the command fails.
-constexpr std::chrono::hours password_idle_life{24};
+constexpr std::chrono::hours password_idle_retention{24};
 
-clock::duration password_pause(int run_count, clock::duration limit)
+clock::duration password_backoff(int run_count, clock::duration limit)
 {
-    return std::min<clock::duration>(password_pause_min * (1 << std::clamp(run_count - 1, 0, 10)),
+    return std::min<clock::duration>(password_backoff_min * (1 << std::clamp(run_count - 1, 0, 10)),
                                      limit);
 }
 
@@ -34,16 +34,16 @@ password_ptr password_cache::entry::best(clock::time_point now) const
 clock::time_point password_cache::entry::next_run_at(clock::time_point now) const
 {
     if (is_running) return clock::time_point::max();
-    if (!waiting.empty() || (!failure.empty() && now < used_at + password_fault_life))
-        return pause_end;
+    if (!waiting.empty() || (!failure.empty() && now < used_at + password_fault_retention))
+        return backoff_end;
     if (used_at <= run_began_at) return clock::time_point::max();
-    return retry ? pause_end : std::max(refresh_at, pause_end);
+    return retry ? backoff_end : std::max(refresh_at, backoff_end);
 }
 
-clock::time_point password_cache::entry::forget_at() const
+clock::time_point password_cache::entry::evict_at() const
 {
     if (is_running || !waiting.empty()) return clock::time_point::max();
-    return std::max(used_at, expires_at) + password_idle_life;
+    return std::max(used_at, expires_at) + password_idle_retention;
 }
 
 void password_cache::entry::store(password_output output, clock::time_point now)
@@ -78,8 +78,8 @@ password_cache::entry* password_cache::find_or_add(const password_key& key)
 {
     if (entries_.size() >= entry_count_max && !entries_.contains(key)) {
         const auto oldest = std::ranges::min_element(
-            entries_, {}, [](const auto& each) { return each.second.forget_at(); });
-        if (oldest->second.forget_at() == clock::time_point::max()) return nullptr;
+            entries_, {}, [](const auto& each) { return each.second.evict_at(); });
+        if (oldest->second.evict_at() == clock::time_point::max()) return nullptr;
         entries_.erase(oldest);
     }
     return &entries_[key];
@@ -101,11 +101,11 @@ void password_cache::request(const password_key& key, password_request pending,
     if (!cached.retry) cached.retry = retry_period{.end = now + retry_window};
     if (pending.rejected) {
         cached.retry->has_rejection = true;
-        cached.retry->has_late_rejection = now + password_retry_pause_max >= cached.retry->end;
+        cached.retry->has_late_rejection = now + password_retry_backoff_max >= cached.retry->end;
     }
     if (cached.is_running && cached.failure_count > 0 && now >= cached.retry->end)
         pending.deadline = std::min(pending.deadline, cached.run_began_at + password_fault_wait);
-    if (cached.pause_end <= std::max(now, cached.retry->end))
+    if (cached.backoff_end <= std::max(now, cached.retry->end))
         return cached.waiting.push_back(std::move(pending));
     // The command will not run soon, and an expired password is better than none.
     answer(pending, {pending.rejected ? nullptr : cached.latest, cached.failure});
@@ -119,7 +119,7 @@ void password_cache::on_accepted(const password_key& key, const password_ptr& pa
     cached.accepted = password;
     if (password == cached.latest) cached.is_latest_rejected = false;
     if (!std::exchange(cached.retry, std::nullopt)) return;
-    if (cached.failure.empty()) cached.pause_end = cached.run_began_at + password_pause_min;
+    if (cached.failure.empty()) cached.backoff_end = cached.run_began_at + password_backoff_min;
     due_at_ = {};
     answer_all(cached, {.password = password});
 }
@@ -133,13 +133,13 @@ void password_cache::on_run_end(const password_key& key, password_output output,
     due_at_ = {};
     if (std::exchange(cached.is_run_outdated, false)) return;
     cached.store(std::move(output), now);
-    auto pause = password_pause(cached.failure_count, password_fault_pause_max);
+    auto pause = password_backoff(cached.failure_count, password_fault_backoff_max);
     if (cached.retry) {
-        const auto next = password_pause(++cached.retry->run_count, password_retry_pause_max);
+        const auto next = password_backoff(++cached.retry->run_count, password_retry_backoff_max);
         const bool is_over = now + next > cached.retry->end && cached.retry->has_rejection;
-        pause = is_over ? password_fault_pause_max : std::max(pause, next);
+        pause = is_over ? password_fault_backoff_max : std::max(pause, next);
     }
-    cached.pause_end = now + pause;
+    cached.backoff_end = now + pause;
     if (cached.retry) answer_after_run(cached, now);
 }
 
@@ -147,7 +147,7 @@ void password_cache::answer_after_run(entry& cached, clock::time_point now)
 {
     const password_answer result{cached.best(now), cached.failure};
     if (result.password && !cached.retry->has_rejection) cached.retry.reset();
-    if (!cached.retry || cached.pause_end > cached.retry->end) return answer_all(cached, result);
+    if (!cached.retry || cached.backoff_end > cached.retry->end) return answer_all(cached, result);
     if (!result.password || cached.waiting.empty()) return;
     answer(cached.waiting.front(), result);
     cached.waiting.pop_front();
@@ -164,14 +164,14 @@ void password_cache::on_reload(const std::function<bool(const std::string& user)
             cached.is_running = is_running;
         }
         cached.is_run_outdated = cached.is_running;
-        cached.refresh_at = cached.pause_end = {};
+        cached.refresh_at = cached.backoff_end = {};
         cached.failure_count = 0;
     }
 }
 
 password_cache::actions password_cache::advance(clock::time_point now)
 {
-    std::erase_if(entries_, [now](const auto& each) { return each.second.forget_at() <= now; });
+    std::erase_if(entries_, [now](const auto& each) { return each.second.evict_at() <= now; });
     due_at_ = clock::time_point::max();
     std::multimap<clock::time_point, const password_key*> due;  // the longest overdue first
     for (auto& [key, cached] : entries_) {
@@ -188,7 +188,7 @@ password_cache::actions password_cache::advance(clock::time_point now)
         if (const auto run_at = cached.next_run_at(now); run_at <= now)
             due.emplace(run_at, &key);
         else
-            due_at_ = std::min({due_at_, run_at, cached.forget_at()});
+            due_at_ = std::min({due_at_, run_at, cached.evict_at()});
     }
     actions next{.runs = {}, .deliveries = std::exchange(deliveries_, {})};
     for (const auto& [since, key] : due) {
@@ -210,7 +210,7 @@ std::vector<password_fault> password_cache::faults(clock::time_point now) const
         // The retries may have ended for another reason, such as a crash of the server.
         const bool stays_rejected =
             is_rejected && cached.retry->has_late_rejection && now >= cached.retry->end;
-        if (now < cached.used_at + password_fault_life &&
+        if (now < cached.used_at + password_fault_retention &&
             (!cached.failure.empty() || stays_rejected))
             found.push_back({key, cached.failure, cached.latest && !is_rejected});
     }

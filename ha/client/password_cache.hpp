@@ -93,7 +93,7 @@ private:
         clock::time_point expires_at{};
         clock::time_point used_at{};
         clock::time_point run_began_at{};
-        clock::time_point pause_end{};  // no run begins earlier
+        clock::time_point backoff_end{};  // no run begins earlier
         bool is_running = false;
         bool is_run_outdated = false;  // it began before a reload
         int failure_count = 0;
@@ -104,7 +104,7 @@ private:
         /// Returns the password to try now; null if there is none, or it has expired.
         password_ptr best(clock::time_point now) const;
         clock::time_point next_run_at(clock::time_point now) const;
-        clock::time_point forget_at() const;
+        clock::time_point evict_at() const;
         void store(password_output output, clock::time_point now);
     };
 

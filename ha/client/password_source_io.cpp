@@ -40,12 +40,13 @@ bool is_command_user(const std::string& command, const config::string_list& user
     return !command.empty() && (users.empty() || users.contains(std::string{user}));
 }
 
-password_output password_output_of(const runtime::shell_outcome& ran, std::chrono::seconds lifetime)
+password_output password_output_of(const runtime::shell_outcome& shell_result,
+                                   std::chrono::seconds lifetime)
 {
-    if (ran.output_was_cut)
+    if (shell_result.output_was_cut)
         return {.failure = fmt::format("its output exceeds {} bytes", password_output_bytes_max)};
-    if (!ran.succeeded()) return {.failure = ran.text_of_failure()};
-    return parse_password_output(ran.output, lifetime);
+    if (!shell_result.succeeded()) return {.failure = shell_result.text_of_failure()};
+    return parse_password_output(shell_result.output, lifetime);
 }
 
 }  // namespace
@@ -128,14 +129,14 @@ runtime::awaitable<> password_source::run(password_key key)
 {
     const runtime::shell_command command{
         .text = command_,
-        .time_limit = run_limit,
+        .time_limit = command_timeout,
         .output_bytes_max = password_output_bytes_max,
         .environment = {"PGTORII_SERVER_USER=" + key.user, "PGTORII_SERVER_HOST=" + key.host,
                         fmt::format("PGTORII_SERVER_PORT={}", key.port)},
         .discards_errors = true};
-    auto ran = co_await runtime::run_shell(runs_.home(), command);
-    const auto output = password_output_of(ran, lifetime_);
-    config::wipe(ran.output);
+    auto shell_result = co_await runtime::run_shell(runs_.home(), command);
+    const auto output = password_output_of(shell_result, lifetime_);
+    config::wipe(shell_result.output);
     update([&](password_cache& cache) { cache.on_run_end(key, output, clock::now()); });
 }
 
@@ -143,8 +144,8 @@ password_attempts::password_attempts(password_source& source, password_key key,
                                      clock::time_point deadline)
     : source_(source),
       key_(std::move(key)),
-      deadline_(std::min(deadline,
-                         clock::now() + password_source::run_limit + password_cache::retry_window))
+      deadline_(std::min(deadline, clock::now() + password_source::command_timeout +
+                                       password_cache::retry_window))
 {
     source_.update([this](password_cache& cache) {
         if (is_command_user(source_.command_, source_.users_, key_.user))

@@ -18,7 +18,7 @@ bool has_password_command(const config::settings& settings, std::string_view use
 /// password_attempts may use it on any thread.
 class password_source {
 public:
-    static constexpr std::chrono::seconds run_limit{10};
+    static constexpr std::chrono::seconds command_timeout{10};
 
     password_source(runtime::executor home, const config::settings& settings);
     ~password_source();

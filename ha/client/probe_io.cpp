@@ -112,7 +112,7 @@ void disconnect(runtime::control_connection& from)
 }
 
 runtime::awaitable<result<protocol::scram_client_keys>> make_keys(runtime::control_connection& with,
-                                                                  key_maker make)
+                                                                  key_derivation make)
 {
     const auto begun = clock::now();
     const auto limit = with.suspend_deadline();

@@ -36,7 +36,7 @@ void disconnect(runtime::control_connection& from);
 /// Runs `make` on another thread. The deadline is extended by the time that this takes, because the
 /// delay is not the server's fault.
 runtime::awaitable<result<protocol::scram_client_keys>> make_keys(runtime::control_connection& with,
-                                                                  key_maker make);
+                                                                  key_derivation make);
 
 /// Plays a conversation until it `is_done`: sends its output(), gives it what comes. The error, if
 /// any, is the connection's. Both must outlive it. A server_talk begins with connect_and_log_in().

@@ -107,7 +107,7 @@ server_login::outcome server_login::answer(const protocol::authentication_messag
     if (!made) return fail(made.error());
     if (*made == step::unprovable) return refuse(errc::authentication_unsupported);
     if (*made != step::derive) return outcome::pending;
-    if (const auto keys = known_login_keys(login_.password, proof_->wanted()))
+    if (const auto keys = cached_login_keys(login_.password, proof_->wanted()))
         return on_keys(*keys);
     missing_keys_ = [password = login_.password, wanted = proof_->wanted()] {
         return derive_login_keys(password, wanted);

@@ -35,7 +35,7 @@ public:
 
     /// What the login waits for: to be run where nobody waits, as it may take a second. Then
     /// on_keys.
-    const key_maker& missing_keys() const { return missing_keys_; }
+    const key_derivation& missing_keys() const { return missing_keys_; }
     outcome on_keys(const result<protocol::scram_client_keys>& keys);
 
     const check_login& as() const { return login_; }
@@ -68,7 +68,7 @@ private:
     check_login login_;
     protocol::message_buffer& out_;
     std::optional<protocol::login_proof> proof_{std::in_place};  // never empty
-    key_maker missing_keys_;
+    key_derivation missing_keys_;
     bool uses_command_ = false;
     bool allows_clear_text_ = true;
     bool has_sent_password_ = false;

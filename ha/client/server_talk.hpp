@@ -30,7 +30,7 @@ public:
     void on_sent() { output_.wipe(); }
     virtual void on_bytes(std::span<const std::byte> bytes);
     /// See server_login.
-    const key_maker& missing_keys() const { return login_.missing_keys(); }
+    const key_derivation& missing_keys() const { return login_.missing_keys(); }
     void on_keys(const result<protocol::scram_client_keys>& keys)
     {
         on_login_step(login_.on_keys(keys));

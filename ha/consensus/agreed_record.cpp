@@ -51,25 +51,26 @@ agreed_state with_record(agreed_state state, const cluster_record& record)
     state.servers.clear();
     for (const auto& node : record.nodes) {
         if (node.state == node_state::detached)
-            state.servers.push_back({.is = agreed_server::attachment::detached,
+            state.servers.push_back({.attachment_state = agreed_server::attachment::detached,
                                      .why = agreed_server::reason::administrator});
         else
             state.servers.emplace_back();
     }
-    const bool is_leaving = plan.holds_clients() && !plan.forbids_writes();
-    state.plan = {.what = is_promoting ? kind::failover
-                          : is_leaving ? kind::switchover
-                                       : kind::none,
+    const bool is_draining = plan.holds_clients() && !plan.forbids_writes();
+    state.plan = {.what = is_promoting  ? kind::failover
+                          : is_draining ? kind::switchover
+                                        : kind::none,
                   .target = record.primary};
     put_record_text(state.plan, text_of(record));
     return state;
 }
 
-void take_detached(cluster_record& record, const agreed_state& state)
+void apply_detached_nodes(cluster_record& record, const agreed_state& state)
 {
     for (int id = 0; id < std::ssize(state.servers); ++id) {
         auto& node = record.edit(id);
-        if (state.servers[static_cast<std::size_t>(id)].is == agreed_server::attachment::detached)
+        if (state.servers[static_cast<std::size_t>(id)].attachment_state ==
+            agreed_server::attachment::detached)
             node.state = node_state::detached;
         else if (node.state == node_state::detached)
             node.state = id == record.primary ? node_state::serving : node_state::rejoining;
@@ -90,7 +91,7 @@ cluster_record record_of(const agreed_state& state)
         if (id(state.memory.candidate) >= 0 && (is_promoting(state) || state.id.term == 0))
             record->plan = {.step = plan_step::promoting, .candidate = state.memory.candidate};
     }
-    take_detached(*record, state);
+    apply_detached_nodes(*record, state);
     return std::move(*record);
 }
 

@@ -20,7 +20,7 @@ agreed_state with_record(agreed_state state, const cluster_record& record);
 cluster_record record_of(const agreed_state& state);
 
 /// Applies the detached nodes of agreed_state::servers, which every version keeps current.
-void take_detached(cluster_record& record, const agreed_state& state);
+void apply_detached_nodes(cluster_record& record, const agreed_state& state);
 
 /// Removes the record from the plan's steps and returns its text; empty if there is none.
 std::string take_record_text(agreed_plan& plan);

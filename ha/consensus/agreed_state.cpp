@@ -71,9 +71,10 @@ bool take_servers(std::string_view& rest, std::vector<agreed_server>& servers)
 {
     while (auto line = take_text_line(rest, "server")) {
         agreed_server one;
-        const bool is_valid = take(*line, one.is, agreed_server::attachment::disallowed) &&
-                              take(*line, one.why, agreed_server::reason::become_follower) &&
-                              take(*line, one.requested_by) && line->empty();
+        const bool is_valid =
+            take(*line, one.attachment_state, agreed_server::attachment::disallowed) &&
+            take(*line, one.why, agreed_server::reason::follow_primary) &&
+            take(*line, one.requested_by) && line->empty();
         if (!is_valid || servers.size() == agreed_state::server_count_max) return false;
         servers.push_back(one);
     }
@@ -89,7 +90,7 @@ bool take_plan(std::string_view& rest, agreed_plan& plan)
     plan.evidence = *line;
     while (auto text = take_text_line(rest, "step")) {
         agreed_plan::step one;
-        if (!take(*text, one.how, agreed_plan::progress::failed)) return false;
+        if (!take(*text, one.step_status, agreed_plan::progress::failed)) return false;
         one.name = take_word(*text);
         one.result = *text;
         const bool is_bounded =
@@ -116,13 +117,13 @@ std::string text_of(const agreed_state& state)
     fmt::format_to(out, "system {}\ntimeline {}\nswitched {}\nclosed {}\n", state.system_identifier,
                    state.timeline, state.switch_lsn, state.is_closed ? 1 : 0);
     for (const auto& server : state.servers) {
-        fmt::format_to(out, "server {} {} {}\n", number_of(server.is), number_of(server.why),
-                       server.requested_by);
+        fmt::format_to(out, "server {} {} {}\n", number_of(server.attachment_state),
+                       number_of(server.why), server.requested_by);
     }
     fmt::format_to(out, "plan {} {} {}\n", number_of(state.plan.what), state.plan.target,
                    one_line(state.plan.evidence));
     for (const auto& step : state.plan.steps) {
-        fmt::format_to(out, "step {} {} {}\n", number_of(step.how), one_word(step.name),
+        fmt::format_to(out, "step {} {} {}\n", number_of(step.step_status), one_word(step.name),
                        one_line(step.result));
     }
     always_assert(text.size() <= agreed_state::total_bytes_max);

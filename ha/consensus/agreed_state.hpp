@@ -31,10 +31,10 @@ struct agreed_server {
         administrator,
         failure,
         stale_timeline,
-        become_follower
+        follow_primary
     };
 
-    attachment is = attachment::attached;
+    attachment attachment_state = attachment::attached;
     reason why = reason::none;
     int requested_by = -1;  ///< The watchdog node that requested this status.
     friend bool operator==(const agreed_server&, const agreed_server&) = default;
@@ -46,7 +46,7 @@ struct agreed_plan {
     enum class progress : std::uint8_t { started, done, failed };
     struct step {
         std::string name;  ///< One word.
-        progress how = progress::started;
+        progress step_status = progress::started;
         std::string result{};
         friend bool operator==(const step&, const step&) = default;
     };

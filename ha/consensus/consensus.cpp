@@ -29,20 +29,20 @@ consensus::consensus(consensus_config config, persistent_state stored, clock::ti
         peers_.emplace_back().info.id = each.id;
     }
     always_assert(peers_.size() + 1 == config_.members.size());  // this node is listed once
-    always_assert(config_.members.size() <= member_count_max);
+    always_assert(config_.members.size() <= watchdog_node_count_max);
     on_disk_ = {persistent_.term, persistent_.vote, persistent_.state.id};
     if (persistent_.self >= 0 && persistent_.self != config_.self)
         persistent_ = {.memory = file_condition::lost};
     if (persistent_.memory == file_condition::lost) on_disk_ = {};
     persistent_.self = config_.self;
     last_request_ = random_();  // avoids reusing numbers after a restart
-    compare_lists();
+    adopt_member_list();
     queries_since_ = next_query_at_ = now;
     if (is_alone()) {
         try_resume_voting();
         election_at_ = now;
     } else {
-        if (rules_.waits_after_start) votes_from_ = now + config_.times.election;
+        if (rules_.waits_after_start) may_vote_at_ = now + config_.times.election;
         reset_election_timer();
     }
     finish();
@@ -98,7 +98,7 @@ void consensus::tick(clock::time_point now)
     finish();
 }
 
-void consensus::on_message(const member_message& message, clock::time_point now)
+void consensus::on_message(const watchdog_message& message, clock::time_point now)
 {
     begin(now);
     auto* const from = find(message.from);
@@ -110,12 +110,12 @@ void consensus::on_message(const member_message& message, clock::time_point now)
     info.is_witness = message.is_witness;
     info.memory = message.memory;
     info.has_left = false;
-    const bool has_same_list = message.members == members_fingerprint_;
-    if (std::exchange(info.has_same_list, has_same_list) && !has_same_list)
-        emit(consensus_event::kind::list_differs, message.from);
+    const bool has_same_node_list = message.members == members_fingerprint_;
+    if (std::exchange(info.has_same_node_list, has_same_node_list) && !has_same_node_list)
+        emit(consensus_event::kind::node_list_differs, message.from);
     const auto* const query = std::get_if<election_request>(&message.content);
     const bool is_state_query = query && query->what == election_request::kind::state_query;
-    if (!has_same_list && !is_state_query) return;
+    if (!has_same_node_list && !is_state_query) return;
     std::visit([&](const auto& body) { on(message, body); }, message.content);
     finish();
 }
@@ -143,7 +143,7 @@ consensus::peer* consensus::find(int id)
     return nullptr;
 }
 
-member_message consensus::message_to(int to, member_message::body content) const
+watchdog_message consensus::message_to(int to, watchdog_message::body content) const
 {
     return {.from = config_.self,
             .to = to,
@@ -156,7 +156,7 @@ member_message consensus::message_to(int to, member_message::body content) const
             .content = std::move(content)};
 }
 
-void consensus::send(int to, member_message::body content)
+void consensus::send(int to, watchdog_message::body content)
 {
     if (!has_left_) messages_.push_back(message_to(to, std::move(content)));
 }
@@ -206,8 +206,8 @@ std::size_t consensus::votes_needed() const
 
 std::optional<std::string> consensus::take_write()
 {
-    if (!is_changed_ || is_writing_ || now_ < write_at_) return std::nullopt;
-    is_changed_ = false;
+    if (!is_dirty_ || is_writing_ || now_ < write_at_) return std::nullopt;
+    is_dirty_ = false;
     is_writing_ = true;
     written_ = {persistent_.term, persistent_.vote, persistent_.state.id};
     return text_of(persistent_);
@@ -220,12 +220,12 @@ void consensus::on_written(bool is_done, clock::time_point now)
     is_writing_ = false;
     if (is_done) {
         on_disk_ = written_;
-        if (!std::exchange(is_disk_writable_, true)) votes_from_ = now_ + config_.times.election;
+        if (!std::exchange(is_disk_writable_, true)) may_vote_at_ = now_ + config_.times.election;
         // The leader waits for the confirmation of this write.
         if (leader_ >= 0 && role_ != role::leader) answer_heartbeat();
     } else {
         is_disk_writable_ = false;
-        is_changed_ = true;
+        is_dirty_ = true;
         write_at_ = now_ + write_retry_delay;
         if (role_ == role::leader) step_down("it could not write its state file");
         role_ = role::follower;
@@ -238,9 +238,9 @@ void consensus::on_written(bool is_done, clock::time_point now)
 void consensus::send_deferred_votes()
 {
     if (pending_vote_for_ >= 0 && is_on_disk(persistent_.term, pending_vote_for_)) {
-        send(pending_vote_for_, member_message::answer{.to = election_request::kind::vote,
-                                                       .asked_at = vote_asked_at_,
-                                                       .is_granted = true});
+        send(pending_vote_for_, watchdog_message::answer{.to = election_request::kind::vote,
+                                                         .asked_at = vote_asked_at_,
+                                                         .is_granted = true});
         pending_vote_for_ = -1;
     }
     if (role_ == role::candidate && next_heartbeat_at_ == clock::time_point::max() &&
@@ -260,7 +260,7 @@ void consensus::raise_term(std::uint64_t term)
     if (role_ == role::leader) step_down("another watchdog node has started a new election term");
     persistent_.term = term;
     persistent_.vote = -1;
-    note_change();
+    mark_dirty();
     role_ = role::follower;
     leader_ = -1;
     pending_vote_for_ = -1;
@@ -272,7 +272,7 @@ void consensus::adopt(const agreed_state& state)
 {
     if (state.id <= persistent_.state.id) return;
     persistent_.state = state;
-    note_change();
+    mark_dirty();
 }
 
 clock::time_point consensus::wake_at() const
@@ -283,7 +283,7 @@ clock::time_point consensus::wake_at() const
     if (role_ != role::leader) next = std::min(next, election_at_);
     if (leader_ >= 0 && role_ != role::leader)
         next = std::min(next, leader_contact_at_ + config_.times.election);
-    if (is_changed_ && !is_writing_) next = std::min(next, write_at_);
+    if (is_dirty_ && !is_writing_) next = std::min(next, write_at_);
     if (is_handing_over() && grants_end() > now_) next = std::min(next, grants_end());
     for (const auto& each : requests_) next = std::min(next, each.until);
     return next;

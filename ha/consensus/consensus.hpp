@@ -4,7 +4,7 @@
 #include "ha/consensus/agreed_state.hpp"
 #include "ha/consensus/consensus_config.hpp"
 #include "ha/consensus/consensus_file.hpp"
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 
 #include <chrono>
 #include <cstddef>
@@ -28,7 +28,7 @@ struct consensus_event {
         agreed,             ///< agreed() has changed: a majority has it on disk.
         voting_suspended,   ///< This node cannot vote; `text` is the reason.
         voting_resumed,     ///< This node can vote again.
-        list_differs,       ///< `member` has a different list of watchdog nodes.
+        node_list_differs,  ///< `member` has a different list of watchdog nodes.
         proposal_received,  ///< The leader should decide on `wanted`, and call answer().
         proposal_ended,     ///< A proposal of this node has ended; `text` is its error, if any.
     };
@@ -48,14 +48,14 @@ struct peer_status {
     bool is_witness = false;
     file_condition memory = file_condition::intact;  ///< The condition of its state file.
     /// Whether the peer is configured with the same watchdog nodes as this one.
-    bool has_same_list = true;
+    bool has_same_node_list = true;
     bool has_left = false;           ///< It has announced its shutdown.
     clock::time_point drained_at{};  ///< When it last announced that it has no clients left.
     std::vector<server_report> reports{};
     clock::time_point reported_at{};  ///< The reports were sent no earlier than this.
     /// Whether the peer can vote and lead. Nullopt until it has sent a status message, which the
     /// first release never does.
-    std::optional<member_message::status> status{};
+    std::optional<watchdog_message::status> status{};
     clock::time_point status_at{};  ///< When `status` arrived.
 
     availability state() const { return status ? status->state : availability::serving; }
@@ -91,7 +91,7 @@ public:
     /// Runs the timers. Call it at wake_at().
     void tick(clock::time_point now);
     /// Handles a message. The caller has verified its sender and its integrity.
-    void on_message(const member_message& message, clock::time_point now);
+    void on_message(const watchdog_message& message, clock::time_point now);
     /// Reports the outcome of the write that take_write() last returned.
     void on_written(bool is_done, clock::time_point now);
     /// Sets the reason why this node must not lead, such as a network failure. An empty reason
@@ -105,7 +105,7 @@ public:
     /// unless this node accepts none.
     bool has_successor(clock::time_point now) const;
     /// Reports whether all trusted_servers respond, which allows_half_votes requires.
-    void on_trusted(bool all_respond) { trusted_servers_respond_ = all_respond; }
+    void on_trusted_servers_checked(bool all_respond) { trusted_servers_respond_ = all_respond; }
     /// Sets this node's health check results, which are sent to the leader.
     void on_reports(std::vector<server_report> reports, clock::time_point now);
     /// Sets the servers that most nodes cannot reach. The leader sends them with its heartbeats.
@@ -134,20 +134,20 @@ public:
                bool keeps_serving = false);
     bool is_handing_over() const { return handover_.has_value(); }
     /// Reports whether this node, as the leader, fails to set the virtual IP at present.
-    void on_vip(bool has_failed, clock::time_point now);
+    void on_vip_result(bool has_failed, clock::time_point now);
     /// Whether this leader can't set the virtual IP, and another node should try. A node that has
     /// failed in the same series doesn't count, so the last one to try remains the leader.
-    bool should_leave_for_vip(clock::time_point now) const;
+    bool should_step_down_for_vip(clock::time_point now) const;
     /// Announces that this process is exiting, so that the peers need not wait for a timeout.
     void announce_shutdown(clock::time_point now);
     /// Announces during a cluster-wide shutdown that this node has no clients left. Call it
     /// repeatedly until the peers have none either.
     void announce_drained(clock::time_point now);
     /// Adds this node's header to `content`, for messages that are sent outside the consensus.
-    member_message message_to(int to, member_message::body content) const;
+    watchdog_message message_to(int to, watchdog_message::body content) const;
 
     /// Returns the messages to send now. The network may lose any of them.
-    std::vector<member_message> take_messages() { return std::exchange(messages_, {}); }
+    std::vector<watchdog_message> take_messages() { return std::exchange(messages_, {}); }
     /// Returns the new contents of the state file, if a write is due. The caller replaces the file
     /// durably, and then calls on_written().
     std::optional<std::string> take_write();
@@ -240,7 +240,7 @@ private:
         clock::time_point polled_at{};  // when the heartbeat of this step was sent
         step at = step::polling;
     };
-    using election_request = member_message::election_request;
+    using election_request = watchdog_message::election_request;
 
     /// Each event handler calls begin() first, to advance the time, and finish() last.
     void begin(clock::time_point now);
@@ -248,30 +248,30 @@ private:
     peer* find(int id);
     bool is_alone() const { return config_.members.size() == 1; }
     std::size_t absent_peer_count() const;
-    void send(int to, member_message::body content);
+    void send(int to, watchdog_message::body content);
     void emit(consensus_event::kind what, int member = -1, std::string text = {});
 
     // Persistent state.
-    void note_change() { is_changed_ = true; }
+    void mark_dirty() { is_dirty_ = true; }
     bool is_on_disk(std::uint64_t term, int vote) const;
     void raise_term(std::uint64_t term);
     void adopt(const agreed_state& state);
     void send_deferred_votes();
 
     // The right to vote: consensus_voting_right.cpp.
-    void compare_lists();
+    void adopt_member_list();
     void query_peers();
     void try_resume_voting();
-    std::string missing_knowledge() const;
+    std::string why_voting_is_unsafe() const;
     void discard_state();
     bool may_vote(std::uint64_t released_term = 0) const;
     /// Returns true if the sender has another cluster ID.
-    bool is_foreign(const member_message& message) const;
+    bool is_foreign(const watchdog_message& message) const;
 
     // Elections: consensus_election.cpp.
-    void on(const member_message& message, const election_request& body);
-    void on(const member_message& message, const member_message::answer& body);
-    bool would_vote(const member_message& message, const election_request& body) const;
+    void on(const watchdog_message& message, const election_request& body);
+    void on(const watchdog_message& message, const watchdog_message::answer& body);
+    bool would_vote(const watchdog_message& message, const election_request& body) const;
     bool is_promised(std::uint64_t released_term) const;
     bool may_campaign(std::uint64_t released_term = 0) const;
     bool is_first_choice() const;
@@ -284,8 +284,8 @@ private:
     void count_votes();
 
     // Leading and following: consensus_leading.cpp.
-    void on(const member_message& message, const member_message::heartbeat& body);
-    void on(const member_message& message, const member_message::heartbeat_answer& body);
+    void on(const watchdog_message& message, const watchdog_message::heartbeat& body);
+    void on(const watchdog_message& message, const watchdog_message::heartbeat_answer& body);
     void become_leader();
     void step_down(const std::string& why);
     void become_follower(int leader);
@@ -294,41 +294,41 @@ private:
     void send_heartbeat(peer& to);
     void check_leadership();
     void answer_heartbeat();
-    void take_grant(const member_message::heartbeat& beat);
+    void apply_grant(const watchdog_message::heartbeat& beat);
     /// Returns true if nodes need the leader's permission to write to the primary.
     bool uses_grants() const { return config_.members.size() > 2 && !config_.allows_half_votes; }
     bool gives_grants() const;
-    clock::time_point answered_by_majority() const;
+    clock::time_point majority_acknowledged_at() const;
     void extend_lease();
     void agree_if_written();
     /// Makes the newest state the agreed one, and reports that to the driver.
     void agree();
 
     // Handing over: consensus_handover.cpp.
-    void on(const member_message& message, const member_message::handover& body);
-    void on(const member_message& message, const member_message::succession& body);
-    void on(const member_message& message, const member_message::status& body);
+    void on(const watchdog_message& message, const watchdog_message::handover& body);
+    void on(const watchdog_message& message, const watchdog_message::succession& body);
+    void on(const watchdog_message& message, const watchdog_message::status& body);
     void send_status();
     bool is_revoking() const
     {
         return handover_ && handover_->at == handover_progress::step::revoking;
     }
-    bool can_succeed(const peer& other) const;
+    bool can_be_successor(const peer& other) const;
     const peer* best_successor() const;
     void enter(handover_progress::step next);
     void hand_over();
     void send_succession(int to);
 
     // Proposals: consensus_proposals.cpp.
-    void on(const member_message& message, const member_message::proposal_request& body);
-    void on(const member_message& message, const member_message::proposal_answer& body);
-    void on(const member_message& message, const member_message::shutdown_notice& body);
-    void on(const member_message& message, const member_message::drained_notice& body);
+    void on(const watchdog_message& message, const watchdog_message::proposal_request& body);
+    void on(const watchdog_message& message, const watchdog_message::proposal_answer& body);
+    void on(const watchdog_message& message, const watchdog_message::shutdown_notice& body);
+    void on(const watchdog_message& message, const watchdog_message::drained_notice& body);
     /// command_tracker handles these messages.
-    void on(const member_message&, const member_message::order&) {}
-    void on(const member_message&, const member_message::order_answer&) {}
+    void on(const watchdog_message&, const watchdog_message::order&) {}
+    void on(const watchdog_message&, const watchdog_message::order_answer&) {}
     void forward_proposals();
-    void take_proposal(int member, const member_message::proposal_request& body);
+    void receive_proposal(int member, const watchdog_message::proposal_request& body);
     void send_answer(const received_proposal& received);
     void end_request(std::uint64_t number, const std::string& refusal);
 
@@ -341,7 +341,7 @@ private:
     clock::time_point started_;
 
     persistent_state persistent_;  // the state file may lag behind this
-    bool is_changed_ = false;      // persistent_ has changed since the last take_write()
+    bool is_dirty_ = false;        // persistent_ has changed since the last take_write()
     bool is_writing_ = false;
     struct {
         std::uint64_t term = 0;
@@ -358,7 +358,7 @@ private:
     clock::time_point promised_until_{};
     /// The term of that leader, which can release the promise early.
     std::uint64_t promised_term_ = 0;
-    clock::time_point votes_from_{};
+    clock::time_point may_vote_at_{};
     clock::time_point election_at_{};
     bool was_first_choice_ = false;
     clock::time_point round_started_at_{};  // start of the current round of pre-votes or votes
@@ -375,7 +375,7 @@ private:
     bool was_voting_suspended_ = false;
 
     agreed_state agreed_;
-    bool is_ready_ = false;  // a majority has the leader's state
+    bool is_state_committed_ = false;  // a majority has the leader's state
     clock::time_point led_since_{};
     clock::time_point next_heartbeat_at_{};
     clock::time_point sent_at_{};  // when the last heartbeat was sent
@@ -384,10 +384,10 @@ private:
     clock::time_point lease_until_ = clock::time_point::min();
     std::optional<handover_progress> handover_;
     /// The nodes that may still have a write grant of the previous leader.
-    member_set inherited_holders_;
+    watchdog_node_set inherited_holders_;
     /// When those grants expire.
     clock::time_point inherited_until_{};
-    std::optional<member_message::status> sent_status_;  // nullopt if it must be sent again
+    std::optional<watchdog_message::status> sent_status_;  // nullopt if it must be sent again
     std::optional<clock::time_point> vip_failed_at_;  // the last failure, unless a success followed
     /// Since when this leader has been unable to set the virtual IP.
     std::optional<clock::time_point> vip_failing_since_;
@@ -406,7 +406,7 @@ private:
     std::vector<request> requests_;
     std::vector<received_proposal> received_proposals_;
 
-    std::vector<member_message> messages_;
+    std::vector<watchdog_message> messages_;
     std::vector<consensus_event> events_;
 };
 

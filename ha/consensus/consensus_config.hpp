@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/base/clock.hpp"
-#include "ha/consensus/member_list.hpp"
+#include "ha/consensus/watchdog_node_list.hpp"
 
 #include <chrono>
 #include <cstdint>
@@ -37,8 +37,8 @@ struct consensus_times {
 
 struct consensus_config {
     int self = 0;
-    member_list members;  ///< Includes this node.
-    int priority = 1;     ///< wd_priority: the node with the highest is the first candidate.
+    watchdog_node_list members;  ///< Includes this node.
+    int priority = 1;            ///< wd_priority: the node with the highest is the first candidate.
     /// A witness votes but never leads, and has no backend servers.
     bool is_witness = false;
     /// enable_consensus_with_half_votes: exactly half of the nodes are a quorum while the others

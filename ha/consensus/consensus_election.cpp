@@ -15,7 +15,7 @@ bool consensus::is_promised(std::uint64_t released_term) const
     return now_ < promised_until_ && !is_released;
 }
 
-bool consensus::would_vote(const member_message& message, const election_request& query) const
+bool consensus::would_vote(const watchdog_message& message, const election_request& query) const
 {
     if (!may_vote(query.released_term) || is_foreign(message) || is_promised(query.released_term))
         return false;
@@ -25,13 +25,13 @@ bool consensus::would_vote(const member_message& message, const election_request
     return message.term > persistent_.term || (message.term == persistent_.term && is_free);
 }
 
-void consensus::on(const member_message& message, const election_request& query)
+void consensus::on(const watchdog_message& message, const election_request& query)
 {
     const bool is_granted =
         query.what != election_request::kind::state_query && would_vote(message, query);
     if (is_granted && query.what == election_request::kind::vote) {
         if (message.term > persistent_.term) raise_term(message.term);
-        if (std::exchange(persistent_.vote, message.from) != message.from) note_change();
+        if (std::exchange(persistent_.vote, message.from) != message.from) mark_dirty();
         pending_vote_for_ = message.from;
         vote_asked_at_ = query.asked_at;
         return reset_election_timer();
@@ -42,7 +42,7 @@ void consensus::on(const member_message& message, const election_request& query)
                                   ? message.priority > config_.priority
                                   : message.from < self();
     if (is_granted && role_ == role::pre_candidate && is_outranked) role_ = role::follower;
-    member_message::answer answer{
+    watchdog_message::answer answer{
         .to = query.what, .asked_at = query.asked_at, .is_granted = is_granted};
     // Send the newer state along: without it, the peer could not win even as the only candidate.
     const bool may_have_state = message.members == members_fingerprint_ && !is_foreign(message);
@@ -50,7 +50,7 @@ void consensus::on(const member_message& message, const election_request& query)
     send(message.from, std::move(answer));
 }
 
-void consensus::on(const member_message& message, const member_message::answer& body)
+void consensus::on(const watchdog_message& message, const watchdog_message::answer& body)
 {
     if (is_foreign(message)) return;
     if (body.state) adopt(*body.state);

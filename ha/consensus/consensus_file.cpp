@@ -13,19 +13,20 @@ namespace {
 
 constexpr int version = 3;
 
-void add_members(std::string& text, std::string_view name, const member_list& members)
+void add_members(std::string& text, std::string_view name, const watchdog_node_list& members)
 {
-    for (const auto& each : members) text += fmt::format("{} {} {}\n", name, each.id, each.place);
+    for (const auto& each : members)
+        text += fmt::format("{} {} {}\n", name, each.id, each.endpoint);
 }
 
-bool take_members(std::string_view& rest, std::string_view name, member_list& members)
+bool take_members(std::string_view& rest, std::string_view name, watchdog_node_list& members)
 {
     while (auto line = take_text_line(rest, name)) {
         const auto id = number_from<int>(take_word(*line), 10);
-        const bool is_valid = id && *id >= 0 && *id < static_cast<int>(member_count_max) &&
+        const bool is_valid = id && *id >= 0 && *id < static_cast<int>(watchdog_node_count_max) &&
                               (members.empty() || members.back().id < *id);
         if (!is_valid) return false;
-        members.push_back({.id = *id, .place = std::string{*line}});
+        members.push_back({.id = *id, .endpoint = std::string{*line}});
     }
     return true;
 }

@@ -1,8 +1,8 @@
 #pragma once
 
 #include "ha/consensus/agreed_state.hpp"
-#include "ha/consensus/member_list.hpp"
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
+#include "ha/consensus/watchdog_node_list.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -15,12 +15,12 @@ namespace pgtorii::ha {
 /// or for a leader that lacks the latest decisions.
 struct persistent_state {
     file_condition memory = file_condition::fresh;  ///< Whether the other fields can be trusted.
-    int self = -1;           ///< The node that wrote it; -1 if it was written without a watchdog.
-    member_list members{};   ///< The voting nodes; empty before the first start.
-    bool is_settled = true;  ///< All of those nodes are known to have had this list.
+    int self = -1;  ///< The node that wrote it; -1 if it was written without a watchdog.
+    watchdog_node_list members{};  ///< The voting nodes; empty before the first start.
+    bool is_settled = true;        ///< All of those nodes are known to have had this list.
     /// The nodes that were removed from the list, and how many of them would be a quorum under an
     /// old list. Both are cleared when the new list is settled.
-    member_list former{};
+    watchdog_node_list former{};
     std::size_t former_majority = 0;
     std::uint64_t term = 0;
     int vote = -1;  ///< The node that got this node's vote in `term`.

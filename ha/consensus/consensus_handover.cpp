@@ -11,7 +11,7 @@ namespace {
 /// A leader tries to set the virtual IP for this long before it lets another node try.
 constexpr clock::duration vip_retry_timeout = std::chrono::seconds{3};
 /// Failures of different nodes within this interval belong to one series.
-constexpr clock::duration vip_series_length = std::chrono::minutes{10};
+constexpr clock::duration vip_failure_window = std::chrono::minutes{10};
 
 /// When the node last failed to set the virtual IP, on this node's clock.
 clock::time_point vip_failure_of(const peer_status& peer)
@@ -27,7 +27,7 @@ bool is_eligible_leader(const peer_status& peer)
 
 bool has_recent_vip_failure(const peer_status& peer, clock::time_point now)
 {
-    return vip_failure_of(peer) >= now - vip_series_length;
+    return vip_failure_of(peer) >= now - vip_failure_window;
 }
 
 }  // namespace
@@ -52,8 +52,8 @@ bool consensus::has_successor(clock::time_point now) const
 
 void consensus::send_status()
 {
-    member_message::status own{.can_vote = is_state_trusted() && is_disk_writable_,
-                               .state = availability_};
+    watchdog_message::status own{.can_vote = is_state_trusted() && is_disk_writable_,
+                                 .state = availability_};
     own.can_lead = own.can_vote && !config_.is_witness && ineligible_reason_.empty();
     for (const auto& each : reports_) {
         if (each.found == server_report::reachability::unreachable)
@@ -64,7 +64,7 @@ void consensus::send_status()
     for (const auto& each : peers_) send(each.info.id, own);
 }
 
-void consensus::on(const member_message& message, const member_message::status& body)
+void consensus::on(const watchdog_message& message, const watchdog_message::status& body)
 {
     auto& info = find(message.from)->info;
     if (!info.status) sent_status_.reset();  // a node that has just started lacks ours
@@ -72,19 +72,19 @@ void consensus::on(const member_message& message, const member_message::status& 
     info.status_at = now_;
 }
 
-void consensus::on_vip(bool has_failed, clock::time_point now)
+void consensus::on_vip_result(bool has_failed, clock::time_point now)
 {
     vip_failed_at_ = has_failed ? std::optional{now} : std::nullopt;
     if (!has_failed || !vip_failing_since_) vip_failing_since_ = vip_failed_at_;
 }
 
-bool consensus::should_leave_for_vip(clock::time_point now) const
+bool consensus::should_step_down_for_vip(clock::time_point now) const
 {
     if (!can_decide(now) || !vip_failing_since_ || now < *vip_failing_since_ + vip_retry_timeout)
         return false;
     return std::ranges::any_of(peers_, [&](const peer& each) {
         const bool answers = now < each.acknowledged_at + 2 * config_.times.heartbeat;
-        return answers && each.info.status && can_succeed(each) &&
+        return answers && each.info.status && can_be_successor(each) &&
                accepts_clients(each.info.state()) &&
                !has_recent_vip_failure(each.info, *vip_failing_since_);
     });
@@ -111,7 +111,7 @@ void consensus::enter(handover_progress::step next)
     handover_->polled_at = sent_at_;
 }
 
-bool consensus::can_succeed(const peer& other) const
+bool consensus::can_be_successor(const peer& other) const
 {
     return is_eligible_leader(other.info) && other.confirmed == persistent_.state.id;
 }
@@ -131,7 +131,7 @@ const consensus::peer* consensus::best_successor() const
     };
     const peer* best = nullptr;
     for (const auto& each : peers_) {
-        if (!can_succeed(each) || each.acknowledged_at < handover_->polled_at) continue;
+        if (!can_be_successor(each) || each.acknowledged_at < handover_->polled_at) continue;
         if (!best || rank(each.info) < rank(best->info)) best = &each;
     }
     return best;
@@ -155,7 +155,7 @@ void consensus::hand_over()
         if (has_live_peer && now_ < plan.begun + config_.times.election) return;
     } else if (plan.at == step::revoking) {
         if (grants_end() > now_) return;
-        send(best->info.id, member_message::handover{});
+        send(best->info.id, watchdog_message::handover{});
         lease_until_ = clock::time_point::min();
     } else if (!best->info.status || !gives_grants()) {
         // A successor that finds writes forbidden assumes that no grant is outstanding.
@@ -170,7 +170,7 @@ void consensus::hand_over()
 
 void consensus::send_succession(int to)
 {
-    member_message::succession body;
+    watchdog_message::succession body;
     const auto add = [&](int holder, clock::time_point until) {
         if (until <= now_) return;
         body.holders.set(static_cast<std::size_t>(holder));
@@ -181,12 +181,12 @@ void consensus::send_succession(int to)
     send(to, body);
 }
 
-void consensus::on(const member_message& message, const member_message::handover&)
+void consensus::on(const watchdog_message& message, const watchdog_message::handover&)
 {
-    on(message, member_message::succession{});
+    on(message, watchdog_message::succession{});
 }
 
-void consensus::on(const member_message& message, const member_message::succession& body)
+void consensus::on(const watchdog_message& message, const watchdog_message::succession& body)
 {
     if (message.term != persistent_.term || message.from != leader_ || !may_campaign(message.term))
         return;

@@ -19,7 +19,7 @@ void consensus::become_leader()
     leader_ = config_.self;
     led_since_ = confirmed_at_ = now_;
     lease_until_ = never;
-    is_ready_ = false;
+    is_state_committed_ = false;
     for (auto& each : peers_) {
         each.acknowledged_at = each.replied_at = each.grant_asked_at = each.grant_sent_at = {};
         each.on_disk = each.confirmed = {};
@@ -30,7 +30,7 @@ void consensus::become_leader()
     auto& state = persistent_.state;
     if (state.cluster == 0) state.cluster = members_fingerprint_;
     if (rules_.renews_state_first) state.id = {persistent_.term, state.id.number + 1};
-    note_change();
+    mark_dirty();
     emit(consensus_event::kind::leads, config_.self);
     send_heartbeats();
 }
@@ -61,7 +61,7 @@ void consensus::check_leadership()
 }
 
 /// Returns the send time of the newest heartbeat that a majority has acknowledged.
-clock::time_point consensus::answered_by_majority() const
+clock::time_point consensus::majority_acknowledged_at() const
 {
     std::vector<clock::time_point> times{now_};
     times.reserve(peers_.size() + 1);
@@ -73,7 +73,7 @@ clock::time_point consensus::answered_by_majority() const
 
 void consensus::extend_lease()
 {
-    const auto since = answered_by_majority();
+    const auto since = majority_acknowledged_at();
     if (since < led_since_) return;
     confirmed_at_ = std::max(confirmed_at_, since);
     lease_until_ = confirmed_at_ + config_.times.lease();
@@ -81,20 +81,20 @@ void consensus::extend_lease()
 
 clock::time_point consensus::lease_until() const
 {
-    if (role_ != role::leader || !is_ready_ || is_revoking()) return never;
+    if (role_ != role::leader || !is_state_committed_ || is_revoking()) return never;
     return is_alone() ? clock::time_point::max() : lease_until_;
 }
 
 bool consensus::decide(agreed_state next, clock::time_point now)
 {
     begin(now);
-    if (role_ != role::leader || !is_ready_ || is_revoking()) return false;
+    if (role_ != role::leader || !is_state_committed_ || is_revoking()) return false;
     const auto& state = persistent_.state;
     always_assert(next.memory.epoch == state.memory.epoch || grants_end() <= now_);
     next.id = {persistent_.term, state.id.number + 1};
     next.cluster = state.cluster;
     persistent_.state = std::move(next);
-    note_change();
+    mark_dirty();
     send_heartbeats();
     finish();
     return true;
@@ -103,12 +103,12 @@ bool consensus::decide(agreed_state next, clock::time_point now)
 void consensus::agree_if_written()
 {
     const auto& newest = persistent_.state.id;
-    if (is_ready_ && agreed_.id == newest) return;
+    if (is_state_committed_ && agreed_.id == newest) return;
     const auto has_stored = [&newest](const peer& each) { return each.confirmed == newest; };
     auto count = static_cast<std::size_t>(std::count_if(peers_.begin(), peers_.end(), has_stored));
     if (on_disk_.state == newest) ++count;
     if (count < votes_needed()) return;
-    is_ready_ = true;
+    is_state_committed_ = true;
     grant_until_ = never;  // the lease replaces a grant of the predecessor
     agree();
     send_heartbeats();
@@ -131,15 +131,15 @@ void consensus::send_heartbeats()
 bool consensus::gives_grants() const
 {
     const auto& state = persistent_.state;
-    return is_ready_ && !is_revoking() && !state.is_closed &&
+    return is_state_committed_ && !is_revoking() && !state.is_closed &&
            state.memory.epoch == agreed_.memory.epoch;
 }
 
 void consensus::send_heartbeat(peer& to)
 {
-    member_message::heartbeat beat{.sent_at = sent_at_,
-                                   .agreed = is_ready_ ? agreed_.id : state_id{}};
-    beat.is_closed = is_revoking() || (is_ready_ && !gives_grants());
+    watchdog_message::heartbeat beat{.sent_at = sent_at_,
+                                     .agreed = is_state_committed_ ? agreed_.id : state_id{}};
+    beat.is_closed = is_revoking() || (is_state_committed_ && !gives_grants());
     beat.unreachable_servers = unreachable_servers_;
     if (to.on_disk != persistent_.state.id) beat.state = persistent_.state;
     const auto left = lease_until_ == never ? clock::duration{} : lease_until_ - now_;
@@ -158,7 +158,7 @@ void consensus::send_heartbeat(peer& to)
     send(to.info.id, std::move(beat));
 }
 
-void consensus::on(const member_message& message, const member_message::heartbeat_answer& body)
+void consensus::on(const watchdog_message& message, const watchdog_message::heartbeat_answer& body)
 {
     if (message.term > persistent_.term) return raise_term(message.term);
     const bool is_mine = role_ == role::leader && message.term == persistent_.term &&
@@ -193,22 +193,22 @@ clock::time_point consensus::grants_end() const
 void consensus::announce_shutdown(clock::time_point now)
 {
     begin(now);
-    for (const auto& each : peers_) send(each.info.id, member_message::shutdown_notice{});
+    for (const auto& each : peers_) send(each.info.id, watchdog_message::shutdown_notice{});
     has_left_ = true;
 }
 
 void consensus::announce_drained(clock::time_point now)
 {
     begin(now);
-    for (const auto& each : peers_) send(each.info.id, member_message::drained_notice{});
+    for (const auto& each : peers_) send(each.info.id, watchdog_message::drained_notice{});
 }
 
-void consensus::on(const member_message& message, const member_message::heartbeat& body)
+void consensus::on(const watchdog_message& message, const watchdog_message::heartbeat& body)
 {
     if (is_foreign(message)) discard_state();
     if (message.term < persistent_.term) {
         // The reply carries the current term, which makes the stale leader step down.
-        return send(message.from, member_message::heartbeat_answer{.sent_at = body.sent_at});
+        return send(message.from, watchdog_message::heartbeat_answer{.sent_at = body.sent_at});
     }
     if (message.term > persistent_.term) raise_term(message.term);
     if (role_ == role::leader)
@@ -225,7 +225,7 @@ void consensus::on(const member_message& message, const member_message::heartbea
     if (body.state) adopt(*body.state);
     if (body.agreed == persistent_.state.id && body.agreed != agreed_.id) agree();
     unreachable_servers_ = body.unreachable_servers;
-    take_grant(body);
+    apply_grant(body);
     send_status();  // the answer can make the leader choose its successor
     answer_heartbeat();
 }
@@ -244,7 +244,7 @@ void consensus::lose_leader()
     emit(consensus_event::kind::leader_lost, std::exchange(leader_, -1));
 }
 
-void consensus::take_grant(const member_message::heartbeat& beat)
+void consensus::apply_grant(const watchdog_message::heartbeat& beat)
 {
     if (beat.is_closed) grant_until_ = never;
     const bool is_mine = beat.grant_asked_at >= started_ && beat.grant_asked_at <= now_;
@@ -264,13 +264,13 @@ void consensus::answer_heartbeat()
     for (auto& each : reports) each.age += since;
     const bool is_voter =
         is_state_trusted() && is_disk_writable_ && on_disk_.term == persistent_.term;
-    send(leader_, member_message::heartbeat_answer{.sent_at = leader_sent_at_,
-                                                   .on_disk = on_disk_.state,
-                                                   .is_voter = is_voter,
-                                                   .has_grant = now_ < grant_until_,
-                                                   .grant_asked_at =
-                                                       wants_grant ? now_ : clock::time_point{},
-                                                   .reports = std::move(reports)});
+    send(leader_, watchdog_message::heartbeat_answer{.sent_at = leader_sent_at_,
+                                                     .on_disk = on_disk_.state,
+                                                     .is_voter = is_voter,
+                                                     .has_grant = now_ < grant_until_,
+                                                     .grant_asked_at =
+                                                         wants_grant ? now_ : clock::time_point{},
+                                                     .reports = std::move(reports)});
     forward_proposals();
 }
 
@@ -279,7 +279,7 @@ clock::time_point consensus::grant_until() const
     const auto& newest = persistent_.state;
     if (!uses_grants()) return newest.is_closed ? never : clock::time_point::max();
     if (newest.is_closed || newest.memory.epoch != agreed_.memory.epoch) return never;
-    if (role_ == role::leader && is_ready_) return gives_grants() ? lease_until() : never;
+    if (role_ == role::leader && is_state_committed_) return gives_grants() ? lease_until() : never;
     return grant_epoch_ == agreed_.memory.epoch ? grant_until_ : never;
 }
 

@@ -18,8 +18,8 @@ std::uint64_t consensus::propose(proposal wanted, clock::time_point until, clock
     begin(now);
     const auto number = ++last_request_;
     const auto later = [until](const request& each) { return each.until > until; };
-    const auto place = std::find_if(requests_.begin(), requests_.end(), later);
-    requests_.insert(place, {.number = number, .wanted = wanted, .until = until});
+    const auto position = std::find_if(requests_.begin(), requests_.end(), later);
+    requests_.insert(position, {.number = number, .wanted = wanted, .until = until});
     if (requests_.size() > request_count_max)
         end_request(number, "too many requests are waiting for the watchdog leader");
     forward_proposals();
@@ -43,16 +43,16 @@ void consensus::forward_proposals()
     if (leader_ < 0) return;
     const auto requests = requests_;
     for (const auto& each : requests) {
-        const member_message::proposal_request request{.number = each.number,
-                                                       .wanted = each.wanted};
+        const watchdog_message::proposal_request request{.number = each.number,
+                                                         .wanted = each.wanted};
         if (leader_ != config_.self)
             send(leader_, request);
         else
-            take_proposal(config_.self, request);
+            receive_proposal(config_.self, request);
     }
 }
 
-void consensus::take_proposal(int member, const member_message::proposal_request& body)
+void consensus::receive_proposal(int member, const watchdog_message::proposal_request& body)
 {
     const auto matches = [&](const received_proposal& each) {
         return each.member == member && each.number == body.number;
@@ -63,7 +63,7 @@ void consensus::take_proposal(int member, const member_message::proposal_request
         if (known->is_answered) send_answer(*known);
         return;
     }
-    if (!is_ready_) return;  // the sender will retry
+    if (!is_state_committed_) return;  // the sender will retry
     if (received_proposals_.size() == received_count_max) {
         const auto oldest =
             std::find_if(received_proposals_.begin(), received_proposals_.end(),
@@ -96,28 +96,28 @@ void consensus::send_answer(const received_proposal& received)
 {
     if (received.member == config_.self) return end_request(received.number, received.refusal);
     send(received.member,
-         member_message::proposal_answer{.number = received.number, .refusal = received.refusal});
+         watchdog_message::proposal_answer{.number = received.number, .refusal = received.refusal});
 }
 
-void consensus::on(const member_message& message, const member_message::proposal_request& body)
+void consensus::on(const watchdog_message& message, const watchdog_message::proposal_request& body)
 {
     if (role_ == role::leader && message.term <= persistent_.term)
-        take_proposal(message.from, body);
+        receive_proposal(message.from, body);
 }
 
-void consensus::on(const member_message& message, const member_message::proposal_answer& body)
+void consensus::on(const watchdog_message& message, const watchdog_message::proposal_answer& body)
 {
     if (message.from == leader_) end_request(body.number, body.refusal);
 }
 
-void consensus::on(const member_message& message, const member_message::shutdown_notice&)
+void consensus::on(const watchdog_message& message, const watchdog_message::shutdown_notice&)
 {
     find(message.from)->info.status.reset();
     if (!std::exchange(find(message.from)->info.has_left, true))
         emit(consensus_event::kind::left, message.from);
 }
 
-void consensus::on(const member_message& message, const member_message::drained_notice&)
+void consensus::on(const watchdog_message& message, const watchdog_message::drained_notice&)
 {
     find(message.from)->info.drained_at = now_;
 }

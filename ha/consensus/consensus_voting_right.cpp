@@ -10,7 +10,7 @@ namespace pgtorii::ha {
 
 /// Adopts the configured list of nodes. Removed nodes are remembered, because they could still
 /// elect a leader under the old list.
-void consensus::compare_lists()
+void consensus::adopt_member_list()
 {
     const auto before = std::exchange(persistent_.members, config_.members);
     if (before.empty() || before == config_.members) return;
@@ -28,7 +28,7 @@ void consensus::compare_lists()
     persistent_.former_majority =
         persistent_.is_settled ? majority : std::min(majority, persistent_.former_majority);
     persistent_.is_settled = false;
-    note_change();
+    mark_dirty();
 }
 
 /// Asks all peers for their term and state. This also shows which of them are alive.
@@ -47,7 +47,7 @@ void consensus::query_peers()
 }
 
 /// Returns why this node does not yet know enough to vote safely, or an empty string.
-std::string consensus::missing_knowledge() const
+std::string consensus::why_voting_is_unsafe() const
 {
     if (persistent_.former.size() >= std::max<std::size_t>(persistent_.former_majority, 1)) {
         return "removed watchdog nodes could still elect a leader; once they are permanently "
@@ -85,14 +85,14 @@ std::string consensus::missing_knowledge() const
 /// state has been adopted by then.
 void consensus::try_resume_voting()
 {
-    if (is_state_trusted() || !missing_knowledge().empty()) return;
+    if (is_state_trusted() || !why_voting_is_unsafe().empty()) return;
     // This node may already have voted in the current term, so mark its vote as used.
     if (persistent_.memory != file_condition::intact) persistent_.vote = config_.self;
     persistent_.memory = file_condition::intact;
     persistent_.is_settled = true;
     persistent_.former.clear();
     persistent_.former_majority = 0;
-    note_change();
+    mark_dirty();
 }
 
 /// Discards the stored state, because it belongs to a different cluster than the leader's.
@@ -102,12 +102,12 @@ void consensus::discard_state()
     persistent_ = {
         .memory = file_condition::lost, .self = config_.self, .members = config_.members};
     agreed_ = {};
-    note_change();
+    mark_dirty();
     role_ = role::follower;
     leader_ = -1;
     pending_vote_for_ = -1;
     grant_until_ = clock::time_point::min();
-    votes_from_ = now_ + config_.times.election;
+    may_vote_at_ = now_ + config_.times.election;
     queries_since_ = next_query_at_ = now_;
     for (auto& each : peers_) each.has_sent_state = false;
 }
@@ -117,10 +117,10 @@ void consensus::discard_state()
 bool consensus::may_vote(std::uint64_t released_term) const
 {
     const bool is_released = released_term != 0 && released_term == promised_term_;
-    return is_state_trusted() && is_disk_writable_ && (now_ >= votes_from_ || is_released);
+    return is_state_trusted() && is_disk_writable_ && (now_ >= may_vote_at_ || is_released);
 }
 
-bool consensus::is_foreign(const member_message& message) const
+bool consensus::is_foreign(const watchdog_message& message) const
 {
     const auto own = persistent_.state.cluster;
     return own != 0 && message.cluster != 0 && message.cluster != own;
@@ -135,9 +135,9 @@ std::string consensus::no_vote_reason(clock::time_point now) const
                                   : persistent_.memory == file_condition::fresh
                                       ? "it has no state file"
                                       : "the list of watchdog nodes has changed";
-        return fmt::format("{}: {}", cause, missing_knowledge());
+        return fmt::format("{}: {}", cause, why_voting_is_unsafe());
     }
-    if (now < votes_from_) return "it has just started";
+    if (now < may_vote_at_) return "it has just started";
     return {};
 }
 

@@ -30,10 +30,10 @@ bool is_backend_address(const listed_server& server, const cluster_view& view)
 }  // namespace
 
 discovery::discovery(runtime::executor home, monitor::settings_ptr settings, monitor& servers,
-                     node_tests tests)
+                     node_predicates predicates)
     : settings_(std::move(settings)),
       servers_(servers),
-      tests_(std::move(tests)),
+      predicates_(std::move(predicates)),
       dns_(home),
       query_(home),
       wake_(home),
@@ -111,7 +111,7 @@ void discovery::take(discovery_answer answer)
         for (auto& each : answer.servers)
             each.is_configured = each.is_configured || is_backend_address(each, *servers_.view());
         failure_ = reconciler_.on_answer(answer, clock::now());
-        reconciler_.retire(tests_.may_be_primary, tests_.has_connections, clock::now());
+        reconciler_.retire(predicates_.may_be_primary, predicates_.has_connections, clock::now());
         if (adopt_nodes()) servers_.reconfigure(cluster_config_of(*settings_, nodes_));
     }
     if (!answer.failure.empty()) return;

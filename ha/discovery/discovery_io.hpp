@@ -15,13 +15,13 @@ namespace pgtorii::ha {
 /// only.
 class discovery {
 public:
-    struct node_tests {
-        reconciler::node_test may_be_primary;
-        reconciler::node_test has_connections;
+    struct node_predicates {
+        reconciler::node_predicate may_be_primary;
+        reconciler::node_predicate has_connections;
     };
 
     discovery(runtime::executor home, monitor::settings_ptr settings, monitor& servers,
-              node_tests tests);
+              node_predicates predicates);
 
     void start();
     runtime::awaitable<void> stop();
@@ -50,7 +50,7 @@ private:
 
     monitor::settings_ptr settings_;
     monitor& servers_;
-    node_tests tests_;
+    node_predicates predicates_;
     runtime::tls_context_ptr tls_;
     reconciler reconciler_;
     std::vector<discovered_node> nodes_;  // as last passed to the monitor

@@ -24,7 +24,7 @@ bool is_listable_host(std::string_view host)
            });
 }
 
-std::string defect_of(const discovery_answer& answer)
+std::string why_answer_is_invalid(const discovery_answer& answer)
 {
     if (!answer.failure.empty()) return answer.failure;
     if (answer.servers.empty()) return "the list of servers is empty";
@@ -75,14 +75,14 @@ void reconciler::configure(const config::settings& settings)
     source_ = settings.backend_discovery;
     backends_ = settings.backends;
     period_ = settings.backend_discovery_period;
-    drain_limit_ = settings.recovery_timeout;
+    drain_timeout_ = settings.recovery_timeout;
     std::erase_if(entries_,
                   [this](const auto& each) { return has_backend_id(backends_, each.first); });
 }
 
 std::string reconciler::on_answer(const discovery_answer& answer, clock::time_point now)
 {
-    auto failure = defect_of(answer);
+    auto failure = why_answer_is_invalid(answer);
     if (!failure.empty()) return failure;
     std::set<int> listed;
     for (const auto& each : answer.servers) {
@@ -105,7 +105,8 @@ std::string reconciler::on_answer(const discovery_answer& answer, clock::time_po
     return failure;
 }
 
-void reconciler::retire(const node_test& must_stay, const node_test& is_used, clock::time_point now)
+void reconciler::retire(const node_predicate& must_stay, const node_predicate& is_used,
+                        clock::time_point now)
 {
     std::vector<int> drained;
     for (auto& [id, each] : entries_) {
@@ -113,7 +114,7 @@ void reconciler::retire(const node_test& must_stay, const node_test& is_used, cl
         each.node.is_draining = each.miss_count == miss_count_min && !must_stay(id);
         if (!each.node.is_draining) continue;
         if (!was_draining)
-            each.drain_end = now + drain_limit_;
+            each.drain_end = now + drain_timeout_;
         else if (now >= each.drain_end || !is_used(id))
             drained.push_back(id);
     }

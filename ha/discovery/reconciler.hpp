@@ -15,7 +15,7 @@ namespace pgtorii::ha {
 /// it is removed. The `now` arguments must not decrease.
 class reconciler {
 public:
-    using node_test = std::function<bool(int node)>;
+    using node_predicate = std::function<bool(int node)>;
 
     /// A node is drained when this many answers in a row, one period apart, have lacked it.
     static constexpr int miss_count_min = 3;
@@ -30,7 +30,8 @@ public:
     std::string on_answer(const discovery_answer& answer, clock::time_point now);
     /// Drains the missing nodes, except those that `must_stay`. A later call removes them when they
     /// are no longer used, or after recovery_timeout.
-    void retire(const node_test& must_stay, const node_test& is_used, clock::time_point now);
+    void retire(const node_predicate& must_stay, const node_predicate& is_used,
+                clock::time_point now);
 
     /// Returns the nodes in ID order.
     std::vector<discovered_node> nodes() const;
@@ -51,7 +52,7 @@ private:
     config::discovery_source source_ = config::discovery_source::off;
     std::vector<config::backend> backends_;
     clock::duration period_{};
-    clock::duration drain_limit_{};
+    clock::duration drain_timeout_{};
     std::map<int, entry> entries_;
 };
 

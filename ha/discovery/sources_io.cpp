@@ -45,9 +45,9 @@ runtime::awaitable<error_code> query_source::open(const node_config& server,
     const auto deadline = clock::now() + source_timeout;
     connection_ = std::make_shared<runtime::control_connection>(home_);
     list_query_.emplace(server.login);
-    if (!names_ || !names_->is_of(server.hostname, server.port))
-        names_.emplace(home_, server.hostname, server.port);
-    const auto addresses = co_await names_->resolve(deadline);
+    if (!resolver_ || !resolver_->is_of(server.hostname, server.port))
+        resolver_.emplace(home_, server.hostname, server.port);
+    const auto addresses = co_await resolver_->resolve(deadline);
     if (!addresses) co_return addresses.error();
     const login_target target{*addresses, server.hostname, server.port, tls,
                               server.connect_timeout};

@@ -43,7 +43,7 @@ private:
     runtime::awaitable<error_code> open(const node_config& server, runtime::tls_context_ptr tls);
 
     runtime::executor home_;
-    std::optional<address_source> names_;
+    std::optional<address_source> resolver_;
     std::shared_ptr<runtime::control_connection> connection_;
     std::optional<server_list_query> list_query_;
 };

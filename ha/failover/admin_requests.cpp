@@ -7,17 +7,17 @@
 
 namespace pgtorii::ha {
 
-void admin_requests::take_requests()
+void admin_requests::process_requests()
 {
     std::erase_if(state_, [this](pending_request& each) {
         if (!each.since) each.since = when_.now;
-        return take_request(each.request, *each.since);
+        return process_request(each.request, *each.since);
     });
-    if (!is_observer_) show_pause();
+    if (!is_observer_) update_pause_event();
 }
 
 /// Returns false while the request waits for a probe.
-bool admin_requests::take_request(const admin_request& request, clock::time_point since)
+bool admin_requests::process_request(const admin_request& request, clock::time_point since)
 {
     const auto* const server = observed_.find(request.node);
     std::optional<outcome> result;
@@ -61,7 +61,7 @@ outcome admin_requests::set_paused(bool is_paused)
 }
 
 /// Keeps one event open while the pause lasts, so that every node of a watchdog shows it.
-void admin_requests::show_pause()
+void admin_requests::update_pause_event()
 {
     if (!rules().is_managed) set_paused(false);
     if (!record_.is_paused) return clear_alert("pause");
@@ -99,9 +99,9 @@ std::optional<outcome> admin_requests::attach(const server_evidence& server,
         return refuse("It is not in recovery, although another node is the primary.");
 
     const bool is_on_timeline = !has_history || is_current_standby(record_, server);
-    const bool is_fit = is_on_timeline && !server.is_absent &&
-                        (!server.has_failed || server.config.disallow_failover);
-    if (!is_fit && server.answers && !is_on_timeline && !has_passed(since + probe_timeout)) {
+    const bool is_usable = is_on_timeline && !server.is_absent &&
+                           (!server.has_failed || server.config.disallow_failover);
+    if (!is_usable && server.answers && !is_on_timeline && !has_passed(since + probe_timeout)) {
         poll(server, since);
         if (primary()) poll(*primary(), since);
         return std::nullopt;
@@ -109,15 +109,15 @@ std::optional<outcome> admin_requests::attach(const server_evidence& server,
     const bool has_forked = server.is_standby() && !is_on_timeline && record_.fork_lsn != 0 &&
                             server.facts.timeline < record_.timeline &&
                             server.facts.lsn > record_.fork_lsn && !server.progress.has_received;
-    if (has_forked && !node.must_follow)
+    if (has_forked && !node.needs_follow_command)
         return refuse(
             "Its WAL has diverged from the primary's. Run pg_rewind or pcp_recovery_node.");
     if (node.state == node_state::serving) return outcome{};
     // Wait for the health check that follows the probe. A detached node gets no health checks.
-    if (!is_fit && server.answers && is_on_timeline && !server.is_detached &&
+    if (!is_usable && server.answers && is_on_timeline && !server.is_detached &&
         !has_passed(since + probe_timeout))
         return std::nullopt;
-    if (!is_fit) {
+    if (!is_usable) {
         nodes_.set_state(id, node_state::rejoining);
         return outcome{};
     }

@@ -13,27 +13,27 @@ public:
         /// When the request was first processed.
         std::optional<clock::time_point> since{};
     };
-    using memory = std::vector<pending_request>;
+    using part_state = std::vector<pending_request>;
 
-    admin_requests(const machine_part& step, memory& own, node_states& nodes, plan_runner& plan,
-                   slot_upkeep& slots)
+    admin_requests(const machine_part& step, part_state& saved, node_states& nodes,
+                   plan_runner& plan, slot_upkeep& slots)
         : machine_part(step),
-          state_(own),
+          state_(saved),
           nodes_(nodes),
           plan_(plan),
           slots_(slots)
     {
     }
 
-    void take_requests();
+    void process_requests();
 
 private:
-    bool take_request(const admin_request& request, clock::time_point since);
+    bool process_request(const admin_request& request, clock::time_point since);
     outcome set_paused(bool is_paused);
-    void show_pause();
+    void update_pause_event();
     std::optional<outcome> attach(const server_evidence& server, clock::time_point since);
 
-    memory& state_;
+    part_state& state_;
     node_states& nodes_;
     plan_runner& plan_;
     slot_upkeep& slots_;

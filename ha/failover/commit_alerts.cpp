@@ -60,7 +60,7 @@ void commit_alerts::watch_commits()
 void commit_alerts::warn_of_external_standbys()
 {
     const auto& externals = record_.sync.externals;
-    const auto is_current = [](const auto& each) { return each.gone_lsn == 0; };
+    const auto is_current = [](const auto& each) { return each.disconnect_lsn == 0; };
     if (std::ranges::count_if(externals, is_current) < std::max(record_.sync.count, 1) ||
         !rules().promotes() || !rules().requires_proof()) {
         state_.externals_since.reset();

@@ -42,14 +42,15 @@ std::string switchover_steps::name_after_demotion() const
 /// Returns why the primary could not follow the candidate; empty if the probes show no reason.
 std::string switchover_steps::objection_to_demotion() const
 {
-    for (const auto* each : {primary(), planned()}) {
+    for (const auto* each : {primary(), planned_candidate()}) {
         if (!each->facts.may_alter_system)
             return fmt::format("restart_command requires a superuser as sr_check_user, and "
                                "allow_alter_system, on node {}",
                                each->id());
     }
     if (!std::ranges::equal(primary()->facts.hot_standby_settings,
-                            planned()->facts.hot_standby_settings, std::greater_equal<>{}))
+                            planned_candidate()->facts.hot_standby_settings,
+                            std::greater_equal<>{}))
         return fmt::format("node {} could not be a standby of node {}: its max_connections or a "
                            "similar setting is lower",
                            record_.primary, record_.plan.candidate);
@@ -78,7 +79,7 @@ bool switchover_steps::restart()
     if (step_.attempt_count == 0 && !step_.awaited.empty()) return false;
     if (step_.attempt_count == 0 && step_.result) {
         if (!step_.result->is_done) return cancel_plan(std::string{step_.result->cause});
-        if (!planned() || !planned()->is_standby())
+        if (!planned_candidate() || !planned_candidate()->is_standby())
             return cancel_plan(fmt::format("node {} went down", record_.plan.candidate));
         enter(plan_step::fencing);
         step_.attempt_count = 1;
@@ -103,7 +104,7 @@ bool switchover_steps::await_restart(const server_evidence& old)
     }
     const auto limit = old.is_closed || old.is_standby() ? slow_restart_timeout : restart_timeout;
     if (!(has_failed && old.is_absent) && !has_passed(step_.begun + limit)) return false;
-    if (planned() && !is_fresh(*planned(), when_.now - probe_timeout) &&
+    if (planned_candidate() && !is_fresh(*planned_candidate(), when_.now - probe_timeout) &&
         !has_passed(step_.begun + limit + probe_timeout))
         return false;
     if (!is_candidate_ready()) return cancel_plan(cause);
@@ -121,7 +122,7 @@ bool switchover_steps::await_restart(const server_evidence& old)
                                   cause, record_.plan.candidate, old.id())});
     enter(plan_step::fencing);
     record_.plan.restarts = false;
-    return take_candidate(*planned());
+    return proceed_with_candidate(*planned_candidate());
 }
 
 /// Runs once the old primary is a standby and has replayed all its WAL.
@@ -129,7 +130,7 @@ bool switchover_steps::await_shutdown_checkpoint(const server_evidence& old)
 {
     if (!step_.demoted_at) step_.demoted_at = when_.now;
     const auto since = *step_.demoted_at;
-    const auto* const next = planned();
+    const auto* const next = planned_candidate();
     if (!next || (next->is_lost && !next->answers) || next->is_writable())
         return cancel_plan(
             fmt::format("node {} is no longer available as a standby", record_.plan.candidate));
@@ -144,12 +145,12 @@ bool switchover_steps::await_shutdown_checkpoint(const server_evidence& old)
             fmt::format("node {} does not stream from node {}, which could not commit without it",
                         old.id(), next->id());
     if (!problem.empty()) return has_passed(since + reconnect_timeout) && cancel_plan(problem);
-    return take_candidate(*next);
+    return proceed_with_candidate(*next);
 }
 
 bool switchover_steps::is_candidate_ready() const
 {
-    const auto* const next = planned();
+    const auto* const next = planned_candidate();
     return next && is_current_standby(record_, *next) && !next->is_lost &&
            next->facts.received_lsn >= record_.plan.end_lsn;
 }

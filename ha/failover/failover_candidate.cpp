@@ -32,8 +32,8 @@ server_list servers_where(const cluster_evidence& observed, Predicate is_wanted)
 std::uint64_t lag_limit(const failover_config& config, node_state state)
 {
     if (config.lag_max >= 0) return static_cast<std::uint64_t>(config.lag_max);
-    const bool is_free = !config.failover_command.empty() && state == node_state::serving;
-    return is_free ? std::numeric_limits<std::uint64_t>::max() : default_lag_max;
+    const bool is_unlimited = !config.failover_command.empty() && state == node_state::serving;
+    return is_unlimited ? std::numeric_limits<std::uint64_t>::max() : default_lag_max;
 }
 
 /// Returns true if replay is paused because a setting such as max_connections is lower than on the
@@ -97,7 +97,8 @@ int most_advanced_standby(const cluster_record& record, const cluster_evidence& 
 
 /// Whether the standby has replayed all known WAL and found no commit that `promoted` lacks.
 /// Checkpoints and the like move the position of a primary on which no client writes.
-bool vouches_for(const server_evidence& standby, const server_evidence& promoted, std::uint64_t end)
+bool proves_no_loss(const server_evidence& standby, const server_evidence& promoted,
+                    std::uint64_t end)
 {
     const auto& last = promoted.facts.last_commit;
     return promoted.facts.fork_lsn != 0 && standby.facts.lsn >= end &&
@@ -107,7 +108,7 @@ bool vouches_for(const server_evidence& standby, const server_evidence& promoted
 /// Returns why a server that was promoted outside pgtorii is not adopted; empty if it is.
 std::string objection_to_promoted(const cluster_record& record, const cluster_evidence& observed,
                                   const failover_config& config, const server_evidence& promoted,
-                                  clock::time_point lost_at)
+                                  clock::time_point failed_at)
 {
     const int id = promoted.id();
     const auto& node = record.node(id);
@@ -129,7 +130,7 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
         choose_candidate(record, observed, config, true).node >= 0)
         return fmt::format("Node {} was promoted, but a standby has more WAL.", id);
     // A promotion after the primary failed was deliberate, so it is accepted.
-    if (promoted.progress.standby_at > lost_at) return {};
+    if (promoted.progress.standby_at > failed_at) return {};
     if (node.state == node_state::former_primary && facts.timeline == record.timeline)
         return fmt::format("Node {} is a former primary.", id);
 
@@ -138,12 +139,14 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
     if (node.history == node_history::diverged) {
         // The primary's last answer may be seconds old, so a more recent source must confirm the
         // end of its WAL.
-        const bool has_witness = old.is_writable() || std::ranges::any_of(standbys, [](auto* each) {
-                                     return each->progress.streamed_to_end;
-                                 });
+        const bool is_wal_end_confirmed =
+            old.is_writable() || std::ranges::any_of(standbys, [](auto* each) {
+                return each->progress.streamed_to_end;
+            });
         const bool may_return =
             !config.detaches_false_primary && (!config.promotes() || old.is_detached);
-        if (is_lossless && has_witness && may_return && facts.timeline > record.timeline) return {};
+        if (is_lossless && is_wal_end_confirmed && may_return && facts.timeline > record.timeline)
+            return {};
         return fmt::format(
             "Node {} is a false primary: it was promoted while the primary was taking writes.", id);
     }
@@ -194,7 +197,7 @@ std::string objection_to_first(const cluster_record& record, const cluster_evide
             return fmt::format("Node {} is on an older timeline than the standby node {}.", id,
                                each->id());
         const bool is_past_fork = facts.fork_lsn != 0 && each->facts.timeline < facts.timeline &&
-                                  !vouches_for(*each, server, each->facts.received_lsn) &&
+                                  !proves_no_loss(*each, server, each->facts.received_lsn) &&
                                   each->facts.received_lsn > facts.fork_lsn;
         if (is_past_fork && facts.receivers.empty() && id != record.primary)
             return fmt::format("Node {} was promoted, but node {} has WAL that it lacks.", id,
@@ -220,11 +223,11 @@ wal_loss loss_with(const cluster_record& record, const cluster_evidence& observe
     if (!is_on_timeline)
         position = position == 0 ? record.fork_lsn : std::min(position, record.fork_lsn);
     if (is_foreign(record, facts)) position = 0;
-    const bool is_vouched_for =
+    const bool is_proven_lossless =
         is_on_timeline && std::ranges::any_of(observed.servers, [&](const auto& each) {
-            return is_current_standby(record, each) && vouches_for(each, successor, end);
+            return is_current_standby(record, each) && proves_no_loss(each, successor, end);
         });
-    if (is_vouched_for) position = end;
+    if (is_proven_lossless) position = end;
     // A standby's promotion replays all its WAL, and a promoted server confirmed nothing later.
     const int checked = is_on_timeline ? successor.id() : -1;
     auto proof = prove_commits(record, observed, checked, position);
@@ -322,7 +325,7 @@ wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evi
 }
 
 candidate choose_promoted(const cluster_record& record, const cluster_evidence& observed,
-                          const failover_config& config, clock::time_point lost_at)
+                          const failover_config& config, clock::time_point failed_at)
 {
     if (!observed.find(record.primary)) return {};
     auto promoted = servers_where(observed, [&](const server_evidence& each) {
@@ -336,7 +339,7 @@ candidate choose_promoted(const cluster_record& record, const cluster_evidence& 
     });
     candidate refused;
     for (const auto* each : promoted) {
-        auto reason = objection_to_promoted(record, observed, config, *each, lost_at);
+        auto reason = objection_to_promoted(record, observed, config, *each, failed_at);
         if (reason.empty()) return {.node = each->id()};
         if (refused.reason.empty())
             refused = {.reason = std::move(reason), .next_best = each->id()};
@@ -350,32 +353,33 @@ candidate choose_first_primary(const cluster_record& record, const cluster_evide
         servers_where(observed, [](const auto& each) { return each.is_writable(); });
     candidate refused{.reason = "No server responds as a primary.",
                       .next_best = most_advanced_standby(record, observed)};
-    server_list fit;
+    server_list eligible;
     for (const auto* each : writable) {
         auto reason = objection_to_first(record, observed, *each);
         if (reason.empty() && each->id() == record.primary) return {.node = each->id()};
         if (reason.empty())
-            fit.push_back(each);
+            eligible.push_back(each);
         else
             refused.reason = std::move(reason);
         const auto* const standby = observed.find(refused.next_best);
         if (!standby || streams_from(record, observed, *standby, *each))
             refused.next_best = each->id();
     }
-    if (fit.empty()) return refused;
+    if (eligible.empty()) return refused;
     const auto is_followed = [&](const server_evidence* each) {
         return has_standbys(record, observed, *each) ||
                std::ranges::any_of(each->facts.receivers, [](const auto& row) {
                    return row.state.empty() || row.state == "streaming";
                });
     };
-    const auto* const best = *std::ranges::max_element(fit, {}, [&](const server_evidence* each) {
-        return std::tuple(is_followed(each), each->facts.timeline);
-    });
+    const auto* const best =
+        *std::ranges::max_element(eligible, {}, [&](const server_evidence* each) {
+            return std::tuple(is_followed(each), each->facts.timeline);
+        });
     // A higher timeline decides only if the other primary wrote nothing after the fork.
     for (const auto* each : writable) {
         const bool is_rival =
-            is_followed(best) ? is_followed(each) : std::ranges::count(fit, each) > 0;
+            is_followed(best) ? is_followed(each) : std::ranges::count(eligible, each) > 0;
         if (is_rival && each->facts.system_identifier == best->facts.system_identifier &&
             each->facts.timeline != best->facts.timeline &&
             each->facts.lsn > best->facts.fork_lsn && each->facts.fenced_timeline == 0 &&

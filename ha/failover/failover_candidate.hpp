@@ -45,9 +45,9 @@ wal_transfer choose_wal_transfer(const cluster_record& record, const cluster_evi
                                  const failover_config& config, bool needs_replay);
 
 /// Chooses among the servers that were promoted outside pgtorii. The recorded primary has been down
-/// since `lost_at`. The reason is empty if there is no such server.
+/// since `failed_at`. The reason is empty if there is no such server.
 candidate choose_promoted(const cluster_record& record, const cluster_evidence& observed,
-                          const failover_config& config, clock::time_point lost_at);
+                          const failover_config& config, clock::time_point failed_at);
 
 /// Chooses the primary of a cluster without a recorded history.
 candidate choose_first_primary(const cluster_record& record, const cluster_evidence& observed);

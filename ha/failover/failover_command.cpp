@@ -52,7 +52,7 @@ std::string value_of(char placeholder, const command_servers& servers, char quot
 
 }  // namespace
 
-std::string fill_in(std::string_view command, const command_servers& servers)
+std::string expand_placeholders(std::string_view command, const command_servers& servers)
 {
     std::string line;
     char quote = 0;

@@ -18,6 +18,6 @@ struct command_servers {
 
 /// Expands the placeholders of failover_command, failback_command or follow_primary_command. Unlike
 /// in Pgpool-II 4.4 and later, numbers get no leading space.
-std::string fill_in(std::string_view command, const command_servers& servers);
+std::string expand_placeholders(std::string_view command, const command_servers& servers);
 
 }  // namespace pgtorii::ha

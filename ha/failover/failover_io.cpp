@@ -32,12 +32,13 @@ bool needs_leader(const failover_config& config)
 }  // namespace
 
 failover::failover(runtime::executor home, const config::settings& settings, monitor& servers,
-                   failover_board& board, sessions clients, watchdog* members, bool discards_status)
+                   shared_failover_history& published, sessions clients, watchdog* watchdog_driver,
+                   bool discards_status)
     : home_(home),
       servers_(servers),
-      board_(board),
+      published_(published),
       clients_(std::move(clients)),
-      watchdog_(members),
+      watchdog_(watchdog_driver),
       discards_status_(discards_status),
       file_(home, settings, servers.state().decided().epoch),
       patroni_(home, servers),
@@ -49,12 +50,12 @@ failover::failover(runtime::executor home, const config::settings& settings, mon
 {
     patroni_.configure(settings);
     if (discards_status) machine_.allow_new_cluster();
-    show_events();
+    publish_events();
 }
 
 void failover::start()
 {
-    servers_.tell([this] { on_input(); });
+    servers_.tell([this] { schedule_step(); });
     tasks_.spawn([this] { return work(); });
     tasks_.spawn([this] { return run_queue(); });
     tasks_.spawn([this] { return patroni_.watch(); });
@@ -66,25 +67,25 @@ void failover::use_tls(const runtime::tls_contexts& tls)
     patroni_.use_tls(tls.patroni);
 }
 
-void failover::on_input()
+void failover::schedule_step()
 {
-    has_input_ = true;
+    needs_step_ = true;
     wake_.cancel();
 }
 
 awaitable<void> failover::work()
 {
     for (;;) {
-        has_input_ = false;
+        needs_step_ = false;
         auto wake_at = clock::time_point::max();
         if (watchdog_) update_role();
         if (role_ != role::following && (term_ == 0 || watchdog_->can_decide()))
             wake_at = co_await decide();
         if (watchdog_) {
-            show_events();
+            publish_events();
             wake_at = std::min(wake_at, clock::now() + vote_poll_period);
         }
-        if (has_input_ || wake_at <= clock::now()) {
+        if (needs_step_ || wake_at <= clock::now()) {
             co_await boost::asio::post(home_, tuple_token);
             continue;
         }
@@ -96,7 +97,7 @@ awaitable<void> failover::work()
 void failover::adopt(const agreed_state& agreed)
 {
     if (watchdog_->leading_term() == 0) incoming_ = agreed;
-    on_input();
+    schedule_step();
 }
 
 void failover::update_role()
@@ -117,7 +118,7 @@ void failover::update_role()
                   : agreed                ? merged_with(*agreed)
                                           : machine_.record();
     if (next == role::deciding && discards_status_)
-        take_statuses(record, {}, servers_.state().config());
+        apply_statuses(record, {}, servers_.state().config());
     if (next == role::following) version_ = {record.term, record.serial};
     restart_machine(std::move(record));
     if (next == role::following) publish(machine_.record());
@@ -149,7 +150,7 @@ cluster_record failover::merged_with(const agreed_state& agreed)
         return record;
     }
     own.epoch = std::max(own.epoch, record.epoch);
-    take_detached(own, with_record({}, record));
+    apply_detached_nodes(own, with_record({}, record));
     return own;
 }
 
@@ -199,13 +200,13 @@ awaitable<bool> failover::store(cluster_record record)
 {
     record.term = term_;
     record.serial = version_.second + 1;
-    is_storing_ = true;
+    is_storing_record_ = true;
     bool is_stored = true;
     if (watchdog_)
         is_stored = co_await watchdog_->agree(record);
     else
         co_await file_.store(record);
-    is_storing_ = false;
+    is_storing_record_ = false;
     if (is_stored) version_ = {record.term, record.serial};
     co_return is_stored;
 }
@@ -217,12 +218,12 @@ void failover::publish(const cluster_record& record)
     else if (!idle_)
         idle_ = std::make_shared<idle_connections>();
     servers_.apply(record);
-    show_events();
+    publish_events();
 }
 
 /// Publishes the events. Without a leader a blocked failover cannot be recorded, so this node adds
 /// a local event for it.
-void failover::show_events()
+void failover::publish_events()
 {
     const auto& record = servers_.state().decided();
     const auto& view = *servers_.view();
@@ -240,8 +241,8 @@ void failover::show_events()
     }
     auto events = record.events;
     if (no_quorum_) events.push_back(*no_quorum_);
-    board_.update(events);
-    board_.set_synchronous_count(record.sync.is_optional ? 0 : record.sync.count);
+    published_.update(events);
+    published_.set_synchronous_count(record.sync.is_optional ? 0 : record.sync.count);
 }
 
 void failover::issue(failover_order order)
@@ -279,7 +280,7 @@ awaitable<void> failover::carry_out(failover_order order, std::uint64_t machine)
     if (tasks_.is_stopped() || machine != machine_number_) co_return;
     machine_.on_result(order.id, std::move(ended));
     servers_.probe_from(order.node, clock::now());
-    on_input();
+    schedule_step();
 }
 
 awaitable<order_result> failover::result_of(failover_order order)
@@ -362,13 +363,13 @@ switchover_preview failover::preview(int node)
 
 awaitable<outcome> failover::request(admin_request admin_command)
 {
-    if (watchdog_ && !is_storing_) update_role();
+    if (watchdog_ && !is_storing_record_) update_role();
     if (role_ != role::deciding) co_return not_promotable("this node is not the watchdog leader");
     const auto waiting = std::make_shared<waiter>(runtime::timer{home_, clock::time_point::max()});
     admin_command.id = ++request_count_;
     waiters_[admin_command.id] = waiting;
     machine_.on_request(admin_command);
-    on_input();
+    schedule_step();
     static_cast<void>(co_await waiting->wake.async_wait(tuple_token));
     co_return waiting->answer.value_or(not_promotable("pgpool-II is shutting down"));
 }

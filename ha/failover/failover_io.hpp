@@ -39,10 +39,11 @@ public:
         std::function<runtime::awaitable<void>()> synchronize;
     };
 
-    /// `members` is null without a watchdog. `discards_status` is the option -D, which discards the
-    /// stored node statuses.
+    /// `watchdog_driver` is null without a watchdog. `discards_status` is the option -D, which
+    /// discards the stored node statuses.
     failover(runtime::executor home, const config::settings& settings, monitor& servers,
-             failover_board& board, sessions clients, watchdog* members, bool discards_status);
+             shared_failover_history& published, sessions clients, watchdog* watchdog_driver,
+             bool discards_status);
 
     void start();
     void stop() { tasks_.stop(); }
@@ -51,10 +52,16 @@ public:
     void use_tls(const runtime::tls_contexts& tls);
     void reconfigure(const config::settings& settings) { patroni_.configure(settings); }
     /// Sets the callback that receives each list of Patroni's members.
-    void share_members(patroni::listener with) { patroni_.share_members(std::move(with)); }
+    void set_member_listener(patroni::listener callback)
+    {
+        patroni_.set_member_listener(std::move(callback));
+    }
 
     /// Returns true if a failover or switchover is making progress, or about to begin.
-    bool is_in_progress() const { return has_input_ || is_storing_ || machine_.is_in_progress(); }
+    bool is_in_progress() const
+    {
+        return needs_step_ || is_storing_record_ || machine_.is_in_progress();
+    }
     /// Whether stop() would interrupt a failover, a switchover or a script.
     bool has_unfinished_work() const
     {
@@ -97,7 +104,7 @@ private:
     runtime::awaitable<clock::time_point> decide();
     runtime::awaitable<bool> store(cluster_record record);
     void publish(const cluster_record& record);
-    void show_events();
+    void publish_events();
     void answer(std::uint64_t request, outcome ended);
     cluster_evidence evidence();
     void issue(failover_order order);
@@ -106,11 +113,11 @@ private:
     runtime::awaitable<order_result> result_of(failover_order order);
     runtime::awaitable<order_result> run_exclusively(failover_order order);
     /// Schedules a step of the machine after a probe, a result, a request or a new agreed state.
-    void on_input();
+    void schedule_step();
 
     runtime::executor home_;
     monitor& servers_;
-    failover_board& board_;
+    shared_failover_history& published_;
     sessions clients_;
     watchdog* watchdog_;
     bool discards_status_;  // -D applies until a leader's record is adopted or written
@@ -132,9 +139,9 @@ private:
     std::optional<failover_record> no_quorum_;
 
     /// An event has arrived since the last step of the machine.
-    bool has_input_ = false;
+    bool needs_step_ = false;
     /// The record is being written to disk or replicated.
-    bool is_storing_ = false;
+    bool is_storing_record_ = false;
     bool is_script_running_ = false;  // an exclusive script is running
     std::size_t script_count_ = 0;    // scripts that are running or about to run
     runtime::timer wake_;

@@ -60,7 +60,7 @@ void failover_machine::run_parts(const machine_part& step, bool compares_histori
         tracking.store_positions();
     }
     nodes.track_nodes();
-    admin_requests{step, requests_, nodes, plan, slots}.take_requests();
+    admin_requests{step, requests_, nodes, plan, slots}.process_requests();
     if (!compares_histories) {
         if (record().plan.is_active()) plan.cancel_plan("the configuration has changed");
         nodes.choose_fixed_primary();

@@ -54,14 +54,14 @@ private:
     machine_part::shared_state shared_;
     /// No step has run yet.
     bool is_new_ = true;
-    primary_tracking::memory tracking_;
-    node_states::memory nodes_;
-    admin_requests::memory requests_;
-    plan_runner::memory plan_;
-    standby_upkeep::memory standbys_;
-    synchronous_upkeep::memory synchronous_;
-    slot_upkeep::memory slots_;
-    commit_alerts::memory alerts_;
+    primary_tracking::part_state tracking_;
+    node_states::part_state nodes_;
+    admin_requests::part_state requests_;
+    plan_runner::part_state plan_;
+    standby_upkeep::part_state standbys_;
+    synchronous_upkeep::part_state synchronous_;
+    slot_upkeep::part_state slots_;
+    commit_alerts::part_state alerts_;
 };
 
 }  // namespace pgtorii::ha

@@ -40,14 +40,14 @@ bool failover_steps::begin_if_lost()
     const auto& server = *primary();
     if (found == primary_condition::fit || found == primary_condition::unknown) {
         // A primary that is unusable but not marked down is kept unless there is a replacement.
-        if (!server.has_failed && !server.stays_closed) return false;
+        if (!server.has_failed && !server.is_restart_overdue) return false;
         for (const auto& each : observed_.servers) poll(each, {});
         const bool has_standby =
             may_replace_primary() &&
             (!rules().failover_command.empty() ||
              choose_candidate(record_, observed_, rules(), false).next_best >= 0 ||
              choose_candidate(record_, observed_, rules(), false).node >= 0);
-        if (!has_standby && choose_promoted(record_, observed_, rules(), lost_at()).node < 0)
+        if (!has_standby && choose_promoted(record_, observed_, rules(), failed_at()).node < 0)
             return false;
     }
     begin(plan_step::closing, false, cause_of(found, server));
@@ -120,9 +120,9 @@ bool failover_steps::choose()
         return false;
     if (state_.named) return choose_named();
     if (tracking_.accepts_restore()) return adopt(*primary());
-    auto promoted = choose_promoted(record_, observed_, rules(), lost_at());
+    auto promoted = choose_promoted(record_, observed_, rules(), failed_at());
     if (condition() == primary_condition::contested) {
-        const int rival = rival_at_start(record_, observed_)->id();
+        const int rival = newer_primary_at_start(record_, observed_)->id();
         promoted = {.reason = fmt::format("Node {} may have replaced node {} while pgtorii was not "
                                           "running; both are writable.",
                                           rival, record_.primary),
@@ -138,7 +138,7 @@ bool failover_steps::choose()
     if (const auto* const old = primary(); old && is_demoted(*old) && !old->is_lost &&
                                            has_all_wal(*old) &&
                                            has_passed(state_.candidates[old->id()].retry_at))
-        return take_candidate(*old);
+        return proceed_with_candidate(*old);
 
     if (is_fetching_wal()) return false;
     const bool needs_replay = has_passed(step_.begun + replay_timeout);
@@ -164,7 +164,7 @@ bool failover_steps::choose()
         add_log(message_level::warning,
                 fmt::format("node {} is chosen as the failover candidate", standby.node),
                 standby.reason);
-    return take_candidate(next);
+    return proceed_with_candidate(next);
 }
 
 candidate failover_steps::choose_standby(bool needs_replay)
@@ -234,7 +234,7 @@ bool failover_steps::choose_named()
         answer(not_promotable(loss.proof.risk));
         return true;
     }
-    return !begin_sealing() && take_candidate(*next);
+    return !begin_sealing() && proceed_with_candidate(*next);
 }
 
 bool failover_steps::wait_for_candidate(const candidate& standby, const candidate& promoted)

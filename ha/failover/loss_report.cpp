@@ -22,7 +22,7 @@ wal_loss plan_runner::assess_loss(const server_evidence& successor)
                                  : last_commit != 0 || known.safe_in_plan == record_.plan.event;
     if (was_checked && !is_foreign(record_, successor.facts) &&
         successor.facts.timeline > record_.timeline)
-        loss.proof = {.open_set = last_commit != 0 ? "" : known.unproven};
+        loss.proof = {.unknown_standbys = last_commit != 0 ? "" : known.unproven};
     if (state_.fencing == fence_state::succeeded || (primary() && primary()->is_standby()))
         loss.proof.unsealed.clear();
     known.safe_in_plan = loss.proof.risk.empty() ? record_.plan.event : 0;
@@ -60,16 +60,16 @@ void plan_runner::report_loss(const server_evidence& successor)
         record_.sync.count > 0 && record_.lsn != 0 && !record_.sync.is_optional;
     const bool seems_safe = is_clean || (is_synchronous && loss.proof.risk.empty());
     const bool is_proven = is_clean || (seems_safe && loss.proof.gap().empty());
-    std::string verdict = "Replication was asynchronous: later commits may be lost, too.";
+    std::string summary = "Replication was asynchronous: later commits may be lost, too.";
     if (is_proven)
-        verdict = is_clean ? "No acknowledged commit is lost." : "No synchronous commit is lost.";
+        summary = is_clean ? "No acknowledged commit is lost." : "No synchronous commit is lost.";
     else if (seems_safe)
-        verdict =
+        summary =
             "It is unproven that the new primary has all synchronous commits. " + loss.proof.gap();
     else if (!loss.proof.risk.empty())
-        verdict = "Synchronous commits may be lost. " + loss.proof.risk;
+        summary = "Synchronous commits may be lost. " + loss.proof.risk;
     else if (record_.lsn == 0)
-        verdict = "The old primary was never reached: later commits may be lost, too.";
+        summary = "The old primary was never reached: later commits may be lost, too.";
     if (!is_proven) ++record_.loss_count;
 
     const auto lost_features = describe_lost_features(successor);
@@ -82,7 +82,7 @@ void plan_runner::report_loss(const server_evidence& successor)
     event.hint.clear();
     event.detail = fmt::format("{}{} bytes of WAL are known to be lost. {}{}",
                                seems_safe || event.lost_bytes == 0 ? "" : "At least ",
-                               event.lost_bytes, verdict, lost_features);
+                               event.lost_bytes, summary, lost_features);
     add_log(is_proven && lost_features.empty() ? message_level::log : message_level::warning,
             is_demoted(successor) ? fmt::format("node {} is promoted again", successor.id())
             : record_.primary < 0

@@ -79,7 +79,7 @@ std::uint64_t machine_part::run_command(std::string parameter, const std::string
     const auto id = issue({.what = failover_order::kind::command,
                            .node = node,
                            .other = successor,
-                           .text = fill_in(command, servers),
+                           .text = expand_placeholders(command, servers),
                            .is_queued = is_queued,
                            .is_restart = parameter == "restart_command",
                            .is_exclusive = parameter == "failover_command"});

@@ -36,7 +36,7 @@ struct running_order {
 };
 
 /// The base class of the parts of failover_machine. A part lives for one step, and refers to that
-/// step's input and output. It keeps state between steps in its private `memory`.
+/// step's input and output. It keeps state between steps in its private `part_state`.
 class machine_part {
 public:
     struct shared_state {

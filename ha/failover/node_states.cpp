@@ -205,10 +205,10 @@ void node_states::track_return(const server_evidence& server)
     // one. A standby that uses log shipping has no receiver.
     const bool gets_wal =
         server.facts.is_receiving
-            ? server.progress.is_steady
-            : record_.timeline == 0 || (has_primary && catches_up(server, *primary()));
+            ? server.progress.has_same_receiver
+            : record_.timeline == 0 || (has_primary && catches_up_from_archive(server, *primary()));
     const bool streams = has_primary && is_current && server.is_standby() && !server.is_lost &&
-                         gets_wal && !node.must_follow && !is_busy(id, "failover_command");
+                         gets_wal && !node.needs_follow_command && !is_busy(id, "failover_command");
     if (node.state == node_state::serving) return;
     // A standby that is ahead of the primary has a WAL receiver too, but cannot replay its WAL.
     if (streams && server.facts.is_receiving && seems_ahead(server)) {

@@ -7,14 +7,14 @@ namespace pgtorii::ha {
 /// Tracks the state of nodes outside a failover plan, and runs the scripts for state changes.
 class node_states : machine_part {
 public:
-    struct node_memory {
+    struct node_entry {
         bool is_reserved = false;  ///< A detached publisher keeps its role until it is reattached.
         std::optional<clock::time_point> streaming_since{};
         std::optional<clock::time_point> failed_back_at{};
     };
-    using memory = std::map<int, node_memory>;
+    using part_state = std::map<int, node_entry>;
 
-    node_states(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
+    node_states(const machine_part& step, part_state& saved) : machine_part(step), state_(saved) {}
 
     void track_nodes();
     void choose_fixed_primary();
@@ -32,7 +32,7 @@ private:
     /// Takes a node out of service; "degeneration" is Pgpool-II's term.
     void degenerate(int node, node_state next, std::string kind, std::string cause);
 
-    memory& state_;
+    part_state& state_;
 };
 
 }  // namespace pgtorii::ha

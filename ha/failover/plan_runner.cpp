@@ -101,7 +101,8 @@ bool plan_runner::advance()
     if (plan.is_switchover && plan.step < plan_step::fencing &&
         plan.step != plan_step::delegating) {
         if (condition() != primary_condition::fit) return cancel_plan("the primary went down");
-        if (!planned() || planned()->is_lost || !planned()->facts.in_recovery)
+        if (!planned_candidate() || planned_candidate()->is_lost ||
+            !planned_candidate()->facts.in_recovery)
             return cancel_plan(fmt::format("node {} went down", plan.candidate));
     }
     if (!plan.is_active()) return failover_steps{*this, observed_}.begin_if_lost();
@@ -191,7 +192,7 @@ failover_record& plan_runner::plan_event()
 }
 
 /// Returns the time of the earliest sign that the primary had failed.
-clock::time_point plan_runner::lost_at() const
+clock::time_point plan_runner::failed_at() const
 {
     const auto begun = record_.plan.is_active() ? state_.plan_begun : when_.now;
     const auto failing = primary() ? primary()->progress.failing_since : begun;
@@ -208,7 +209,7 @@ bool plan_runner::may_replace_primary() const
         return false;
     const auto found = condition();
     return found == primary_condition::down || found == primary_condition::detached ||
-           found == primary_condition::other_history || primary()->stays_closed;
+           found == primary_condition::other_history || primary()->is_restart_overdue;
 }
 
 bool plan_runner::end_if_primary_is_back()
@@ -216,7 +217,7 @@ bool plan_runner::end_if_primary_is_back()
     if (state_.named) return false;
     if (!record_.has_history) return cancel_plan("no primary is known");
     if (condition() != primary_condition::fit || !primary()->answers || primary()->has_failed ||
-        primary()->stays_closed || !is_fresh(*primary(), step_.begun))
+        primary()->is_restart_overdue || !is_fresh(*primary(), step_.begun))
         return false;
     const bool has_run_command = !record_.plan.commands_run.empty();
     cancel_plan("the primary is available again");
@@ -290,7 +291,7 @@ bool plan_runner::follow_new_address(const server_evidence& leader)
     return true;
 }
 
-bool plan_runner::take_candidate(const server_evidence& next)
+bool plan_runner::proceed_with_candidate(const server_evidence& next)
 {
     auto& plan = record_.plan;
     plan.candidate = next.id();
@@ -350,7 +351,7 @@ bool plan_runner::finish(const server_evidence& server)
     if (record_.sync.is_owned && !standby_names.empty())
         strengthen_record(record_, observed_, standby_names,
                           server.facts.fork_lsn != 0 ? server.facts.fork_lsn : server.facts.lsn);
-    if (follows && old >= 0) record_.edit(old).must_follow = false;
+    if (follows && old >= 0) record_.edit(old).needs_follow_command = false;
     if (state_.named && state_.named->request.node != server.id())
         answer(not_promotable(fmt::format("node {} has become the primary", server.id())));
     answer(std::nullopt);

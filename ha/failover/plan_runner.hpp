@@ -40,7 +40,7 @@ public:
         admin_request request;
         bool is_forced = false;  ///< The failover was blocked when the request arrived.
     };
-    struct candidate_memory {
+    struct candidate_entry {
         clock::time_point retry_at{};  ///< When its promotion may be retried.
         /// The event number of the failover in which the candidate was found to have all
         /// synchronous commits.
@@ -53,12 +53,12 @@ public:
     };
     /// The progress of fence_command, which an administrator can waive.
     enum class fence_state : std::uint8_t { due, succeeded, waived };
-    struct memory {
+    struct part_state {
         step_progress step;
         clock::time_point plan_begun;
         std::optional<named_candidate> named{};
         std::vector<std::pair<std::uint64_t, outcome>> answers{};
-        std::map<int, candidate_memory> candidates{};
+        std::map<int, candidate_entry> candidates{};
         /// The primary_conninfo for the old primary. It is not stored, as it may have a password.
         std::string demotion_conninfo{};
         fence_state fencing = fence_state::due;  ///< Reset for each plan.
@@ -67,11 +67,11 @@ public:
         std::string promotion_failure{};  ///< The last promotion error in this plan.
     };
 
-    plan_runner(const machine_part& step, memory& own, primary_tracking& tracking,
+    plan_runner(const machine_part& step, part_state& saved, primary_tracking& tracking,
                 node_states& nodes)
         : machine_part(step),
-          state_(own),
-          step_(own.step),
+          state_(saved),
+          step_(saved.step),
           tracking_(tracking),
           nodes_(nodes)
     {
@@ -100,9 +100,12 @@ protected:
     /// A script or a promotion that takes longer is shown as blocked.
     static constexpr std::chrono::seconds promotion_timeout{10};
 
-    const server_evidence* planned() const { return observed_.find(record_.plan.candidate); }
+    const server_evidence* planned_candidate() const
+    {
+        return observed_.find(record_.plan.candidate);
+    }
     failover_record& plan_event();
-    clock::time_point lost_at() const;
+    clock::time_point failed_at() const;
     bool may_replace_primary() const;
     bool is_demoted(const server_evidence& server) const;
     bool has_all_wal(const server_evidence& demoted) const;
@@ -111,7 +114,7 @@ protected:
     void enter(plan_step next);
     void await(failover_order order);
     bool await_command(std::string parameter, const std::string& command);
-    bool take_candidate(const server_evidence& next);
+    bool proceed_with_candidate(const server_evidence& next);
     /// Ends the plan with a server that is already writable as the new primary.
     bool adopt(const server_evidence& server);
     bool finish(const server_evidence& server);
@@ -119,7 +122,7 @@ protected:
     bool follow_new_address(const server_evidence& leader);
     void answer(outcome result);
 
-    memory& state_;
+    part_state& state_;
     step_progress& step_;
     primary_tracking& tracking_;
 

@@ -48,7 +48,7 @@ public:
     std::string objection_to_switchover() const;
 
 private:
-    std::vector<const server_evidence*> standbys_to_move() const;
+    std::vector<const server_evidence*> standbys_to_repoint() const;
     std::string synchronous_objection(bool counts_old_primary) const;
     bool has_replayed_target();
     bool cancel_on_timeout();

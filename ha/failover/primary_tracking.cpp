@@ -67,7 +67,7 @@ bool primary_tracking::accepts_restore() const
         return each.is_standby() && is_position_known(each) &&
                streams_from(record_, observed_, each, *primary()) &&
                (has_followed ||
-                (each.progress.is_steady && each.facts.lsn == primary()->facts.lsn));
+                (each.progress.has_same_receiver && each.facts.lsn == primary()->facts.lsn));
     });
 }
 
@@ -207,7 +207,7 @@ void primary_tracking::start_history(const server_evidence& server)
     }
     auto& own = record_.edit(server.id());
     own.history = node_history::current;
-    own.must_follow = own.must_move = false;
+    own.needs_follow_command = own.needs_repointing = false;
     if (own.state != node_state::detached) own.state = node_state::serving;
     // An earlier process may have left a change of synchronous_standby_names unfinished.
     if (rules().owns_standby_names() && (facts.may_alter_system || !server.answers))
@@ -223,12 +223,13 @@ void primary_tracking::set_primary(const server_evidence& server)
         record_.previous_primary = old;
         for (const auto& each : observed_.servers) {
             auto& node = record_.edit(each.id());
-            node.must_follow = each.config.is_configured && !rules().follow_primary_command.empty();
-            node.must_move =
+            node.needs_follow_command =
+                each.config.is_configured && !rules().follow_primary_command.empty();
+            node.needs_repointing =
                 each.config.is_configured && (rules().moves_standbys() || rules().seals_standbys());
             if (each.id() == old && node.state != node_state::detached)
                 node.state = node_state::former_primary;
-            else if (node.must_follow && node.state == node_state::serving)
+            else if (node.needs_follow_command && node.state == node_state::serving)
                 node.state = node_state::rejoining;
         }
     }
@@ -241,10 +242,10 @@ void primary_tracking::set_primary(const server_evidence& server)
     record_.is_fenced = server.facts.fenced_timeline != 0;
     record_.edit(server.id()).state = node_state::serving;
     // A timeline number that is used twice no longer shows which history a server has.
-    const bool reuses_number = record_.has_history && !is_foreign(record_, server.facts) &&
-                               server.facts.timeline <= record_.timeline && record_.timeline != 0;
+    const bool reuses_timeline = record_.has_history && !is_foreign(record_, server.facts) &&
+                                 server.facts.timeline <= record_.timeline && record_.timeline != 0;
     // An abandoned candidate may have taken the same number, and passed it on to its standbys.
-    const bool may_share_number = std::ranges::any_of(observed_.servers, [&](const auto& each) {
+    const bool may_share_timeline = std::ranges::any_of(observed_.servers, [&](const auto& each) {
         return each.id() != server.id() && record_.node(each.id()).was_abandoned &&
                !each.is_standby();
     });
@@ -252,7 +253,7 @@ void primary_tracking::set_primary(const server_evidence& server)
     for (const auto& each : observed_.servers) {
         const bool is_rival = each.is_writable() && each.facts.timeline >= record_.timeline;
         if (each.config.is_configured && each.id() != server.id() &&
-            (reuses_number || may_share_number || is_rival))
+            (reuses_timeline || may_share_timeline || is_rival))
             record_.edit(each.id()).history = node_history::diverged;
     }
     clear_alert("commits wait");
@@ -261,7 +262,7 @@ void primary_tracking::set_primary(const server_evidence& server)
 
 /// Handles a new timeline on the primary: its host name now leads to a promoted standby, or it has
 /// gone through an archive recovery.
-void primary_tracking::take_new_timeline(const server_evidence& server)
+void primary_tracking::adopt_new_timeline(const server_evidence& server)
 {
     const auto message =
         fmt::format("node {} is on timeline {}", server.id(), server.facts.timeline);
@@ -289,7 +290,7 @@ void primary_tracking::track_primary()
     const auto& server = *primary();
     if (server.facts.lsn != 0 && server.facts.start_time != record_.start_time)
         return;  // it has restarted, and has not been checked for lost WAL yet
-    if (server.facts.timeline > record_.timeline) take_new_timeline(server);
+    if (server.facts.timeline > record_.timeline) adopt_new_timeline(server);
     record_.address = address_of(server.id());
     record_.failover_slot_count = server.facts.failover_slot_count;
     if (!record_.sync.is_owned) track_synchronous_set(record_, observed_, server);

@@ -16,7 +16,7 @@ public:
         std::uint64_t confirmed;
         std::uint64_t replicated;
     };
-    struct memory {
+    struct part_state {
         /// With the option -D, servers with another system identifier may replace the recorded
         /// ones.
         bool allows_new_cluster = false;
@@ -25,7 +25,11 @@ public:
         clock::time_point position_stored_at{};
     };
 
-    primary_tracking(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
+    primary_tracking(const machine_part& step, part_state& saved)
+        : machine_part(step),
+          state_(saved)
+    {
+    }
 
     void check_restart();
     /// Returns true if the primary is kept although it has lost WAL.
@@ -39,10 +43,10 @@ public:
 
 private:
     void infer_down_primary();
-    void take_new_timeline(const server_evidence& server);
+    void adopt_new_timeline(const server_evidence& server);
     void note_positions(const server_evidence& server);
 
-    memory& state_;
+    part_state& state_;
 };
 
 }  // namespace pgtorii::ha

@@ -21,9 +21,9 @@ outcome plan_runner::refuses_promotion(const server_evidence& server) const
         (state_.named || plan.is_switchover || plan.step > plan_step::choosing))
         return not_promotable("promote node operation is in progress");
     // A mistyped node ID must not discard the commits of a working cluster.
-    const bool is_past =
+    const bool is_stale =
         is_foreign(record_, server.facts) || server.facts.timeline < record_.timeline;
-    if (server.is_writable() && is_past && (!plan.is_active() || is_plan_running(record_)))
+    if (server.is_writable() && is_stale && (!plan.is_active() || is_plan_running(record_)))
         return not_promotable(fmt::format("node id {} is not a standby that can be promoted: it is "
                                           "a former primary, or belongs to another cluster",
                                           id));
@@ -37,8 +37,9 @@ outcome plan_runner::refuses_promotion(const server_evidence& server) const
     if (!rules().promotes() && !observed_.manager)
         return not_promotable("neither failover_command nor auto_promote is set");
     const bool is_switchover = record_.has_history && !plan.is_active();
-    const bool is_unfit = is_switchover && (!is_current_standby(record_, server) || server.is_lost);
-    if (!server.is_standby() || is_unfit || is_busy(id, "follow_primary_command"))
+    const bool is_ineligible =
+        is_switchover && (!is_current_standby(record_, server) || server.is_lost);
+    if (!server.is_standby() || is_ineligible || is_busy(id, "follow_primary_command"))
         return not_promotable(fmt::format("node id {} is not a standby that can be promoted", id));
     return std::nullopt;
 }
@@ -68,7 +69,8 @@ void plan_runner::name_candidate(const admin_request& request)
     // The administrator takes responsibility for the old primary, and for a candidate whose
     // promotion was already ordered.
     if (plan.step == plan_step::fencing) state_.fencing = fence_state::waived;
-    if (plan.step == plan_step::promoting && plan.candidate != request.node && planned()) {
+    if (plan.step == plan_step::promoting && plan.candidate != request.node &&
+        planned_candidate()) {
         auto& abandoned = record_.edit(plan.candidate);
         abandoned.history = node_history::diverged;
         abandoned.was_abandoned = true;

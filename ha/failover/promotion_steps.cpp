@@ -13,7 +13,7 @@ using namespace std::chrono_literals;
 using config::message_level;
 using order_kind = failover_order::kind;
 
-constexpr clock::duration promotion_retry_pause = 5s;
+constexpr clock::duration promotion_retry_delay = 5s;
 /// pcp_promote_node returns after this time, although the plan continues.
 constexpr clock::duration promote_answer_timeout = 60s;
 
@@ -25,14 +25,15 @@ bool promotion_steps::fence()
     if (step_.result && step_.result->is_done) {
         state_.fencing =
             rules().fence_command.empty() ? fence_state::waived : fence_state::succeeded;
-        if (plan.is_switchover && planned()) return take_candidate(*planned());
+        if (plan.is_switchover && planned_candidate())
+            return proceed_with_candidate(*planned_candidate());
         enter(plan_step::choosing);  // the standbys may have received more WAL meanwhile
         return true;
     }
     const auto hint = fmt::format("If node {} is certainly stopped, run pcp_promote_node -n {}.",
                                   record_.primary, plan.candidate);
     if (!step_.awaited.empty()) {
-        if (has_passed(std::max(step_.begun, step_.ended + promotion_retry_pause) +
+        if (has_passed(std::max(step_.begun, step_.ended + promotion_retry_delay) +
                        promotion_timeout))
             block(plan_event(), "fence_command has not finished",
                   "No standby is promoted before fence_command has succeeded.", hint);
@@ -45,13 +46,13 @@ bool promotion_steps::fence()
         if (plan.is_switchover) return cancel_plan(cause);
         answer(not_promotable(cause + "; repeat the command to promote without it"));
         if (end_if_primary_is_back()) return true;
-        const int promoted = choose_promoted(record_, observed_, rules(), lost_at()).node;
+        const int promoted = choose_promoted(record_, observed_, rules(), failed_at()).node;
         if (promoted >= 0) return adopt(*observed_.find(promoted));
         block(plan_event(), "fence_command has failed: no standby is promoted",
               cause +
                   (record_.is_paused ? ". Automatic failover is paused." : ". It will be retried."),
               hint);
-        if (record_.is_paused || !has_passed(step_.ended + promotion_retry_pause)) return false;
+        if (record_.is_paused || !has_passed(step_.ended + promotion_retry_delay)) return false;
     }
     return await_command("fence_command", rules().fence_command);
 }
@@ -66,7 +67,7 @@ bool promotion_steps::is_unprepared() const
 bool promotion_steps::promote()
 {
     auto& plan = record_.plan;
-    const auto* const next = planned();
+    const auto* const next = planned_candidate();
     if (!next) return give_up_candidate("the candidate is no longer configured");
     if (!record_.has_history && step_.begun == since_) {
         // Earlier versions of pgtorii_ha may name a candidate that was given up long ago.
@@ -100,13 +101,13 @@ bool promotion_steps::promote()
     if (step_.result && step_.result->had_no_effect && step_.attempt_count == 1 &&
         step_.begun > since_) {
         state_.promotion_failure = step_.result->cause;
-        state_.candidates[next->id()].retry_at = when_.now + promotion_retry_pause;
+        state_.candidates[next->id()].retry_at = when_.now + promotion_retry_delay;
         add_log(message_level::error, fmt::format("could not promote node {}", next->id()),
                 state_.promotion_failure);
         return give_up_candidate(state_.promotion_failure);
     }
     // A promotion cannot be undone, so a request with an unknown outcome is repeated.
-    if (!step_.result || has_passed(step_.ended + promotion_retry_pause)) {
+    if (!step_.result || has_passed(step_.ended + promotion_retry_delay)) {
         ++step_.attempt_count;
         await({.what = order_kind::promote, .node = next->id()});
     }
@@ -122,7 +123,7 @@ bool promotion_steps::end_script(const server_evidence& next)
     const auto ended = std::max(step_.begun, step_.ended);
     if (!are_all_fresh(ended)) return false;
     // The script may have chosen another server.
-    const int other = choose_promoted(record_, evidence_since(ended), rules(), lost_at()).node;
+    const int other = choose_promoted(record_, evidence_since(ended), rules(), failed_at()).node;
     if (other >= 0) return adopt(*observed_.find(other));
     if (!has_passed(ended + promotion_timeout)) return false;
     const auto why =
@@ -160,12 +161,12 @@ bool promotion_steps::await_promotion(const server_evidence& next)
 /// server that was promoted outside pgtorii.
 bool promotion_steps::give_up_candidate(const std::string& why)
 {
-    if (planned()) record_.edit(planned()->id()).was_abandoned = true;
+    if (planned_candidate()) record_.edit(planned_candidate()->id()).was_abandoned = true;
     // A primary that has stopped with standby.signal commits nothing more.
-    if (const auto* const old = primary(); record_.plan.is_switchover && planned() && old &&
-                                           record_.node(old->id()).has_standby_signal &&
+    if (const auto* const old = primary(); record_.plan.is_switchover && planned_candidate() &&
+                                           old && record_.node(old->id()).has_standby_signal &&
                                            (old->is_absent || old->is_standby()))
-        state_.candidates[planned()->id()].last_commit_lsn = record_.plan.end_lsn;
+        state_.candidates[planned_candidate()->id()].last_commit_lsn = record_.plan.end_lsn;
     if (record_.plan.is_switchover) return cancel_plan(why);
     add_log(message_level::warning,
             fmt::format("node {} is no longer the candidate", record_.plan.candidate), why);

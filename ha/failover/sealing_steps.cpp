@@ -11,8 +11,8 @@
 namespace pgtorii::ha {
 namespace {
 
-constexpr std::chrono::seconds seal_retry_pause{5};
-constexpr std::chrono::seconds fetch_retry_pause{20};
+constexpr std::chrono::seconds seal_retry_delay{5};
+constexpr std::chrono::seconds fetch_retry_delay{20};
 
 }  // namespace
 
@@ -43,7 +43,7 @@ bool failover_steps::begin_sealing()
         if (!step_.sealed.contains(each.id())) {
             add_log(config::message_level::log, fmt::format("sealing node {}", each.id()),
                     "It stops receiving WAL from the old primary.");
-        } else if (is_sealed || !has_passed(step_.ended + seal_retry_pause)) {
+        } else if (is_sealed || !has_passed(step_.ended + seal_retry_delay)) {
             continue;
         }
         step_.sealed[each.id()] = seal_state::ordered;
@@ -58,7 +58,7 @@ bool failover_steps::begin_fetching(wal_transfer transfer)
 {
     if (transfer.to < 0 || !(rules().seals_standbys() || rules().auto_promote) ||
         (std::ranges::count(step_.fetched, transfer.to) > 0 &&
-         !has_passed(step_.fetched_at + fetch_retry_pause)))
+         !has_passed(step_.fetched_at + fetch_retry_delay)))
         return false;
     add_log(config::message_level::log,
             fmt::format("node {} fetches WAL from node {}", transfer.to, transfer.from),

@@ -15,7 +15,7 @@ constexpr int spare_slot_count = 2;
 /// Limits the copies, so that the record has room for the replication slots that standbys use.
 constexpr std::size_t copy_count_max = cluster_record::slot_count_max * 3 / 4;
 
-bool is_being_moved(const cluster_record& record, int node)
+bool is_being_repointed(const cluster_record& record, int node)
 {
     return std::ranges::count(record.moved, node, &moved_standby::node) > 0;
 }
@@ -32,7 +32,8 @@ std::string standby_slot_name(const cluster_record& record, const cluster_eviden
     const auto& node = record.node(id);
     const auto* const sender = sender_of(record, observed, *observed.find(id));
     const bool is_direct = sender && sender->id() == record.primary;
-    const bool is_moving = node.must_move || node.must_follow || is_being_moved(record, id);
+    const bool is_moving =
+        node.needs_repointing || node.needs_follow_command || is_being_repointed(record, id);
     if (sender && !is_direct && !is_moving) return {};
     if (setting == node.slot_name) return setting;
     const bool is_own = is_direct || slot_owner(record, setting) < 0;
@@ -65,7 +66,7 @@ struct slot_planner {
     const cluster_evidence& observed;
     const failover_config& rules;
     int node;
-    const slot_survey& here;
+    const slot_survey& survey_of_node;
     const slot_survey* primary;  ///< Null if it was not surveyed.
     std::vector<slot_change> changes{};
 
@@ -84,18 +85,20 @@ struct slot_planner {
     /// Returns the oldest WAL that a copy may retain; zero if the server enforces its own limit.
     std::uint64_t oldest_lsn() const
     {
-        const auto allowance = std::max(here.max_wal_bytes, copy_allowance_bytes_min);
-        return here.limits_slots || here.lsn < allowance ? 0 : here.lsn - allowance;
+        const auto allowance = std::max(survey_of_node.max_wal_bytes, copy_allowance_bytes_min);
+        return survey_of_node.limits_slots || survey_of_node.lsn < allowance
+                   ? 0
+                   : survey_of_node.lsn - allowance;
     }
 
-    bool has_room() const
+    bool has_free_slot() const
     {
         const auto awaited = std::ranges::count_if(primary->slots, [this](const slot_row& each) {
-            return each.is_failover && !here.find(each.name);
+            return each.is_failover && !survey_of_node.find(each.name);
         });
-        const auto taken =
-            std::ssize(here.slots) + std::ranges::count(changes, create, &slot_change::what);
-        return taken + awaited + spare_slot_count < here.slot_count_max &&
+        const auto taken = std::ssize(survey_of_node.slots) +
+                           std::ranges::count(changes, create, &slot_change::what);
+        return taken + awaited + spare_slot_count < survey_of_node.slot_count_max &&
                record.slots.size() < copy_count_max;
     }
 
@@ -103,11 +106,12 @@ struct slot_planner {
     /// checkpoint, so the old one is kept while an absent standby can still catch up from it.
     void update_copy(const slot_row& copy, std::uint64_t needed, bool is_owner_present)
     {
-        const auto target = std::clamp(std::max(needed, copy.restart_lsn), oldest_lsn(), here.lsn);
+        const auto target =
+            std::clamp(std::max(needed, copy.restart_lsn), oldest_lsn(), survey_of_node.lsn);
         const bool is_dispensable =
-            is_owner_present || needed >= here.redo_lsn || target == oldest_lsn();
+            is_owner_present || needed >= survey_of_node.redo_lsn || target == oldest_lsn();
         if (copy.is_invalid || copy.restart_lsn == 0 || (copy.has_xmin && is_dispensable))
-            changes.push_back({replace, copy.name, std::max(target, here.redo_lsn)});
+            changes.push_back({replace, copy.name, std::max(target, survey_of_node.redo_lsn)});
         else if (target > copy.restart_lsn)
             changes.push_back({advance, copy.name, target});
     }
@@ -119,9 +123,9 @@ struct slot_planner {
             std::ranges::count(record.slots, created_slot{node, owner.id()}) > 0;
         if (is_rejoining) return;
         // The order that repoints a standby replaces its slot.
-        if (is_copy(slot.name) && slot.is_invalid && state.must_move && !owner.is_standby())
+        if (is_copy(slot.name) && slot.is_invalid && state.needs_repointing && !owner.is_standby())
             changes.push_back({drop, slot.name});
-        else if (slot.is_invalid && owner.is_standby() && !state.must_move)
+        else if (slot.is_invalid && owner.is_standby() && !state.needs_repointing)
             changes.push_back({replace, slot.name});
         else if (is_copy(slot.name) && !slot.is_invalid && slot.restart_lsn != 0)
             update_copy(slot, 0, false);
@@ -133,13 +137,14 @@ struct slot_planner {
         const bool is_for_primary = owner == record.primary;
         const bool retains = original && !original->is_invalid && original->restart_lsn != 0;
         // pg_rewind takes a former primary back to the last checkpoint before the fork.
-        const auto needed = retains && !is_for_primary ? original->restart_lsn : here.redo_lsn;
+        const auto needed =
+            retains && !is_for_primary ? original->restart_lsn : survey_of_node.redo_lsn;
         const bool is_wanted = is_for_primary || retains;
         if (!copy) {
-            if (!is_wanted || !rules.moves_standbys() || here.find(name) || !has_room() ||
-                !is_current_standby(record, *observed.find(node)))
+            if (!is_wanted || !rules.moves_standbys() || survey_of_node.find(name) ||
+                !has_free_slot() || !is_current_standby(record, *observed.find(node)))
                 return;
-            changes.push_back({create, name, std::min(needed, here.lsn)});
+            changes.push_back({create, name, std::min(needed, survey_of_node.lsn)});
         } else if (!is_for_primary && !original && !is_recorded(name)) {
             return;
         } else if (!is_wanted && rules.moves_standbys()) {
@@ -153,8 +158,8 @@ struct slot_planner {
     void plan_slot_of(const server_evidence& owner)
     {
         const auto& name = record.node(owner.id()).slot_name;
-        if (name.empty() || owner.id() == node || is_being_moved(record, owner.id())) return;
-        const auto* const slot = physical_slot(here, name);
+        if (name.empty() || owner.id() == node || is_being_repointed(record, owner.id())) return;
+        const auto* const slot = physical_slot(survey_of_node, name);
         if (!slot) std::erase(record.slots, copy_named(name));
         if (slot && slot->is_active) {
             if (is_copy(name)) record_slot(record, {node, owner.id(), name});
@@ -171,7 +176,7 @@ struct slot_planner {
     void drop_superseded_slots()
     {
         if (!primary || !is_current_standby(record, *observed.find(node))) return;
-        for (const auto& each : here.slots) {
+        for (const auto& each : survey_of_node.slots) {
             const auto* const successor = primary->find(each.name);
             if (each.is_failover && !each.is_synced && !each.is_active && successor &&
                 successor->is_usable_failover_slot())

@@ -17,7 +17,7 @@ constexpr std::chrono::seconds slot_round_period{5};
 /// receiver, which triggers a round.
 constexpr std::chrono::seconds slotless_round_period{300};
 /// The minimum interval between rounds when the topology changes.
-constexpr std::chrono::seconds slot_round_pause{1};
+constexpr std::chrono::seconds slot_round_interval_min{1};
 
 }  // namespace
 
@@ -66,11 +66,11 @@ void slot_rounds::begin_round()
     topology servers;
     for (const auto& each : observed_.servers)
         servers.emplace_back(can_survey(each), each.id() == record_.primary,
-                             record_.node(each.id()).must_move,
+                             record_.node(each.id()).needs_repointing,
                              each.facts.is_receiving ? each.facts.receiver_pid : 0);
     const auto period = state_.are_slots_used ? slot_round_period : slotless_round_period;
     const bool is_urgent = servers != state_.servers && !record_.plan.is_active();
-    if (!has_passed(state_.begun + (is_urgent ? slot_round_pause : period))) return;
+    if (!has_passed(state_.begun + (is_urgent ? slot_round_interval_min : period))) return;
     state_.begun = when_.now;
     state_.epoch = record_.epoch;
     state_.servers = std::move(servers);

@@ -15,7 +15,7 @@ public:
     /// For each server: whether it can be surveyed, is the primary, and must be repointed; and the
     /// PID of its WAL receiver.
     using topology = std::vector<std::tuple<bool, bool, bool, int>>;
-    struct memory {
+    struct part_state {
         slot_surveys surveys;
         clock::time_point begun{};  ///< The start of the last round.
         std::uint64_t epoch = 0;    ///< As of the last round.
@@ -28,7 +28,7 @@ public:
         std::vector<std::string> missing;
     };
 
-    slot_rounds(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
+    slot_rounds(const machine_part& step, part_state& saved) : machine_part(step), state_(saved) {}
 
     /// Handles the result of a maintain_slots order.
     void on_result(const running_order& ended);
@@ -43,7 +43,7 @@ private:
     void report_setting(int node, const standby_slots_change& change);
     void report_missing(const slot_survey& primary);
 
-    memory& state_;
+    part_state& state_;
 };
 
 }  // namespace pgtorii::ha

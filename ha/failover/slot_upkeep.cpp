@@ -14,7 +14,7 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::chrono::seconds slot_check_period{60};
-constexpr std::chrono::seconds slot_retry_pause{5};
+constexpr std::chrono::seconds slot_retry_delay{5};
 
 }  // namespace
 
@@ -90,8 +90,9 @@ bool slot_upkeep::is_obsolete(const created_slot& slot) const
     if (!standby || standby == primary()) return true;
     const auto& node = record_.node(slot.standby);
     const auto* const sender = sender_of(record_, observed_, *standby);
-    return sender && sender->id() != slot.node && standby->progress.is_steady &&
-           !node.must_follow && !node.must_move && is_current_standby(record_, *standby);
+    return sender && sender->id() != slot.node && standby->progress.has_same_receiver &&
+           !node.needs_follow_command && !node.needs_repointing &&
+           is_current_standby(record_, *standby);
 }
 
 void slot_upkeep::update()
@@ -122,7 +123,7 @@ void slot_upkeep::drop_obsolete_slots()
         auto& timer = state_.slot_checks[{slot.node, slot.name}];
         if (slot.name.empty()) {
             if (!observed_.find(slot.standby)->answers || !has_passed(timer.due)) continue;
-            timer.due = when_.now + slot_retry_pause;
+            timer.due = when_.now + slot_retry_delay;
             issue({.what = check_slot, .node = slot.node, .other = slot.standby});
             continue;
         }
@@ -132,7 +133,7 @@ void slot_upkeep::drop_obsolete_slots()
         const bool streams = !drops && sender;
         const std::pair state{drops, streams};
         if (std::exchange(timer.state, state) == state && !has_passed(timer.due)) continue;
-        timer.due = when_.now + (drops ? slot_retry_pause : slot_check_period);
+        timer.due = when_.now + (drops ? slot_retry_delay : slot_check_period);
         issue({.what = drops ? drop_slot : check_slot,
                .node = slot.node,
                .other = drops || streams ? slot.standby : -1,

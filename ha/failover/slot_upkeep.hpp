@@ -13,12 +13,12 @@ public:
         /// Whether the slot was obsolete, and whether its standby was streaming, at the last check.
         std::pair<bool, bool> state{};
     };
-    struct memory {
+    struct part_state {
         std::map<std::pair<int, std::string>, slot_check> slot_checks;  ///< By node and name.
-        slot_rounds::memory rounds;
+        slot_rounds::part_state rounds;
     };
 
-    slot_upkeep(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
+    slot_upkeep(const machine_part& step, part_state& saved) : machine_part(step), state_(saved) {}
 
     /// Call it for every order that has ended.
     void on_result(const running_order& ended);
@@ -31,7 +31,7 @@ private:
     void drop_obsolete_slots();
     bool is_obsolete(const created_slot& slot) const;
 
-    memory& state_;
+    part_state& state_;
 };
 
 }  // namespace pgtorii::ha

@@ -61,7 +61,7 @@ slot_names slots_to_await(const cluster_record& record, const cluster_evidence& 
         const int owner = slot_owner(record, name);
         const auto& node = record.node(owner);
         const bool was_primary = node.state == node_state::former_primary ||
-                                 (owner == record.previous_primary && node.must_move);
+                                 (owner == record.previous_primary && node.needs_repointing);
         return name.empty() || (was_primary && !is_slot_active(primary, name));
     });
     return names;
@@ -97,7 +97,7 @@ std::vector<std::string> missing_standby_slots(const cluster_record& record,
     auto names = slot_names_in(primary.standby_slots.value);
     std::erase_if(names, [&](const std::string& name) {
         const auto& owner = record.node(slot_owner(record, name));
-        return primary.find(name) || owner.must_move || owner.must_follow;
+        return primary.find(name) || owner.needs_repointing || owner.needs_follow_command;
     });
     return names;
 }

@@ -31,7 +31,7 @@ void standby_upkeep::update()
     if (rules().is_managed && !record_.plan.is_active() && condition() == primary_condition::fit) {
         remove_seals();
         repair_cascades();
-        move_standbys();
+        repoint_standbys();
     }
     run_follow_commands();
 }
@@ -112,13 +112,13 @@ void standby_upkeep::undo_changes()
     }
 }
 
-/// Unseals the standbys if the primary has not changed. Otherwise move_standbys() repoints them.
+/// Unseals the standbys if the primary has not changed. Otherwise repoint_standbys() repoints them.
 void standby_upkeep::remove_seals()
 {
     for (const auto& each : observed_.servers) {
         const auto& node = record_.node(each.id());
-        const bool stays =
-            &each == primary() || (each.is_standby() && !node.must_move && !node.must_follow);
+        const bool stays = &each == primary() || (each.is_standby() && !node.needs_repointing &&
+                                                  !node.needs_follow_command);
         if (!each.facts.seal.empty() && stays && !is_foreign(record_, each.facts) &&
             may_retry(each))
             issue({.what = failover_order::kind::unseal,
@@ -143,20 +143,20 @@ void standby_upkeep::repair_cascades()
         const auto* const lost = observed_.find(last_sender);
         if (lost && lost != primary() && lost->has_failed &&
             (is_needed || lacks_synchronous_standbys(primary()->facts)))
-            record_.edit(each.id()).must_move = true;
+            record_.edit(each.id()).needs_repointing = true;
     }
 }
 
 /// Points standbys at a new primary. A standby that has followed it once is not changed again. If a
 /// script is responsible, only the standbys that it has left sealed are repointed.
-void standby_upkeep::move_standbys()
+void standby_upkeep::repoint_standbys()
 {
     const bool commits_wait = lacks_synchronous_standbys(primary()->facts);
     for (const auto& each : observed_.servers) {
         const int id = each.id();
         const auto& node = record_.node(id);
         const bool is_sealed = !each.facts.seal.empty();
-        if (!node.must_move || node.must_follow ||
+        if (!node.needs_repointing || node.needs_follow_command ||
             (node.state == node_state::detached && !is_sealed) || !each.is_standby() ||
             is_foreign(record_, each.facts) || each.facts.timeline > record_.timeline)
             continue;
@@ -170,7 +170,7 @@ void standby_upkeep::move_standbys()
                               is_fresh(each, changed_at(id)));
         if (streams_from(record_, observed_, each, *primary()) &&
             (is_cascaded || !sender || sender == primary())) {
-            if (each.progress.is_steady) end_move(each);
+            if (each.progress.has_same_receiver) finish_repointing(each);
             poll(each, changed_at(id));
         } else if (is_ours && (!is_cascaded || has_passed(changed_at(id) + cascade_timeout)) &&
                    may_retry(each)) {
@@ -183,11 +183,11 @@ void standby_upkeep::move_standbys()
     }
 }
 
-void standby_upkeep::end_move(const server_evidence& standby)
+void standby_upkeep::finish_repointing(const server_evidence& standby)
 {
-    auto& due = state_.nodes[standby.id()].end_move_at;
+    auto& due = state_.nodes[standby.id()].finish_repointing_at;
     if (!standby.facts.may_alter_system) {
-        record_.edit(standby.id()).must_move = false;
+        record_.edit(standby.id()).needs_repointing = false;
     } else if (has_passed(due)) {
         due = when_.now + cascade_timeout;
         issue({.what = failover_order::kind::end_follow,
@@ -205,12 +205,12 @@ void standby_upkeep::run_follow_commands()
         is_busy(record_.previous_primary, "failover_command"))
         return;
     for (int id = 0; id < std::ssize(record_.nodes); ++id) {
-        if (!record_.node(id).must_follow) continue;
+        if (!record_.node(id).needs_follow_command) continue;
         if (observed_.find(id) &&
             run_command("follow_primary_command", rules().follow_primary_command, id,
                         record_.primary, record_.previous_primary, true) != 0)
             return;
-        record_.edit(id).must_follow = false;
+        record_.edit(id).needs_follow_command = false;
     }
 }
 
@@ -219,7 +219,7 @@ void standby_upkeep::end_command(const running_order& ended)
     const auto& order = ended.order;
     const auto& result = *ended.result;
     if (ended.parameter == "follow_primary_command" && order.other == record_.primary)
-        record_.edit(order.node).must_follow = false;
+        record_.edit(order.node).needs_follow_command = false;
     changed_at(order.node) = when_.now;
     for (const auto& each : observed_.servers) is_fresh(each, when_.now);
     auto* event = find_event(ended.event);
@@ -239,7 +239,7 @@ void standby_upkeep::end_order(const running_order& ended)
     const auto& result = *ended.result;
     if (order.what == command) return end_command(ended);
     if (order.what == end_follow && order.other == record_.primary && result.is_done)
-        record_.edit(order.node).must_move = false;
+        record_.edit(order.node).needs_repointing = false;
     if (order.what != follow && order.what != restore && order.what != unseal &&
         order.what != unfence && order.what != undo_demotion)
         return;

@@ -8,23 +8,25 @@ namespace pgtorii::ha {
 /// the standbys.
 class standby_upkeep : machine_part {
 public:
-    struct node_memory {
+    struct node_entry {
         clock::time_point retry_at{};  ///< When the next order may be issued.
         int failure_count = 0;         ///< Consecutive failed orders.
         bool is_unfenced = false;  ///< `unfence` has succeeded, but no probe has confirmed that.
         int sender = -1;           ///< The last server that it was seen to stream from.
         /// When the cleanup after repointing may be tried next.
-        clock::time_point end_move_at{};
+        clock::time_point finish_repointing_at{};
     };
-    struct memory {
+    struct part_state {
         std::uint64_t epoch = 0;  ///< The epoch to which `nodes` applies.
-        std::map<int, node_memory> nodes{};
+        std::map<int, node_entry> nodes{};
         /// The previous primary_conninfo of each standby in cluster_record::moved. These are not in
         /// the record, because they may contain passwords.
         std::map<int, std::string> conninfos{};
     };
 
-    standby_upkeep(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
+    standby_upkeep(const machine_part& step, part_state& saved) : machine_part(step), state_(saved)
+    {
+    }
 
     /// Call it for every order that has ended.
     void on_result(const running_order& ended, bool was_awaited);
@@ -37,8 +39,8 @@ private:
     void undo_changes();
     void remove_seals();
     void repair_cascades();
-    void move_standbys();
-    void end_move(const server_evidence& standby);
+    void repoint_standbys();
+    void finish_repointing(const server_evidence& standby);
     void run_follow_commands();
     bool may_retry(const server_evidence& server);
     void end_command(const running_order& ended);
@@ -46,7 +48,7 @@ private:
     void report_failure(const failover_order& order, const order_result& result);
     std::vector<std::string> slots_of(int standby, int node) const;
 
-    memory& state_;
+    part_state& state_;
 };
 
 }  // namespace pgtorii::ha

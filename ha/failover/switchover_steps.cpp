@@ -27,7 +27,7 @@ bool replays_late(const server_evidence& standby)
 }  // namespace
 
 /// The standbys that stream directly from the old primary. A cascaded one follows its sender.
-std::vector<const server_evidence*> switchover_steps::standbys_to_move() const
+std::vector<const server_evidence*> switchover_steps::standbys_to_repoint() const
 {
     std::vector<const server_evidence*> found;
     for (const auto& each : observed_.servers) {
@@ -43,7 +43,7 @@ std::vector<const server_evidence*> switchover_steps::standbys_to_move() const
 /// Returns why the switchover cannot proceed; empty if it can.
 std::string switchover_steps::objection_to_switchover() const
 {
-    const auto& next = *planned();
+    const auto& next = *planned_candidate();
     if (!primary()->answers)
         return fmt::format("the primary does not respond; pcp_detach_node -n {} starts a failover",
                            record_.primary);
@@ -52,9 +52,9 @@ std::string switchover_steps::objection_to_switchover() const
                            record_.primary, failure);
     if (!next.answers) return fmt::format("node {} went down", next.id());
     if (observed_.manager) return {};
-    if (std::ranges::any_of(record_.nodes, &node_record::must_follow))
+    if (std::ranges::any_of(record_.nodes, &node_record::needs_follow_command))
         return "follow_primary_command is still running";
-    const auto moved = standbys_to_move();
+    const auto moved = standbys_to_repoint();
     for (const auto* each : moved) {
         if (rules().moves_standbys() && !each->facts.may_alter_system)
             return fmt::format("sr_check_user cannot run ALTER SYSTEM on node {}: this requires a "
@@ -68,8 +68,8 @@ std::string switchover_steps::objection_to_switchover() const
 /// Returns why the candidate would lack synchronous standbys; empty if it would not.
 std::string switchover_steps::synchronous_objection(bool counts_old_primary) const
 {
-    const auto& next = *planned();
-    const auto moved = standbys_to_move();
+    const auto& next = *planned_candidate();
+    const auto moved = standbys_to_repoint();
     auto setting = next.facts.synchronous_names.value_or("");
     if (rules().owns_standby_names() && next.facts.may_alter_system) {
         if (rules().synchronous_mode != config::sync_mode::strict) return {};
@@ -106,7 +106,7 @@ std::string switchover_steps::synchronous_objection(bool counts_old_primary) con
 
 bool switchover_steps::has_replayed_target()
 {
-    const auto& next = *planned();
+    const auto& next = *planned_candidate();
     poll(next, step_.begun);
     const bool is_replayed =
         next.facts.lsn >= step_.target_lsn || (next.facts.received_lsn >= step_.target_lsn &&
@@ -117,9 +117,9 @@ bool switchover_steps::has_replayed_target()
 bool switchover_steps::cancel_on_timeout()
 {
     if (!has_passed(std::max(step_.begun, step_.ended) + catch_up_timeout)) return false;
-    const bool has_wal = planned()->facts.received_lsn >= step_.target_lsn;
-    return cancel_plan(fmt::format("node {} did not {} the remaining WAL in time", planned()->id(),
-                                   has_wal ? "replay" : "receive"));
+    const bool has_wal = planned_candidate()->facts.received_lsn >= step_.target_lsn;
+    return cancel_plan(fmt::format("node {} did not {} the remaining WAL in time",
+                                   planned_candidate()->id(), has_wal ? "replay" : "receive"));
 }
 
 /// Checks the preconditions, without changing a server or blocking a client.
@@ -136,7 +136,7 @@ bool switchover_steps::check()
     if (!has_replayed_target()) return cancel_on_timeout();
     if (!step_.result && rules().moves_standbys()) {
         // A startup process that waits for a query does not act on a new primary_conninfo.
-        for (const auto* each : standbys_to_move()) {
+        for (const auto* each : standbys_to_repoint()) {
             if (each->facts.replay != replay_activity::busy || each->facts.lsn >= step_.target_lsn)
                 continue;
             poll(*each, step_.begun);
@@ -148,7 +148,7 @@ bool switchover_steps::check()
         failover_order order{.what = failover_order::kind::check,
                              .node = record_.primary,
                              .other = record_.plan.candidate};
-        for (const auto* each : standbys_to_move())
+        for (const auto* each : standbys_to_repoint())
             order.names.push_back(standby_name_of(record_, *each));
         await(std::move(order));
         return false;
@@ -211,14 +211,14 @@ bool switchover_steps::catch_up()
                 "It diverges if it streams from the old primary again.",
                 fmt::format("Stop node {} before you start it.", record_.primary));
     }
-    for (const auto* each : standbys_to_move()) {
+    for (const auto* each : standbys_to_repoint()) {
         record_.moved.push_back({.node = each->id(),
-                                 .candidate = planned()->id(),
+                                 .candidate = planned_candidate()->id(),
                                  .host = each->facts.sender_host,
                                  .port = each->facts.sender_port});
         await({.what = failover_order::kind::follow,
                .node = each->id(),
-               .other = planned()->id(),
+               .other = planned_candidate()->id(),
                .names = {standby_name_of(record_, *each)},
                .sender = replays_late(*each) ? record_.primary : -1});
     }
@@ -232,7 +232,7 @@ bool switchover_steps::gather()
     if (!step_.awaited.empty()) return false;
     if (step_.result && !step_.result->is_done)
         return cancel_plan(std::string{step_.result->cause});
-    return record_.plan.restarts ? begin_demotion() : take_candidate(*planned());
+    return record_.plan.restarts ? begin_demotion() : proceed_with_candidate(*planned_candidate());
 }
 
 }  // namespace pgtorii::ha

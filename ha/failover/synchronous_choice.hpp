@@ -15,9 +15,13 @@ public:
         bool keeps_up = false;  ///< It has reached the previous `primary_lsn`, or received WAL.
         clock::time_point healthy_at{};
     };
-    using memory = std::map<int, standby_progress>;
+    using part_state = std::map<int, standby_progress>;
 
-    synchronous_choice(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
+    synchronous_choice(const machine_part& step, part_state& saved)
+        : machine_part(step),
+          state_(saved)
+    {
+    }
 
     /// Returns the standbys to list on the primary, which must have answered its probe.
     standby_list for_primary();
@@ -30,7 +34,7 @@ private:
     bool is_connected(const server_evidence& standby) const;
     bool is_healthy(const server_evidence& standby);
 
-    memory& state_;
+    part_state& state_;
 };
 
 /// Returns why synchronous_mode does not list the server even if it streams; empty if it may.

@@ -13,7 +13,7 @@ using config::message_level;
 
 /// Commits may be waiting, so a stalled standby must be detected regardless of sr_check_period.
 constexpr std::chrono::seconds synchronous_check_period{1};
-constexpr std::chrono::seconds change_retry_pause{2};
+constexpr std::chrono::seconds change_retry_delay{2};
 
 }  // namespace
 
@@ -116,7 +116,7 @@ void synchronous_upkeep::maintain_primary()
                                                     server.id(), setting));
         }
     }
-    show_state(choice, !standbys.empty());
+    update_alert(choice, !standbys.empty());
 }
 
 /// Takes the lock, weakens the recorded guarantee, and sets synchronous_standby_names on the
@@ -128,7 +128,7 @@ const order_result* synchronous_upkeep::apply(const server_evidence& server,
     auto& pending = state_.pending;
     if (!pending || pending->node != server.id() || pending->setting.value_or(setting) != setting) {
         pending.reset();
-        if (!state_.failure.empty() && !has_passed(state_.ended_at + change_retry_pause))
+        if (!state_.failure.empty() && !has_passed(state_.ended_at + change_retry_delay))
             return nullptr;
         pending = {.node = server.id(),
                    .epoch = record_.epoch,
@@ -174,7 +174,7 @@ bool synchronous_upkeep::has_passed_barrier(const synchronous_choice::standby_li
     return false;
 }
 
-void synchronous_upkeep::show_state(const synchronous_choice& choice, bool has_standbys)
+void synchronous_upkeep::update_alert(const synchronous_choice& choice, bool has_standbys)
 {
     if (record_.sync.count > 0) return clear_alert("asynchronous");
     const auto message = fmt::format("node {} has no synchronous standby", record_.primary);

@@ -23,14 +23,18 @@ public:
         std::optional<std::string> setting{};  ///< Set from step 2 on.
         std::optional<order_result> result{};
     };
-    struct memory {
-        synchronous_choice::memory standbys{};
+    struct part_state {
+        synchronous_choice::part_state standbys{};
         std::optional<change> pending{};
         clock::time_point ended_at{};  ///< When the last order ended.
         std::string failure{};         ///< The error of the last change.
     };
 
-    synchronous_upkeep(const machine_part& step, memory& own) : machine_part(step), state_(own) {}
+    synchronous_upkeep(const machine_part& step, part_state& saved)
+        : machine_part(step),
+          state_(saved)
+    {
+    }
 
     void on_result(const running_order& ended);
     void update();
@@ -40,10 +44,10 @@ private:
     void maintain_primary();
     const order_result* apply(const server_evidence& server, const std::string& setting);
     bool has_passed_barrier(const synchronous_choice::standby_list& standbys, std::uint64_t lsn);
-    void show_state(const synchronous_choice& choice, bool has_standbys);
+    void update_alert(const synchronous_choice& choice, bool has_standbys);
     bool is_strict() const { return rules().synchronous_mode == config::sync_mode::strict; }
 
-    memory& state_;
+    part_state& state_;
 };
 
 }  // namespace pgtorii::ha

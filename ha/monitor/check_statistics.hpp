@@ -72,7 +72,7 @@ private:
 
 /// Shares the health check statistics of all servers between threads. They change only once a
 /// period, so one mutex is enough.
-class check_board {
+class shared_check_statistics {
 public:
     void put(int node, const check_statistics& statistics)
     {

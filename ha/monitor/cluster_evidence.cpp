@@ -11,7 +11,7 @@ namespace {
 using namespace std::chrono_literals;
 
 /// At startup, the first writable server waits this long for the other servers to be probed.
-constexpr clock::duration settle_time = 900ms;
+constexpr clock::duration startup_probe_wait = 900ms;
 /// An ordinary restart refuses connections for less than this.
 constexpr clock::duration restart_time = 10s;
 
@@ -32,18 +32,19 @@ void cluster_state::note_start(record& node)
     known.push_back(start_time);
 }
 
-void cluster_state::note_addresses(record& node, const observation& seen)
+void cluster_state::note_addresses(record& node, const observation& observed)
 {
-    if (seen.addresses.empty() || seen.addresses == node.addresses) return;
-    if (!node.addresses.empty() && !std::ranges::is_permutation(seen.addresses, node.addresses)) {
+    if (observed.addresses.empty() || observed.addresses == node.addresses) return;
+    if (!node.addresses.empty() &&
+        !std::ranges::is_permutation(observed.addresses, node.addresses)) {
         // A reader endpoint changes its address all the time.
         if (!node.is_several) tell(cluster_event::kind::node_renamed, node);
         node.successor_generation = node.generation = ++node.generation_max;
         node.has_moved = true;
         // Only an answer can show that the new addresses lead to the same server.
-        if (seen.verdict != verdict::answered) close_old_connections(node, std::nullopt);
+        if (observed.verdict != verdict::answered) close_old_connections(node, std::nullopt);
     }
-    node.addresses = seen.addresses;
+    node.addresses = observed.addresses;
 }
 
 /// Once the primary stops accepting connections, new ones may reach a different server at its
@@ -101,7 +102,7 @@ void cluster_state::note_progress(record& node, const server_facts& facts)
         !has_moved && (progress.is_out_of_wal || before.replay == replay_activity::waits_for_wal);
     progress.has_received = is_same_run && facts.received_lsn > before.received_lsn;
     progress.keeps_up = is_same_run && facts.lsn > before.lsn && facts.lsn >= before.received_lsn;
-    progress.is_steady = facts.receiver_pid == before.receiver_pid || node.is_several;
+    progress.has_same_receiver = facts.receiver_pid == before.receiver_pid || node.is_several;
     if (facts.in_recovery) {
         progress.standby_at = node.look.begun;
         return;
@@ -134,18 +135,18 @@ bool cluster_state::wants_second_look(const record& node) const
 
 cluster_evidence cluster_state::evidence() const
 {
-    cluster_evidence seen{.servers = {},
-                          .primary = primary_,
-                          .started = started_,
-                          .had_primary = had_primary_,
-                          .manager = manager_responds_ ? manager_ : std::nullopt};
-    seen.is_complete =
-        had_primary_ || is_seen_by_all() || (first_claim_ && now_ >= *first_claim_ + settle_time);
-    if (seen.manager) seen.manager->leader = visible_id(seen.manager->leader);
+    cluster_evidence observed{.servers = {},
+                              .primary = primary_,
+                              .started = started_,
+                              .had_primary = had_primary_,
+                              .manager = manager_responds_ ? manager_ : std::nullopt};
+    observed.is_complete = had_primary_ || is_seen_by_all() ||
+                           (first_claim_ && now_ >= *first_claim_ + startup_probe_wait);
+    if (observed.manager) observed.manager->leader = visible_id(observed.manager->leader);
     for (const auto& node : records_) {
         if (is_duplicate(node)) {
-            seen.servers.push_back({.config = node.config});
-            seen.servers.back().config.is_configured = false;
+            observed.servers.push_back({.config = node.config});
+            observed.servers.back().config.is_configured = false;
             continue;
         }
         server_evidence out{.config = node.config, .facts = node.facts, .progress = node.progress};
@@ -158,7 +159,7 @@ cluster_evidence cluster_state::evidence() const
         out.is_closed = lets_nobody_in(node);
         const auto grace_period = std::max<clock::duration>(
             restart_time, node.config.retry_delay * node.config.failure_count_max);
-        out.stays_closed =
+        out.is_restart_overdue =
             out.is_closed && node.closed_since && now_ >= *node.closed_since + grace_period;
         out.has_failed = has_failed(node);
         out.is_detached = decided_.node(node.config.id).state == node_state::detached;
@@ -168,9 +169,9 @@ cluster_evidence cluster_state::evidence() const
         if (!skips_check(node.config.id) && pause_until_next_check(node.config.id))
             out.health_rejection = node.check.rejection;
         if (out.is_writable()) out.write_failure = node.writes.failure();
-        seen.servers.push_back(std::move(out));
+        observed.servers.push_back(std::move(out));
     }
-    return seen;
+    return observed;
 }
 
 }  // namespace pgtorii::ha

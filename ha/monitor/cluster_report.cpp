@@ -15,7 +15,7 @@ namespace {
 
 using namespace std::chrono_literals;
 
-std::string place_of(const node_config& node)
+std::string host_and_port_of(const node_config& node)
 {
     return fmt::format("{}:{}", node.hostname, node.port);
 }
@@ -27,7 +27,7 @@ void cluster_state::tell(cluster_event::kind what, const record& node, std::stri
     events_.push_back({.what = what,
                        .node = node.config.id,
                        .other_node = decided_.primary,
-                       .place = place_of(node.config),
+                       .place = host_and_port_of(node.config),
                        .cause = std::move(cause)});
 }
 
@@ -246,10 +246,10 @@ cluster_view_ptr cluster_state::publish_if_changed(std::chrono::system_clock::ti
     auto next = std::make_shared<cluster_view>();
     next->epoch = view_ ? view_->epoch + 1 : 1;
     const auto* const primary = find(primary_);
-    const bool is_leaving = primary && compares_histories() &&
-                            (decided_.plan.holds_clients() || primary->facts.fenced_timeline != 0);
-    next->primary = is_leaving ? -1 : primary_;
-    next->leaving = is_leaving ? primary_ : -1;
+    const bool is_draining = primary && compares_histories() &&
+                             (decided_.plan.holds_clients() || primary->facts.fenced_timeline != 0);
+    next->primary = is_draining ? -1 : primary_;
+    next->leaving = is_draining ? primary_ : -1;
     for (const auto& node : records_) {
         auto& out = next->nodes.emplace_back(describe(node, weight_sum));
         const auto* const before = view_ && static_cast<std::size_t>(out.id) < view_->nodes.size()

@@ -24,8 +24,8 @@ int cluster_state::usable_primary() const
         return is_publisher && node->facts.in_recovery ? -1 : decided_.primary;
     }
     const bool is_replaced = decided_.plan.is_active() && !decided_.plan.is_switchover;
-    const bool is_fit = condition_of_primary(decided_, evidence()) == primary_condition::fit;
-    return is_fit && !is_replaced ? decided_.primary : -1;
+    const bool is_usable = condition_of_primary(decided_, evidence()) == primary_condition::fit;
+    return is_usable && !is_replaced ? decided_.primary : -1;
 }
 
 /// Returns true if the node may act as the primary although it is in recovery. An ALWAYS_PRIMARY

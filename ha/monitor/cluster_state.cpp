@@ -90,7 +90,7 @@ cluster_state::cluster_state(cluster_config config, moment start,
 
 void cluster_state::remember(const std::vector<remembered_status>& statuses)
 {
-    take_statuses(decided_, statuses, config_);
+    apply_statuses(decided_, statuses, config_);
     const auto count = std::min(statuses.size(), records_.size());
     for (std::size_t id = 0; id < count; ++id) {
         auto& node = records_[id];
@@ -277,7 +277,7 @@ cluster_view_ptr cluster_state::on_record(cluster_record decided, moment when)
         if (before == node_state::detached) tell(cluster_event::kind::node_attached, node);
         if (before == node_state::detached || before == node_state::down)
             node.was_connected = false;
-        if (decided_.node(node.config.id).must_follow) node.was_connected = false;
+        if (decided_.node(node.config.id).needs_follow_command) node.was_connected = false;
     }
     if (decided.primary != decided_.primary) {
         for (auto& node : records_) node.writes = {};

@@ -37,22 +37,22 @@ cluster_view_ptr cluster_state::on_lags(const lag_reports& lags, moment when)
 }
 
 /// Processes a probe of a discovered server. `node` still has the facts of the previous probe.
-void cluster_state::note_discovered(record& node, const observation& seen)
+void cluster_state::note_discovered(record& node, const observation& observed)
 {
     auto& discovered = node.discovered;
-    if (seen.verdict != verdict::answered) {
+    if (observed.verdict != verdict::answered) {
         discovered.may_be_replaced =
-            discovered.may_be_replaced || seen.verdict == verdict::absent || node.has_moved;
+            discovered.may_be_replaced || observed.verdict == verdict::absent || node.has_moved;
         return;
     }
     discovered.may_be_replaced = false;
-    if (node.has_facts && seen.facts.start_time != node.facts.start_time) {
+    if (node.has_facts && observed.facts.start_time != node.facts.start_time) {
         discovered.is_admitted = false;
         discovered.standby_name.clear();
         node.generation_min = node.generation = ++node.generation_max;
     }
-    if (!seen.facts.standby_name.empty() && seen.facts.standby_name != "walreceiver")
-        discovered.standby_name = seen.facts.standby_name;
+    if (!observed.facts.standby_name.empty() && observed.facts.standby_name != "walreceiver")
+        discovered.standby_name = observed.facts.standby_name;
 }
 
 /// Returns the node that leads to the same server as a discovered one, and takes precedence; or -1.

@@ -98,7 +98,7 @@ struct monitor::node_watch {
 };
 
 monitor::monitor(boost::asio::io_context& control, const settings_ptr& settings,
-                 check_board& checks, cluster_record stored, publisher publish)
+                 shared_check_statistics& checks, cluster_record stored, publisher publish)
     : home_(control.get_executor()),
       down_requests_(settings->health_check_test ? work_file(*settings, "backend_down_request")
                                                  : std::string{}),

@@ -57,8 +57,8 @@ public:
 
     /// Reads the status file. `publish` is called on the control thread with every new view; the
     /// first one is view(). `checks` gets the statistics of the health checks.
-    monitor(boost::asio::io_context& control, const settings_ptr& settings, check_board& checks,
-            cluster_record stored, publisher publish);
+    monitor(boost::asio::io_context& control, const settings_ptr& settings,
+            shared_check_statistics& checks, cluster_record stored, publisher publish);
     ~monitor();
     monitor(const monitor&) = delete;
     monitor& operator=(const monitor&) = delete;
@@ -117,7 +117,7 @@ private:
     runtime::executor home_;
     std::string down_requests_;  // the file of health_check_test; empty: not on
     cluster_state state_;
-    check_board& checks_;
+    shared_check_statistics& checks_;
     publisher publish_;
     std::function<void()> news_ = [] {};
     runtime::tls_context_ptr tls_;
@@ -126,7 +126,7 @@ private:
     bool delay_command_failed_ = false;                                 // and the log has been told
     std::array<std::atomic<unsigned>, node_count_max> posted_kicks_{};  // a bit for each trouble
     std::shared_ptr<monitor*> self_;  // what posted functions look for: gone with the monitor
-    status_keeper status_;
+    status_file_writer status_;
     runtime::task_group tasks_;
 };
 

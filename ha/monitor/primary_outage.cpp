@@ -54,11 +54,11 @@ void add_sentence(std::string& text, std::string_view sentence)
 }
 
 /// Describes the primary, or all servers if that is not enough.
-outage explain_servers(const cluster_view& view, int primary, const cluster_evidence& seen)
+outage explain_servers(const cluster_view& view, int primary, const cluster_evidence& observed)
 {
     outage all;
     for (const auto& node : view.nodes) {
-        const auto* const server = seen.find(node.id);
+        const auto* const server = observed.find(node.id);
         if (!server || (primary >= 0 && node.id != primary && view.main_node() >= 0)) continue;
         auto one = explain_server(node, *server);
         add_sentence(all.detail, one.detail);
@@ -79,10 +79,10 @@ bool is_server_progressing(const server_evidence& server)
 }  // namespace
 
 outage explain_outage(const cluster_view& view, const cluster_record& record,
-                      const cluster_evidence& seen, const failover_config& rules,
+                      const cluster_evidence& observed, const failover_config& rules,
                       clock::time_point now)
 {
-    auto found = explain_servers(view, record.primary, seen);
+    auto found = explain_servers(view, record.primary, observed);
     const auto& plan = record.plan;
     const auto event = std::ranges::find_if(record.events, [&plan](const failover_record& each) {
         return each.outcome == failover_record::blocked &&
@@ -102,16 +102,16 @@ outage explain_outage(const cluster_view& view, const cluster_record& record,
     if (found.detail.empty()) return {.detail = "The search for the primary is in progress."};
     // A cluster manager may be making progress that pgtorii cannot observe.
     if (rules.has_manager || (plan.is_active() && plan.step != plan_step::choosing) ||
-        std::ranges::any_of(seen.servers, is_server_progressing))
+        std::ranges::any_of(observed.servers, is_server_progressing))
         return found;
 
-    const auto* const primary = seen.find(record.primary);
+    const auto* const primary = observed.find(record.primary);
     const bool is_rejected = primary && primary->is_writable() && !primary->is_detached &&
                              primary->facts.fenced_timeline == 0;
     const bool may_promote = rules.promotes() && !record.is_paused &&
-                             std::ranges::any_of(seen.servers, &server_evidence::is_standby);
-    if (may_promote && !is_rejected && !seen.had_primary &&
-        now < seen.started + rules.startup_grace)
+                             std::ranges::any_of(observed.servers, &server_evidence::is_standby);
+    if (may_promote && !is_rejected && !observed.had_primary &&
+        now < observed.started + rules.startup_grace)
         return found;
     found.stalled_since = now;
     // In other cases, a restart or a promotion by other means may be under way.

@@ -28,14 +28,15 @@ void write_health::on_facts(const server_facts& facts, clock::time_point begun,
     if (is_pending && !pending_since_) pending_since_ = ended;
 }
 
-void write_health::on_test(const observation& seen)
+void write_health::on_test(const observation& observed)
 {
     // too_many_connections proves nothing: sessions with hung commits soon use up all connections.
-    const bool is_inconclusive = seen.verdict == verdict::absent || seen.sqlstate == "53300";
-    if (seen.has_write_failed) {
-        test_failure_ = fmt::format("A test write failed: {}.", seen.message.empty()
-                                                                    ? seen.failure.message()
-                                                                    : seen.message.substr(0, 200));
+    const bool is_inconclusive =
+        observed.verdict == verdict::absent || observed.sqlstate == "53300";
+    if (observed.has_write_failed) {
+        test_failure_ = fmt::format("A test write failed: {}.",
+                                    observed.message.empty() ? observed.failure.message()
+                                                             : observed.message.substr(0, 200));
     } else if (!is_inconclusive) {
         test_failure_.clear();
     }

@@ -15,7 +15,7 @@ public:
     /// Records a successful replication check that ran from `begun` to `ended`.
     void on_facts(const server_facts& facts, clock::time_point begun, clock::time_point ended);
     /// Records the result of a probe with a test write.
-    void on_test(const observation& seen);
+    void on_test(const observation& observed);
     /// A session has received SQLSTATE 53100. Any client can raise that, so a test must confirm it.
     void on_disk_full() { is_disk_suspect_ = true; }
 

@@ -25,20 +25,20 @@ awaitable<void> write_restore_command(sql_action& standby, std::string value)
 
 awaitable<void> add_archive_guard(sql_action& standby, std::string segment)
 {
-    const auto present = co_await read_restore_command(
+    const auto current = co_await read_restore_command(
         standby, "current_setting('server_version_num')::int >= 140000");
-    if (present.empty() || segment.find_first_not_of("0123456789ABCDEF") != std::string::npos)
+    if (current.empty() || segment.find_first_not_of("0123456789ABCDEF") != std::string::npos)
         co_return;
-    const auto guarded = with_archive_guard(present, segment);
-    if (guarded != present) co_await write_restore_command(standby, quote_literal(guarded));
+    const auto guarded = with_archive_guard(current, segment);
+    if (guarded != current) co_await write_restore_command(standby, quote_literal(guarded));
 }
 
 awaitable<order_result> remove_archive_guard(const order_target& target)
 {
     sql_action standby{target, target.node};
     co_await standby.require_valid_files();
-    const auto present = co_await read_restore_command(standby, "true");
-    if (const auto original = without_archive_guard(present); original != present) {
+    const auto current = co_await read_restore_command(standby, "true");
+    if (const auto original = without_archive_guard(current); original != current) {
         const auto overridden =
             co_await read_restore_command(standby, "sourcefile NOT LIKE '%/postgresql.auto.conf'");
         const auto value = overridden == original ? "DEFAULT" : quote_literal(original);

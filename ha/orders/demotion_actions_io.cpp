@@ -17,7 +17,7 @@ using runtime::awaitable;
 
 /// Lists the settings with which a standby would not accept connections, or would not follow. It
 /// reads the configuration files, since the restart applies them.
-constexpr const char* unfit_settings_query =
+constexpr const char* incompatible_settings_query =
     "SELECT string_agg(name || ' = ' || quote_literal(setting), ', ') FROM"
     " (SELECT name, COALESCE((SELECT f.setting FROM pg_file_settings f WHERE lower(f.name) = s.name"
     " ORDER BY seqno DESC LIMIT 1), setting) AS setting FROM pg_settings s"
@@ -76,7 +76,7 @@ awaitable<order_result> prepare_demotion(order_target target, std::string name)
     {
         sql_action old{target, target.node};
         sql_action candidate{target, target.other};
-        const auto unfit = co_await old.ask(unfit_settings_query);
+        const auto unfit = co_await old.ask(incompatible_settings_query);
         if (!unfit.empty()) old.fail("it could not be a standby with " + unfit);
         own = co_await old.ask("SELECT current_setting('primary_conninfo')");
         candidates = co_await candidate.ask("SELECT current_setting('primary_conninfo')");

@@ -127,10 +127,10 @@ awaitable<order_result> restore_sender(const order_target& target, const failove
 {
     sql_action standby{target, target.node};
     conninfo_edit edit{standby, order.seal};
-    const auto present = co_await edit.read();
+    const auto current = co_await edit.read();
     const auto previous =
-        order.conninfo.empty() ? conninfo_to(present, order.text, order.port) : order.conninfo;
-    if (!order.text.empty() && !present.empty()) co_await edit.write(previous);
+        order.conninfo.empty() ? conninfo_to(current, order.text, order.port) : order.conninfo;
+    if (!order.text.empty() && !current.empty()) co_await edit.write(previous);
     if (standby.has_failed()) co_return edit.result();
     sql_action candidate{target, target.other};
     for (const auto& slot : order.names) {

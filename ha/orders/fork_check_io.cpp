@@ -40,7 +40,7 @@ awaitable<std::string> switch_point(sql_action& server, std::uint32_t timeline, 
 
 /// WAL past the fork may be an incomplete record, which is never replayed. So only the replay LSN
 /// proves a divergence.
-awaitable<bool> is_past(sql_action& standby, std::string fork, const failover_order& order)
+awaitable<bool> is_past_fork(sql_action& standby, std::string fork, const failover_order& order)
 {
     const auto has_passed = "pg_last_wal_replay_lsn() > " + quote_literal(fork);
     const auto is_known = fmt::format(
@@ -79,7 +79,7 @@ awaitable<bool> check_fork(sql_action& standby, conninfo_edit& edit, sql_action&
     if (order.seal.empty()) co_await edit.seal(fmt::format("timeline{}", timeline));
     if (standby.has_failed()) co_return false;
     has_diverged = has_diverged || fork.empty();
-    if (!has_diverged && co_await is_past(standby, fork, order)) {
+    if (!has_diverged && co_await is_past_fork(standby, fork, order)) {
         // The standby may have reached a later timeline before it was sealed, or through the
         // archive.
         if (co_await timeline_of_standby(standby) > own)

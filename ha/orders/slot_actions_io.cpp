@@ -11,7 +11,7 @@ using runtime::awaitable;
 
 /// Whether the standby streams from the server in its primary_conninfo. After a change of that
 /// setting, the old WAL receiver runs until replay has caught up, and probes show it even longer.
-awaitable<bool> has_settled(const order_target& target)
+awaitable<bool> streams_from_configured_sender(const order_target& target)
 {
     sql_action standby{target, target.other};
     const std::string row = " FROM pg_stat_wal_receiver WHERE status = 'streaming'";
@@ -159,7 +159,7 @@ awaitable<order_result> run_slot_order(const order_target& target, const failove
             "SELECT current_setting('primary_slot_name') <> " + quote_literal(order.text));
         drops = names_other == "t";
     }
-    if (drops && order.sender >= 0) drops = co_await has_settled(target);
+    if (drops && order.sender >= 0) drops = co_await streams_from_configured_sender(target);
     if (drops) co_await server.run("SELECT pg_drop_replication_slot(slot_name) " + row);
     auto result = server.result();
     result.is_slot_gone = result.is_done && (drops || is_active.empty());

@@ -39,7 +39,7 @@ awaitable<void> verify_senders(sql_action& server, standby_names listed, int rec
 
 /// After an empty setting, commits do not wait until the checkpointer has reloaded the new one. It
 /// may serve one checkpoint request before it handles SIGHUP, but not two.
-awaitable<void> reach_checkpointer(sql_action& server, std::chrono::seconds limit)
+awaitable<void> await_checkpointer_reload(sql_action& server, std::chrono::seconds limit)
 {
     server.renew(limit);
     co_await server.run("SET statement_timeout = 0");
@@ -101,14 +101,14 @@ awaitable<order_result> change_standby_names(order_target target, const failover
     if (listed.count == 0) co_return order_result{.is_done = true, .is_verified = true};
 
     if (order.node != order.other) {  // a candidate
-        co_await reach_checkpointer(session,
-                                    order.is_strict ? checkpoint_timeout : restartpoint_timeout);
+        co_await await_checkpointer_reload(session, order.is_strict ? checkpoint_timeout
+                                                                    : restartpoint_timeout);
         const bool is_in_time = co_await session.ask("SELECT pg_is_in_recovery()") == "t";
         if (order.is_strict && session.has_failed()) co_return session.result();
         co_return order_result{.is_done = true, .is_verified = is_in_time};
     }
     co_await verify_senders(session, listed, order.recorded_count);
-    if (order.recorded_count == 0) co_await reach_checkpointer(session, checkpoint_timeout);
+    if (order.recorded_count == 0) co_await await_checkpointer_reload(session, checkpoint_timeout);
     const auto barrier = co_await session.flush_wal("synchronous_mode");
     co_await end_abandoned_senders(session, barrier);
     auto result = session.result();

@@ -171,12 +171,12 @@ void keep_tags(manager_report& report, const std::vector<patroni_member>& member
     }
 }
 
-const server_evidence* other_writable_server(const cluster_evidence& seen, int candidate)
+const server_evidence* other_writable_server(const cluster_evidence& observed, int candidate)
 {
-    for (const auto& each : seen.servers) {
+    for (const auto& each : observed.servers) {
         const bool was_writable = each.has_facts && !each.facts.in_recovery;
-        const bool may_write =
-            each.is_writable() || each.id() == seen.primary || (was_writable && each.is_unverified);
+        const bool may_write = each.is_writable() || each.id() == observed.primary ||
+                               (was_writable && each.is_unverified);
         if (may_write && each.id() != candidate) return &each;
     }
     return nullptr;

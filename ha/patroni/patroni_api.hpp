@@ -74,6 +74,6 @@ void keep_tags(manager_report& report, const std::vector<patroni_member>& member
 
 /// Returns a server other than `candidate` that may be taking writes; null if there is none.
 /// Without a leader, Patroni would promote the candidate without demoting that server.
-const server_evidence* other_writable_server(const cluster_evidence& seen, int candidate);
+const server_evidence* other_writable_server(const cluster_evidence& observed, int candidate);
 
 }  // namespace pgtorii::ha

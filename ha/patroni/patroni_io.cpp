@@ -22,11 +22,11 @@ namespace http = boost::beast::http;
 using namespace std::chrono_literals;
 using runtime::awaitable;
 
-constexpr clock::duration cluster_period = 1s;
-constexpr clock::duration cluster_period_without_primary = 200ms;
-constexpr std::chrono::milliseconds cluster_limit = 2s;
+constexpr clock::duration patroni_poll_period = 1s;
+constexpr clock::duration patroni_poll_period_without_primary = 200ms;
+constexpr std::chrono::milliseconds patroni_request_timeout = 2s;
 /// Patroni answers a switchover within twice its loop_wait, and at least 20 s.
-constexpr std::chrono::milliseconds switchover_limit = 60s;
+constexpr std::chrono::milliseconds patroni_switchover_timeout = 60s;
 constexpr std::size_t response_bytes_max = 1024 * 1024;
 
 using http_request = http::request<http::string_body>;
@@ -73,8 +73,8 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
     };
     if (url->uses_tls && !tls) co_return fail("the certificates are not loaded");
     const auto deadline = clock::now() + limit;
-    address_source names(home, url->host, url->port);
-    const auto addresses = co_await names.resolve(clock::now() + cluster_limit);
+    address_source resolver(home, url->host, url->port);
+    const auto addresses = co_await resolver.resolve(clock::now() + patroni_request_timeout);
     if (!addresses) co_return fail(addresses.error().message());
 
     const bool is_ipv6 = url->host.find(':') != std::string::npos;
@@ -86,8 +86,8 @@ awaitable<http_result> send_request(runtime::executor home, std::string address,
     text << request;
     http::response_parser<http::string_body> parser;
     const auto connection = std::make_shared<runtime::control_connection>(home);
-    auto failure =
-        co_await connect(*connection, *addresses, url->host, nullptr, cluster_limit, deadline);
+    auto failure = co_await connect(*connection, *addresses, url->host, nullptr,
+                                    patroni_request_timeout, deadline);
     if (!failure && url->uses_tls) failure = co_await connection->shake_hands(*tls, url->host);
     if (!failure) failure = co_await connection->send(protocol::as_byte_span(text.view()));
     if (!failure) failure = co_await read_response(*connection, parser);
@@ -105,7 +105,7 @@ awaitable<patroni_answer> identify(runtime::executor home, patroni_answer answer
 {
     if (!answer.failure.empty()) co_return answer;
     const http_request request{http::verb::get, "/patroni", 11};
-    const auto got = co_await send_request(home, answer.url, tls, request, cluster_limit);
+    const auto got = co_await send_request(home, answer.url, tls, request, patroni_request_timeout);
     if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
     answer.system_identifier = parse_patroni_identifier(got.body);
     if (answer.system_identifier != 0) co_return answer;
@@ -113,11 +113,11 @@ awaitable<patroni_answer> identify(runtime::executor home, patroni_answer answer
 }
 
 /// At the start, a member cannot yet be matched to a backend by its address.
-bool is_resolving_backends(const cluster_evidence& seen)
+bool is_resolving_backends(const cluster_evidence& observed)
 {
-    return clock::now() < seen.started + cluster_limit &&
+    return clock::now() < observed.started + patroni_request_timeout &&
            std::ranges::any_of(
-               seen.servers,
+               observed.servers,
                [](const server_evidence& each) {
                    return each.config.is_configured && !each.config.is_discovered &&
                           !each.was_probed();
@@ -130,7 +130,7 @@ awaitable<patroni_answer> ask_patroni(runtime::executor home, std::string url,
                                       runtime::tls_context_ptr tls)
 {
     const http_request request{http::verb::get, "/cluster", 11};
-    const auto got = co_await send_request(home, url, tls, request, cluster_limit);
+    const auto got = co_await send_request(home, url, tls, request, patroni_request_timeout);
     if (!got.failure.empty()) co_return patroni_answer{.failure = got.failure};
     auto members = parse_patroni_cluster(got.body);
     if (!members) co_return patroni_answer{.failure = url + ": the response lists no members"};
@@ -168,8 +168,8 @@ awaitable<void> patroni::watch()
 {
     for (;;) {
         co_await refresh();
-        wake_.expires_after(servers_.view()->primary < 0 ? cluster_period_without_primary
-                                                         : cluster_period);
+        wake_.expires_after(servers_.view()->primary < 0 ? patroni_poll_period_without_primary
+                                                         : patroni_poll_period);
         if (urls_.empty() && members_.empty()) wake_.expires_at(clock::time_point::max());
         static_cast<void>(co_await wake_.async_wait(runtime::tuple_token));
     }
@@ -191,8 +191,8 @@ bool patroni::may_be_other_cluster(const patroni_answer& answer) const
     const auto address = [](const patroni_member& each) {
         return std::tie(each.name, each.host, each.port);
     };
-    const auto seen = servers_.state().evidence();
-    const auto* const leader = seen.managers_leader();
+    const auto observed = servers_.state().evidence();
+    const auto* const leader = observed.managers_leader();
     return !std::ranges::is_permutation(answer.members, members_, {}, address, address) ||
            (leader && leader->answers && leader->facts.system_identifier != system_identifier_);
 }
@@ -209,10 +209,11 @@ awaitable<patroni_answer> patroni::ask_own_cluster()
         if (answer.system_identifier == system_identifier_) co_return answer;
     }
     const auto answers = co_await ask_each_patroni(home_, urls_, tls_);
-    const auto seen = servers_.state().evidence();
+    const auto observed = servers_.state().evidence();
     known_cluster known{servers_.state().decided().system_identifier};
-    if (seen.had_primary && system_identifier_ != 0) known.system_identifier = system_identifier_;
-    known.responds = std::ranges::any_of(seen.servers, [&](const server_evidence& each) {
+    if (observed.had_primary && system_identifier_ != 0)
+        known.system_identifier = system_identifier_;
+    known.responds = std::ranges::any_of(observed.servers, [&](const server_evidence& each) {
         return each.answers && each.facts.system_identifier == known.system_identifier;
     });
     auto chosen = choose_answer(answers, known);
@@ -244,11 +245,11 @@ awaitable<void> patroni::refresh()
     }
     auto report = match(members_);
     report.system_identifier = system_identifier_;
-    const auto seen = servers_.state().evidence();
-    std::erase_if(no_load_balance_, [&seen](int node) { return !seen.find(node); });
+    const auto observed = servers_.state().evidence();
+    std::erase_if(no_load_balance_, [&observed](int node) { return !observed.find(node); });
     keep_tags(report, members_, no_load_balance_);
     no_load_balance_ = report.no_load_balance;
-    if (report.has_leader && report.leader < 0 && seen.is_complete) {
+    if (report.has_leader && report.leader < 0 && observed.is_complete) {
         const auto& leader = *std::ranges::find_if(members_, &patroni_member::is_leader);
         warn(
             fmt::format("Patroni's leader \"{}\" is not a backend", config::printable(leader.name)),
@@ -284,8 +285,8 @@ awaitable<std::string> patroni::switch_over(int node)
     if (candidate == members_.end() || urls_.empty())
         co_return fmt::format("node {} is not a member of Patroni's cluster", node);
     const auto leader = std::ranges::find_if(members_, &patroni_member::is_leader);
-    const auto seen = servers_.state().evidence();
-    if (const auto* const other = other_writable_server(seen, node);
+    const auto observed = servers_.state().evidence();
+    if (const auto* const other = other_writable_server(observed, node);
         other && leader == members_.end())
         co_return fmt::format("Patroni has no leader, and would not demote node {}; start Patroni "
                               "on that node, or stop its server",
@@ -297,7 +298,8 @@ awaitable<std::string> patroni::switch_over(int node)
     request.set(http::field::content_type, "application/json");
     if (!authorization_.empty()) request.set(http::field::authorization, authorization_);
     request.body() = boost::json::serialize(body);
-    const auto got = co_await send_request(home_, answering_url_, tls_, request, switchover_limit);
+    const auto got =
+        co_await send_request(home_, answering_url_, tls_, request, patroni_switchover_timeout);
     co_return got.failure.empty() ? "" : "Patroni at " + got.failure;
 }
 

@@ -34,7 +34,7 @@ public:
     void configure(const config::settings& settings);
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
     /// The listener gets each answer before the monitor does, and may add the members as nodes.
-    void share_members(listener with) { listener_ = std::move(with); }
+    void set_member_listener(listener callback) { listener_ = std::move(callback); }
 
     /// Runs until it is cancelled.
     runtime::awaitable<void> watch();

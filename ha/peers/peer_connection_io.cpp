@@ -26,7 +26,7 @@ static_assert(peer_connection::idle_timeout == std::chrono::seconds{4});
 
 }  // namespace
 
-peer_connection::peer_connection(socket stream, member_handshake handshake, peer_connection_tls tls)
+peer_connection::peer_connection(socket stream, peer_handshake handshake, peer_connection_tls tls)
     : stream_(std::move(stream)),
       handshake_(std::move(handshake)),
       with_tls_(std::move(tls)),
@@ -54,15 +54,15 @@ runtime::awaitable<bool> peer_connection::shake_hands()
         handshake_.take(input_);
         output_ += handshake_.take_output();
         flush();
-        if (handshake_.current_state() == member_handshake::state::starting_tls) {
+        if (handshake_.current_state() == peer_handshake::state::starting_tls) {
             if (!co_await encrypt()) co_return false;
             continue;
         }
-        if (handshake_.current_state() != member_handshake::state::in_progress) break;
+        if (handshake_.current_state() != peer_handshake::state::in_progress) break;
         // The remaining input is an incomplete message, so it is shorter than the maximum.
-        if (!co_await read(member_handshake::message_bytes_max - input_.size())) co_return false;
+        if (!co_await read(peer_handshake::message_bytes_max - input_.size())) co_return false;
     }
-    if (handshake_.current_state() == member_handshake::state::refused) {
+    if (handshake_.current_state() == peer_handshake::state::refused) {
         refuse(handshake_.cause());
         co_return false;
     }
@@ -91,8 +91,8 @@ runtime::awaitable<bool> peer_connection::encrypt()
             failure = reached.error();
         } else if (*reached == runtime::handshake::done) {
             tls_has_input_ = true;
-            handshake_.on_encrypted([this](int member) {
-                const auto name = with_tls_.name_of(member);
+            handshake_.on_encrypted([this](int peer_id) {
+                const auto name = with_tls_.name_of(peer_id);
                 if (tls_->names_peer(name)) return std::string{};
                 return fmt::format("certificate of the remote node does not match host name \"{}\"",
                                    name);
@@ -168,7 +168,7 @@ void peer_connection::fail(const error_code& why)
     }
 }
 
-void peer_connection::send(const member_message& message)
+void peer_connection::send(const watchdog_message& message)
 {
     always_assert(signer_.has_value());
     if (has_ended_) return;

@@ -4,8 +4,8 @@
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/tls/tls_stream.hpp"
 #include "ha/client/address_source_io.hpp"
-#include "ha/peers/member_handshake.hpp"
-#include "ha/peers/member_queue.hpp"
+#include "ha/peers/peer_handshake.hpp"
+#include "ha/peers/peer_send_queue.hpp"
 
 #include <boost/asio/basic_stream_socket.hpp>
 #include <boost/asio/generic/stream_protocol.hpp>
@@ -25,7 +25,7 @@ namespace pgtorii::ha {
 struct peer_connection_tls {
     runtime::tls_context_ptr context{};
     /// Returns the host name that the certificate of a node must match.
-    std::function<std::string(int member)> name_of{};
+    std::function<std::string(int peer_id)> name_of{};
 };
 
 /// A connection between two watchdog nodes. It authenticates both ends, and then carries messages
@@ -45,7 +45,7 @@ public:
     static constexpr std::chrono::seconds idle_timeout{4};
 
     /// `handshake` must expect TLS if and only if `tls` has a context.
-    peer_connection(socket stream, member_handshake handshake, peer_connection_tls tls = {});
+    peer_connection(socket stream, peer_handshake handshake, peer_connection_tls tls = {});
     peer_connection(const peer_connection&) = delete;
     peer_connection& operator=(const peer_connection&) = delete;
 
@@ -58,7 +58,7 @@ public:
 
     /// Queues a message and sends it as soon as the socket allows. Call it only after
     /// shake_hands().
-    void send(const member_message& message);
+    void send(const watchdog_message& message);
     /// Sends a keepalive, unless other output is pending.
     void keep_alive() { send_text({}); }
     /// Sends a text, or drops it if other output is pending.
@@ -85,7 +85,7 @@ private:
     void arm_timer();
 
     socket stream_;
-    member_handshake handshake_;
+    peer_handshake handshake_;
     peer_connection_tls with_tls_;
     std::unique_ptr<runtime::tls_stream> tls_;  // null until TLS starts
     bool tls_has_input_ = false;            // TLS may have buffered input, which raises no event
@@ -94,7 +94,7 @@ private:
     std::string input_;
     std::string output_;
     std::size_t sent_bytes_ = 0;  // the part of output_ that has been sent
-    member_queue queue_;
+    peer_send_queue queue_;
     bool is_write_blocked_ = false;
     runtime::timer timer_;
     clock::time_point deadline_ = clock::time_point::max();

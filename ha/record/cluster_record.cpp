@@ -22,7 +22,7 @@ node_state state_by_status(node_state recorded, remembered_status status, bool h
 
 /// Whether a "down" without a reason is Pgpool-II's or an administrator's. pgtorii's own has its
 /// reason in the record, except in the state files that name only the primary.
-bool is_down_by_others(const cluster_record& record, int id)
+bool is_marked_down_externally(const cluster_record& record, int id)
 {
     const auto state = record.node(id).state;
     return (record.has_history || record.primary < 0) && id != record.primary &&
@@ -45,8 +45,8 @@ node_record& cluster_record::edit(int id)
     return nodes[index];
 }
 
-void take_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
-                   const cluster_config& config)
+void apply_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
+                    const cluster_config& config)
 {
     // These modes rely on the status file alone, unless a script has replaced ALWAYS_PRIMARY.
     const bool is_replaced = !record.has_history && record.primary >= 0 &&
@@ -76,7 +76,7 @@ void take_statuses(cluster_record& record, const std::vector<remembered_status>&
         if (stays_up && status != remembered_status::detached) status = remembered_status::usable;
         auto& state = record.nodes[id].state;
         if (status == remembered_status::down && config.compares_histories() &&
-            is_down_by_others(record, node.id)) {
+            is_marked_down_externally(record, node.id)) {
             if (state == node_state::serving) state = node_state::down;
             continue;
         }

@@ -40,9 +40,9 @@ struct node_record {
     node_state state = node_state::serving;
     node_history history = node_history::unknown;
     sync_role sync = sync_role::none;
-    std::string name{};        ///< Its name as a standby, if that is not backend_application_name.
-    bool must_follow = false;  ///< follow_primary_command has yet to finish for it.
-    bool must_move = false;    ///< auto_promote has yet to point it at the primary.
+    std::string name{};  ///< Its name as a standby, if that is not backend_application_name.
+    bool needs_follow_command = false;  ///< follow_primary_command has yet to finish for it.
+    bool needs_repointing = false;      ///< auto_promote has yet to point it at the primary.
     /// Its promotion was ordered, but no plan waits for the outcome any more.
     bool was_abandoned = false;
     /// Identifies the server even if its node ID changes.
@@ -56,7 +56,7 @@ struct node_record {
 /// A synchronous standby that is not a configured backend, so pgtorii cannot query its LSN.
 struct external_standby {
     std::string name;
-    std::uint64_t gone_lsn = 0;  ///< The primary's position when it reported this one gone.
+    std::uint64_t disconnect_lsn = 0;  ///< The primary's position when it reported this one gone.
     friend bool operator==(const external_standby&, const external_standby&) = default;
 };
 
@@ -175,7 +175,7 @@ struct cluster_record {
 
 /// Applies the statuses from pgpool_status, which Pgpool-II or an administrator may have changed.
 /// If `statuses` is empty, the recorded ones are discarded, as by -D. The history is kept.
-void take_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
-                   const cluster_config& config);
+void apply_statuses(cluster_record& record, const std::vector<remembered_status>& statuses,
+                    const cluster_config& config);
 
 }  // namespace pgtorii::ha

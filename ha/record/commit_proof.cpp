@@ -38,7 +38,7 @@ bool has_stopped_receiving(const cluster_record& record, const cluster_evidence&
     return sender && sender->id() != record.primary;
 }
 
-std::string why_set_is_open(const cluster_record& record, const cluster_evidence& observed)
+std::string why_standbys_are_unknown(const cluster_record& record, const cluster_evidence& observed)
 {
     if (record.sync.is_owned) return {};
     const auto listed = parse_standby_names(record.sync.setting);
@@ -98,7 +98,7 @@ commit_proof prove_commits(const cluster_record& record, const cluster_evidence&
             is_any_replaying = is_any_replaying || (member && is_current_standby(record, *member));
         }
     }
-    commit_proof proof{.open_set = why_set_is_open(record, observed)};
+    commit_proof proof{.unknown_standbys = why_standbys_are_unknown(record, observed)};
     if (std::ssize(missing) >= sync.count)
         proof.risk = fmt::format("Acknowledged commits may exist only on synchronous standbys that "
                                  "cannot be checked: {}.",

@@ -18,11 +18,11 @@ struct commit_proof {
     std::string evident_risk{};  ///< It lacks confirmed WAL, or a running standby may have more.
     /// Set with `evident_risk`, and also if too few standbys report their LSN.
     std::string risk{};
-    std::string unsealed{};  ///< Too few have stopped receiving from the old primary.
-    std::string open_set{};  ///< Standbys that pgtorii has never seen may be among the N.
+    std::string unsealed{};          ///< Too few have stopped receiving from the old primary.
+    std::string unknown_standbys{};  ///< Standbys that pgtorii has never seen may be among the N.
 
     /// Returns why the proof is incomplete although there is no known risk.
-    const std::string& gap() const { return unsealed.empty() ? open_set : unsealed; }
+    const std::string& gap() const { return unsealed.empty() ? unknown_standbys : unsealed; }
 };
 
 /// Checks whether `node` has all synchronous commits. `position` is the end of its WAL on the

@@ -82,12 +82,12 @@ void reset_discovered_nodes(cluster_record& record, const cluster_config& config
     for (std::size_t i = 0; i < std::max(record.nodes.size(), config.nodes.size()); ++i) {
         const auto id = static_cast<int>(i);
         const std::string_view recorded = record.node(id).identity;
-        const auto present =
+        const auto current =
             i < config.nodes.size() ? std::string_view{config.nodes[i].identity} : "";
-        if (recorded == present || (!recorded.starts_with(prefix) && !present.starts_with(prefix)))
+        if (recorded == current || (!recorded.starts_with(prefix) && !current.starts_with(prefix)))
             continue;
         const bool is_configured_now =
-            recorded.starts_with(prefix) && recorded.substr(prefix.size()) == present;
+            recorded.starts_with(prefix) && recorded.substr(prefix.size()) == current;
         if (!is_configured_now) {
             record.edit(id) = {.state = node_state::rejoining};
             if (record.primary == id) record.primary = -1;
@@ -95,7 +95,7 @@ void reset_discovered_nodes(cluster_record& record, const cluster_config& config
         }
         // A configured backend gets no identity here, because renumber_nodes() may move its entry
         // from another ID.
-        if (is_configured_now || present.starts_with(prefix)) record.edit(id).identity = present;
+        if (is_configured_now || current.starts_with(prefix)) record.edit(id).identity = current;
     }
 }
 

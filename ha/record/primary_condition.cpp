@@ -37,8 +37,8 @@ const server_evidence* successor_of(const server_evidence& leader, const cluster
     return nullptr;
 }
 
-const server_evidence* rival_at_start(const cluster_record& record,
-                                      const cluster_evidence& observed)
+const server_evidence* newer_primary_at_start(const cluster_record& record,
+                                              const cluster_evidence& observed)
 {
     const auto* const primary = observed.find(record.primary);
     if (observed.had_primary || !primary || has_standbys(record, observed, *primary))
@@ -76,7 +76,7 @@ primary_condition condition_of_primary(const cluster_record& record,
     if (facts.timeline != 0 && facts.timeline < record.timeline) return other_history;
     if (facts.timeline != 0 && facts.fenced_timeline == facts.timeline && !record.is_fenced)
         return fenced;
-    return !is_named && rival_at_start(record, observed) ? contested : fit;
+    return !is_named && newer_primary_at_start(record, observed) ? contested : fit;
 }
 
 }  // namespace pgtorii::ha

@@ -34,8 +34,8 @@ bool is_behind_standby(const cluster_record& record, const cluster_evidence& obs
 /// Detects a failover that happened while pgtorii was not running. Returns a primary on a newer
 /// timeline that has standbys, if the recorded primary has none and this process has not sent any
 /// write yet; otherwise null.
-const server_evidence* rival_at_start(const cluster_record& record,
-                                      const cluster_evidence& observed);
+const server_evidence* newer_primary_at_start(const cluster_record& record,
+                                              const cluster_evidence& observed);
 
 /// Returns a writable server of the same cluster as `leader` on a newer timeline, or null.
 const server_evidence* successor_of(const server_evidence& leader,

@@ -18,7 +18,7 @@ using wall_time = std::chrono::system_clock::time_point;
 constexpr std::size_t list_length_max = config::backend_index_max + 2;
 /// Release 0.2.0 stored this for a listed standby that was down. It is read as `member`, because
 /// the standby may have returned unnoticed.
-constexpr sync_role stored_left{2};
+constexpr sync_role legacy_left_role{2};
 
 // The stored format: the names must not change.
 
@@ -29,8 +29,8 @@ auto fields_of(const node_record&)
                       pair{"history", &T::history},
                       pair{"sync", &T::sync},
                       pair{"name", &T::name},
-                      pair{"follow", &T::must_follow},
-                      pair{"move", &T::must_move},
+                      pair{"follow", &T::needs_follow_command},
+                      pair{"move", &T::needs_repointing},
                       pair{"abandoned", &T::was_abandoned},
                       pair{"identity", &T::identity},
                       pair{"signal", &T::has_standby_signal},
@@ -40,7 +40,7 @@ auto fields_of(const node_record&)
 auto fields_of(const external_standby&)
 {
     using T = external_standby;
-    return std::tuple{pair{"name", &T::name}, pair{"gone", &T::gone_lsn}};
+    return std::tuple{pair{"name", &T::name}, pair{"gone", &T::disconnect_lsn}};
 }
 
 auto fields_of(const synchronous_set&)
@@ -252,7 +252,7 @@ std::optional<cluster_record> read_cluster_record(std::string_view text)
         return std::nullopt;
     }
     for (auto& node : record.nodes) {
-        if (node.sync == stored_left) node.sync = sync_role::member;
+        if (node.sync == legacy_left_role) node.sync = sync_role::member;
     }
     if (!is_in_range(record)) return std::nullopt;
     return record;

@@ -8,7 +8,7 @@ int promoted_node(const cluster_record& record)
     return record.plan.step == plan_step::promoting ? record.plan.candidate : -1;
 }
 
-bool promises_more(const cluster_record& before, const cluster_record& after)
+bool strengthens_guarantee(const cluster_record& before, const cluster_record& after)
 {
     for (int id = 0; id < std::ssize(before.nodes); ++id) {
         if (before.node(id).sync > after.node(id).sync) return true;
@@ -34,7 +34,7 @@ bool is_legal_transition(const cluster_record& before, const cluster_record& aft
     // recorded guarantee becomes stronger only at the end of a change that was stored first.
     if (after.sync.confirmed_lsn < before.sync.confirmed_lsn) return false;
     return !before.sync.is_owned || !after.sync.is_owned || before.sync.is_changing ||
-           !promises_more(before, after);
+           !strengthens_guarantee(before, after);
 }
 
 }  // namespace pgtorii::ha

@@ -66,10 +66,10 @@ const server_evidence* sender_of(const cluster_record& record, const cluster_evi
     const auto name = standby_name_of(record, standby);
     const server_evidence* found = nullptr;
     for (const auto& each : observed.servers) {
-        const bool lists_it = std::ranges::any_of(each.facts.receivers, [&](const auto& row) {
+        const bool lists_standby = std::ranges::any_of(each.facts.receivers, [&](const auto& row) {
             return normalized_name(row.application_name) == name;
         });
-        if (!each.answers || each.id() == standby.id() || !lists_it) continue;
+        if (!each.answers || each.id() == standby.id() || !lists_standby) continue;
         if (found) return nullptr;
         found = &each;
     }
@@ -94,11 +94,11 @@ bool streams_from(const cluster_record& record, const cluster_evidence& observed
     if (facts.timeline == origin.facts.timeline) return true;
     // A standby that is past the fork on an older timeline stays connected, and receives nothing.
     const auto fork = origin.id() == record.primary ? record.fork_lsn : origin.facts.fork_lsn;
-    const bool advances = standby.progress.is_steady && standby.progress.has_received;
+    const bool advances = standby.progress.has_same_receiver && standby.progress.has_received;
     return facts.received_lsn > fork && (is_caught_up || advances);
 }
 
-bool catches_up(const server_evidence& standby, const server_evidence& primary)
+bool catches_up_from_archive(const server_evidence& standby, const server_evidence& primary)
 {
     return !standby.facts.is_receiving && standby.progress.has_received &&
            standby.facts.replay != replay_activity::busy && standby.facts.lsn >= primary.facts.lsn;
@@ -129,7 +129,7 @@ node_history history_of(const cluster_record& record, const cluster_evidence& ob
         const bool replays = standby.progress.replayed_at == standby.progress.answered_at ||
                              facts.lsn == primary->facts.lsn;
         const bool is_suspect = before == diverged || before == unwatched;
-        return !is_suspect || (standby.progress.is_steady && replays) ? current : before;
+        return !is_suspect || (standby.progress.has_same_receiver && replays) ? current : before;
     }
     if (!facts.is_timeline_minimum && facts.timeline < record.timeline) return unknown;
     if (const auto* const head = origin_of(record, observed, standby); head && head != primary)
@@ -137,12 +137,13 @@ node_history history_of(const cluster_record& record, const cluster_evidence& ob
     if (facts.is_receiving && has_other_source(observed, standby, record.primary) &&
         !sender_of(record, observed, standby))
         return diverged;
-    const bool is_number_unique =
+    const bool is_timeline_unique =
         std::ranges::count(record.nodes, diverged, &node_record::history) == 0;
     const bool is_restoring_archive =
-        primary && primary->is_writable() && catches_up(standby, *primary);
-    const bool is_number_proof = is_number_unique && (before != unwatched || is_restoring_archive);
-    return facts.timeline == record.timeline && is_number_proof ? current : before;
+        primary && primary->is_writable() && catches_up_from_archive(standby, *primary);
+    const bool is_timeline_conclusive =
+        is_timeline_unique && (before != unwatched || is_restoring_archive);
+    return facts.timeline == record.timeline && is_timeline_conclusive ? current : before;
 }
 
 bool is_current_standby(const cluster_record& record, const server_evidence& server)

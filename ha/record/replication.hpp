@@ -26,7 +26,7 @@ bool streams_from(const cluster_record& record, const cluster_evidence& observed
 
 /// Whether a standby without a WAL receiver is fed from an archive, and has reached the primary's
 /// last known position.
-bool catches_up(const server_evidence& standby, const server_evidence& primary);
+bool catches_up_from_archive(const server_evidence& standby, const server_evidence& primary);
 
 /// Whether any backend streams from the server, directly or in a cascade.
 bool has_standbys(const cluster_record& record, const cluster_evidence& observed,

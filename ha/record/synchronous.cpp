@@ -115,8 +115,8 @@ std::uint64_t quorum_position(const cluster_record& record, const cluster_eviden
     return positions[count - 1];
 }
 
-void track_members(cluster_record& record, const cluster_evidence& observed,
-                   const server_evidence& primary, const standby_names& listed)
+void track_synchronous_backends(cluster_record& record, const cluster_evidence& observed,
+                                const server_evidence& primary, const standby_names& listed)
 {
     for (const auto& each : observed.servers) {
         const auto name = standby_name_of(record, each);
@@ -136,13 +136,14 @@ void track_externals(cluster_record& record, const cluster_evidence& observed,
     auto& externals = record.sync.externals;
     for (auto& each : externals) {
         if (erase_one(present, each.name))
-            each.gone_lsn = 0;
-        else if (each.gone_lsn == 0)
-            each.gone_lsn = primary.facts.lsn;
+            each.disconnect_lsn = 0;
+        else if (each.disconnect_lsn == 0)
+            each.disconnect_lsn = primary.facts.lsn;
     }
     const auto passed = quorum_position(record, observed, &server_facts::received_lsn);
-    std::erase_if(externals,
-                  [&](const auto& each) { return each.gone_lsn != 0 && passed >= each.gone_lsn; });
+    std::erase_if(externals, [&](const auto& each) {
+        return each.disconnect_lsn != 0 && passed >= each.disconnect_lsn;
+    });
     for (auto& name : present) {
         if (externals.size() < external_count_max) externals.push_back({.name = std::move(name)});
     }
@@ -169,7 +170,7 @@ void track_synchronous_set(cluster_record& record, const cluster_evidence& obser
         if (sync.count > 0) raise_minimum_lsn(record, primary.facts.lsn);
     }
     sync.is_optional = primary.facts.commits_locally;
-    track_members(record, observed, primary, listed);
+    track_synchronous_backends(record, observed, primary, listed);
     track_externals(record, observed, primary, listed);
 }
 

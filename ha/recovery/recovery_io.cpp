@@ -71,9 +71,10 @@ struct recovery::primary_connection {
     recovery_queries queries;
 };
 
-recovery::recovery(boost::asio::io_context& control, recovery_board& board, attacher attach)
+recovery::recovery(boost::asio::io_context& control, shared_recovery_progress& published,
+                   attacher attach)
     : home_(control.get_executor()),
-      board_(board),
+      published_(published),
       attach_(std::move(attach)),
       tasks_(home_)
 {
@@ -163,15 +164,15 @@ runtime::awaitable<std::string> recovery::log_in(primary_connection& source_serv
                                                  const recovery_plan& plan)
 {
     const auto deadline = clock::now() + recovery_login_timeout;
-    address_source names(home_, plan.source.hostname, plan.source.port);
-    const auto addresses = co_await names.resolve(deadline);
+    address_source resolver(home_, plan.source.hostname, plan.source.port);
+    const auto addresses = co_await resolver.resolve(deadline);
     if (!addresses) co_return addresses.error().message();
     const login_target target{*addresses, plan.source.hostname, plan.source.port, tls_,
                               plan.connect_timeout};
     auto failure = co_await connect_and_log_in(*source_server.connection, source_server.queries,
                                                target, deadline);
     if (!failure && !source_server.queries.failure()) {
-        source_server.queries.lift_limits();
+        source_server.queries.disable_timeouts();
         failure = co_await converse(*source_server.connection, source_server.queries);
     }
     if (source_server.connection->is_late()) failure = errc::check_late;
@@ -183,13 +184,13 @@ runtime::awaitable<std::string> recovery::log_in(primary_connection& source_serv
 runtime::awaitable<outcome> recovery::wait_for_target(const recovery_plan& plan)
 {
     enter(recovery_step::waiting, plan);
-    const auto deadline = clock::now() + plan.start_limit;
+    const auto deadline = clock::now() + plan.start_timeout;
     runtime::timer pause(home_);
     for (;;) {
         const auto seen = co_await probe_target(plan);
         if (seen.verdict == verdict::answered) {
             if (seen.facts.in_recovery) co_return std::nullopt;
-            co_return target_is_no_standby(plan);
+            co_return target_is_not_standby(plan);
         }
         if (clock::now() >= deadline) {
             co_return target_did_not_start(plan, seen.message.empty() ? seen.failure.message()
@@ -210,25 +211,25 @@ runtime::awaitable<observation> recovery::probe_target(const recovery_plan& plan
     node.login = plan.login;
     node.connect_timeout = plan.connect_timeout;
     node.check_timeout = target_probe_timeout;
-    address_source names(home_, node.hostname, node.port);
-    auto probed = co_await look_at(home_, node, look_for::role, names, tls_);
+    address_source resolver(home_, node.hostname, node.port);
+    auto probed = co_await look_at(home_, node, look_for::role, resolver, tls_);
     if (probed.connection) disconnect(*probed.connection);
     co_return std::move(probed.seen);
 }
 
 void recovery::enter(recovery_step step, const recovery_plan& plan, std::string failure)
 {
-    auto text = announcement_of(step, plan);
+    auto text = log_text_of(step, plan);
     if (!failure.empty()) text.detail = failure;
     runtime::log::write(text.level, {},
                         {.message = text.message, .detail = text.detail, .hint = text.hint});
-    auto progress = board_.get();
+    auto progress = published_.get();
     if (step == recovery_step::checking)
         progress = {.node = plan.target.node, .started = std::chrono::system_clock::now()};
     progress.step = step;
     progress.step_started = std::chrono::system_clock::now();
     progress.failure = std::move(failure);
-    board_.set(std::move(progress));
+    published_.set(std::move(progress));
 }
 
 }  // namespace pgtorii::ha

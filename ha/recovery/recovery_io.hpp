@@ -4,8 +4,8 @@
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/control/task_group.hpp"
 #include "core/runtime/tls/tls_context.hpp"
-#include "ha/recovery/recovery_board.hpp"
 #include "ha/recovery/recovery_plan.hpp"
+#include "ha/recovery/recovery_progress.hpp"
 #include "ha/view/cluster_view.hpp"
 #include "ha/view/observation.hpp"
 #include "ha/view/refusal.hpp"
@@ -27,8 +27,9 @@ public:
     /// Lets clients use the node again.
     using attacher = std::function<runtime::awaitable<outcome>(int node)>;
 
-    /// Each step is published on `board`.
-    recovery(boost::asio::io_context& control, recovery_board& board, attacher attach);
+    /// Each step is published on `published`.
+    recovery(boost::asio::io_context& control, shared_recovery_progress& published,
+             attacher attach);
 
     /// Sets the TLS context for new connections; null disables TLS.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
@@ -58,7 +59,7 @@ private:
     void enter(recovery_step step, const recovery_plan& plan, std::string failure = {});
 
     runtime::executor home_;
-    recovery_board& board_;
+    shared_recovery_progress& published_;
     attacher attach_;
     runtime::tls_context_ptr tls_;
     /// A recovery is running.

@@ -10,7 +10,7 @@ namespace {
 
 constexpr const char* request_failed = "process recovery request failed";
 
-recovery_plan::place place_of(const node_view& node)
+recovery_plan::server_location location_of(const node_view& node)
 {
     return {.node = node.id,
             .hostname = node.hostname,
@@ -44,7 +44,7 @@ std::string_view name_of(recovery_step step)
     return "";
 }
 
-std::string_view recovery_plan::place::hostname_for_scripts() const
+std::string_view recovery_plan::server_location::hostname_for_scripts() const
 {
     const bool is_local = hostname.empty() || hostname.starts_with('/');
     return is_local ? std::string_view{"localhost"} : hostname;
@@ -72,15 +72,15 @@ std::variant<recovery_plan, refusal> plan_recovery(const cluster_view& view,
     if (view.primary < 0) return refuse("there is no primary server to copy from");
 
     const auto& source = view.nodes[static_cast<std::size_t>(view.primary)];
-    return recovery_plan{.source = place_of(source),
-                         .target = place_of(target),
+    return recovery_plan{.source = location_of(source),
+                         .target = location_of(target),
                          .login = login_of_recovery(settings),
                          .first_stage_command = settings.recovery_1st_stage_command,
                          .connect_timeout = source.connect_timeout,
-                         .start_limit = settings.recovery_timeout};
+                         .start_timeout = settings.recovery_timeout};
 }
 
-log_text announcement_of(recovery_step step, const recovery_plan& plan)
+log_text log_text_of(recovery_step step, const recovery_plan& plan)
 {
     constexpr auto level = config::message_level::log;
     switch (step) {
@@ -153,10 +153,10 @@ refusal target_did_not_start(const recovery_plan& plan, std::string_view cause)
             .detail = fmt::format("postmaster on hostname:\"{}\" database:\"{}\" user:\"{}\" "
                                   "failed to start in {} second: {}",
                                   plan.target.hostname, plan.login.database, plan.login.user,
-                                  plan.start_limit.count(), cause)};
+                                  plan.start_timeout.count(), cause)};
 }
 
-refusal target_is_no_standby(const recovery_plan& plan)
+refusal target_is_not_standby(const recovery_plan& plan)
 {
     return {.message =
                 fmt::format("node recovery failed, node id: {} is not a standby", plan.target.node),

@@ -32,7 +32,7 @@ std::string_view name_of(recovery_step step);
 /// The parameters of one online recovery. They are fixed when it begins, so a reload has no effect
 /// on it. Source: Pgpool-II, runtime-online-recovery.
 struct recovery_plan {
-    struct place {
+    struct server_location {
         int node = 0;
         std::string hostname;  ///< A leading slash: the directory of a Unix-domain socket.
         int port = 0;
@@ -42,12 +42,12 @@ struct recovery_plan {
         std::string_view hostname_for_scripts() const;
     };
 
-    place source;       ///< The primary.
-    place target;       ///< The server being recovered.
-    check_login login;  ///< Used for both servers.
+    server_location source;  ///< The primary.
+    server_location target;  ///< The server being recovered.
+    check_login login;       ///< Used for both servers.
     std::string first_stage_command;
     std::chrono::milliseconds connect_timeout{};  ///< Zero: no limit.
-    std::chrono::seconds start_limit{};           ///< The timeout of the step `waiting`.
+    std::chrono::seconds start_timeout{};         ///< The timeout of the step `waiting`.
 };
 
 /// Returns the credentials of recovery_user, which apply to all servers.
@@ -58,7 +58,7 @@ std::variant<recovery_plan, refusal> plan_recovery(const cluster_view& view,
                                                    const config::settings& settings, int node);
 
 /// Returns the log message for the start of a step.
-log_text announcement_of(recovery_step step, const recovery_plan& plan);
+log_text log_text_of(recovery_step step, const recovery_plan& plan);
 
 // The errors of online recovery, in Pgpool-II's wording. `cause` is the error from the server or
 // the connection.
@@ -72,7 +72,7 @@ refusal first_stage_failed(const recovery_plan& plan, std::string_view cause);
 refusal remote_start_failed(std::string_view cause);
 refusal target_did_not_start(const recovery_plan& plan, std::string_view cause);
 /// The target has started as a writable server, so clients must not use it.
-refusal target_is_no_standby(const recovery_plan& plan);
+refusal target_is_not_standby(const recovery_plan& plan);
 /// pgtorii is shutting down.
 refusal recovery_was_interrupted();
 

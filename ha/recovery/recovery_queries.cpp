@@ -5,7 +5,7 @@
 
 namespace pgtorii::ha {
 
-void recovery_queries::lift_limits()
+void recovery_queries::disable_timeouts()
 {
     // transaction_timeout exists only in PostgreSQL 17 and later.
     begin_question().query(

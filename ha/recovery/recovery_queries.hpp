@@ -18,7 +18,7 @@ public:
     explicit recovery_queries(check_login login) : server_talk(std::move(login)) {}
 
     /// Disables the server's statement timeouts, because a base backup may take hours.
-    void lift_limits();
+    void disable_timeouts();
     void run_first_stage(const recovery_plan& plan);
     void start_target(const recovery_plan& plan);
 

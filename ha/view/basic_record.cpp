@@ -6,10 +6,10 @@
 
 namespace pgtorii::ha {
 
-std::string text_of(const basic_record& memory)
+std::string text_of(const basic_record& stored)
 {
     auto text = fmt::format("version {}\nepoch {}\nprimary {}\ncandidate {}\n",
-                            failover_file::version, memory.epoch, memory.primary, memory.candidate);
+                            failover_file::version, stored.epoch, stored.primary, stored.candidate);
     text += fmt::format("checksum {:08x}\n", checksum_of(text));
     return text;
 }

@@ -22,7 +22,7 @@ struct failover_file {
     static constexpr int version = 1;
 };
 
-std::string text_of(const basic_record& memory);
+std::string text_of(const basic_record& stored);
 /// Returns nullopt if the text is corrupt or has a later version.
 std::optional<basic_record> read_basic_record(std::string_view text);
 

@@ -29,9 +29,9 @@ struct server_progress {
     clock::time_point returned_at{};     ///< The end of the first probe after an outage.
     clock::time_point replayed_at{};     ///< The first probe that showed its replay position.
     bool has_received = false;           ///< It received WAL between its last two answers.
-    bool keeps_up = false;         ///< It has replayed all that it had at the previous answer.
-    bool is_steady = false;        ///< The same WAL receiver process ran at both answers.
-    bool streamed_to_end = false;  ///< It was streaming when the primary last answered.
+    bool keeps_up = false;           ///< It has replayed all that it had at the previous answer.
+    bool has_same_receiver = false;  ///< The same WAL receiver process ran at both answers.
+    bool streamed_to_end = false;    ///< It was streaming when the primary last answered.
     /// Replay had run out of WAL at an earlier answer, and its position has not moved since.
     bool is_out_of_wal = false;
     /// The last time at which any probe, or its open connection, showed that the server runs.
@@ -52,7 +52,7 @@ struct server_evidence {
     bool is_closed = false;      ///< It is starting up or shutting down.
     /// It has been starting up or shutting down for longer than a restart or the health check's
     /// retries take.
-    bool stays_closed = false;
+    bool is_restart_overdue = false;
     /// Its health check has failed, retries included; also with DISALLOW_TO_FAILOVER.
     bool has_failed = false;
     bool is_lost = false;  ///< It is down or detached.

@@ -70,7 +70,7 @@ struct failover_totals {
 };
 
 /// Holds the recent events for SHOW. Thread-safe.
-class failover_board {
+class shared_failover_history {
 public:
     static constexpr std::size_t count_max = 100;
 

@@ -11,7 +11,7 @@ namespace pgtorii::ha {
 namespace {
 
 constexpr std::size_t node_count_max = 128;
-constexpr std::size_t old_form_bytes = node_count_max * sizeof(std::int32_t);
+constexpr std::size_t binary_format_bytes = node_count_max * sizeof(std::int32_t);
 
 bool begins_with(std::string_view line, std::string_view word)
 {
@@ -31,17 +31,18 @@ std::optional<remembered_status> status_of(std::string_view line)
 
 /// Parses Pgpool-II's binary format: 0 unused, 1 waiting, 2 up, 3 down. Returns nullopt for any
 /// other format.
-std::optional<status_file> read_old_form(std::string_view bytes)
+std::optional<status_file> read_binary_format(std::string_view bytes)
 {
-    if (bytes.size() < old_form_bytes || bytes.substr(0, old_form_bytes).find('\0') == bytes.npos)
+    if (bytes.size() < binary_format_bytes ||
+        bytes.substr(0, binary_format_bytes).find('\0') == bytes.npos)
         return std::nullopt;
     std::array<std::int32_t, node_count_max> numbers;
-    std::memcpy(numbers.data(), bytes.data(), old_form_bytes);
+    std::memcpy(numbers.data(), bytes.data(), binary_format_bytes);
     status_file read;
     for (const auto number : numbers) {
         if (number < 0 || number > 3) return std::nullopt;
         read.nodes.push_back(number == 3 ? remembered_status::down : remembered_status::usable);
-        read.is_useless = read.is_useless && number != 1 && number != 2;
+        read.has_no_node_up = read.has_no_node_up && number != 1 && number != 2;
     }
     return read;
 }
@@ -65,7 +66,7 @@ std::string_view line_of(const node_view& node)
 
 status_file read_status_file(std::string_view bytes)
 {
-    if (auto read = read_old_form(bytes)) return std::move(*read);
+    if (auto read = read_binary_format(bytes)) return std::move(*read);
     status_file read;
     while (!bytes.empty() && read.nodes.size() < node_count_max) {
         const auto end = std::min(bytes.find('\n'), bytes.size());
@@ -75,7 +76,7 @@ status_file read_status_file(std::string_view bytes)
         read.nodes.push_back(status.value_or(remembered_status::usable));
         if (!status && read.unreadable_line == 0)
             read.unreadable_line = static_cast<int>(read.nodes.size());
-        if (begins_with(line, "up")) read.is_useless = false;
+        if (begins_with(line, "up")) read.has_no_node_up = false;
     }
     return read;
 }

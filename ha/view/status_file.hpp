@@ -32,7 +32,7 @@ struct status_file {
     std::vector<remembered_status> nodes;  ///< Index is the node id; may be shorter or longer.
     int unreadable_line = 0;               ///< The number of the first invalid line, or 0.
     /// The file marks no node as up. Such a file is ignored, as in Pgpool-II.
-    bool is_useless = true;
+    bool has_no_node_up = true;
 };
 
 /// Reads the file's bytes; also the old binary form, which has a number for each node.

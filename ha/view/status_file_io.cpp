@@ -21,7 +21,7 @@ namespace {
 
 using config::message_level;
 
-constexpr std::chrono::seconds finish_limit{2};
+constexpr std::chrono::seconds final_write_timeout{2};
 /// How often the wait for a hung write checks the shutdown deadline.
 constexpr std::chrono::seconds write_poll_period{1};
 
@@ -94,7 +94,7 @@ std::vector<remembered_status> load_status_file(const std::string& path)
                         fmt::format("Line {} of \"{}\" must be \"up\", \"down\" or \"unused\".",
                                     read.unreadable_line, path));
     }
-    if (read.is_useless) {
+    if (read.has_no_node_up) {
         log_status_file(message_level::log, fmt::format("ignoring file \"{}\"", path),
                         "It marks no server as up.");
         return {};
@@ -114,7 +114,7 @@ void discard_status_file(const std::string& path)
     }
 }
 
-status_keeper::status_keeper(runtime::executor home, std::string path)
+status_file_writer::status_file_writer(runtime::executor home, std::string path)
     : home_(home),
       path_(std::move(path)),
       wake_(home),
@@ -122,26 +122,26 @@ status_keeper::status_keeper(runtime::executor home, std::string path)
 {
 }
 
-void status_keeper::start()
+void status_file_writer::start()
 {
     tasks_.spawn([this] { return write(); });
 }
 
-void status_keeper::keep(std::string text)
+void status_file_writer::keep(std::string text)
 {
     if (text.empty() || text == wanted_) return;
     wanted_ = std::move(text);
     wake_.cancel();
 }
 
-runtime::awaitable<void> status_keeper::finish()
+runtime::awaitable<void> status_file_writer::finish()
 {
-    shutdown_deadline_ = clock::now() + finish_limit;
+    shutdown_deadline_ = clock::now() + final_write_timeout;
     wake_.cancel();
     co_await tasks_.join();
 }
 
-runtime::awaitable<void> status_keeper::write()
+runtime::awaitable<void> status_file_writer::write()
 {
     for (;;) {
         if (written_ != wanted_) {
@@ -158,7 +158,7 @@ runtime::awaitable<void> status_keeper::write()
 }
 
 /// Writes must not overlap, or an older text could replace a newer one.
-runtime::awaitable<void> status_keeper::write_now(std::string text)
+runtime::awaitable<void> status_file_writer::write_now(std::string text)
 {
     using outcome = std::optional<config::problem>;
     runtime::background_job<outcome> writing{

@@ -30,9 +30,9 @@ void discard_status_file(const std::string& path);
 
 /// Keeps the status file up to date. Writes run one at a time on another thread, and only the
 /// latest pending text is written. Control thread only.
-class status_keeper {
+class status_file_writer {
 public:
-    status_keeper(runtime::executor home, std::string path);
+    status_file_writer(runtime::executor home, std::string path);
 
     void start();
     /// Schedules a write of `text`. An empty text leaves the file unchanged.

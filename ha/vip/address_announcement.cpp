@@ -42,7 +42,7 @@ std::uint16_t checksum_of(const octets& text)
     return static_cast<std::uint16_t>(~sum);
 }
 
-octets neighbour_advertisement(const config::ip_address& address, const mac_address& owner)
+octets neighbor_advertisement(const config::ip_address& address, const mac_address& owner)
 {
     constexpr std::uint8_t icmpv6 = 58;
     constexpr std::uint8_t length = 32;
@@ -65,7 +65,7 @@ octets neighbour_advertisement(const config::ip_address& address, const mac_addr
 
 std::vector<octets> announcement_of(const config::ip_address& address, const mac_address& owner)
 {
-    if (!address.is_ipv4()) return {neighbour_advertisement(address, owner)};
+    if (!address.is_ipv4()) return {neighbor_advertisement(address, owner)};
     constexpr std::uint8_t request = 1;
     constexpr std::uint8_t reply = 2;
     // Linux treats a reply as gratuitous only if it is addressed to its own sender.

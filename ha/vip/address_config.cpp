@@ -81,10 +81,10 @@ std::optional<int> prefix_from(std::string_view word, const config::ip_address& 
     const auto slash = word.find('/');
     const auto host = word.substr(0, slash);
     if (host != address_mark && config::ip_address::parse(host) != address) return std::nullopt;
-    const int most = address.is_ipv4() ? 32 : 128;
-    if (slash == std::string_view::npos) return most;
+    const int bits_max = address.is_ipv4() ? 32 : 128;
+    if (slash == std::string_view::npos) return bits_max;
     const auto bits = number_from<int>(word.substr(slash + 1), 10);
-    return bits && *bits >= 0 && *bits <= most ? bits : std::nullopt;
+    return bits && *bits >= 0 && *bits <= bits_max ? bits : std::nullopt;
 }
 
 /// Quotes a command so that it runs as in Pgpool-II: split at white space, without shell expansion.
@@ -116,31 +116,31 @@ std::optional<interface_binding> binding_from(std::string_view command,
     const auto words = words_of(command);
     const auto operands = operands_of(words);
     if (!operands) return std::nullopt;
-    interface_binding place;
+    interface_binding binding;
     const auto prefix = prefix_from(operands->front(), address);
     if (!prefix) return std::nullopt;
-    place.prefix_bits = *prefix;
+    binding.prefix_bits = *prefix;
     for (auto left = operands->subspan(1); !left.empty(); left = left.subspan(2)) {
         if (left.size() == 1) return std::nullopt;
         const auto name = left[0];
         const auto value = left[1];
         if (name == "dev")
-            place.device = value;
+            binding.device = value;
         else if (name == "label")
-            place.label = value;
+            binding.label = value;
         else if (is_one_of(name, {"brd", "broadcast"}) && value == "+")
-            place.has_broadcast = true;
+            binding.has_broadcast = true;
         else if (!(name == "scope" && value == "global") &&
                  !(is_one_of(name, {"valid_lft", "preferred_lft"}) && value == lifetime_mark))
             return std::nullopt;
     }
     constexpr std::string_view forbidden_characters = "'\"\\$`;&|<>()/";
-    for (const auto* const name : {&place.device, &place.label}) {
+    for (const auto* const name : {&binding.device, &binding.label}) {
         if (name->size() > label_bytes_max ||
             name->find_first_of(forbidden_characters) != std::string::npos)
             return std::nullopt;
     }
-    return place.device.empty() ? std::nullopt : std::optional{place};
+    return binding.device.empty() ? std::nullopt : std::optional{binding};
 }
 
 std::string with_lifetime(std::string_view command, std::chrono::seconds lifetime)
@@ -166,12 +166,12 @@ address_config address_config_of(const config::settings& settings)
     const auto arping = without_sudo(announcing);
     found.is_arping = !arping.empty() && name_of_program(arping.front()) == "arping";
     if (!found.address) return found;
-    found.place = binding_from(settings.if_up_cmd, *found.address);
+    found.binding = binding_from(settings.if_up_cmd, *found.address);
     // A custom if_down_cmd may do more than remove the address, so the commands must be run.
-    const auto taken_from = binding_from(settings.if_down_cmd, *found.address);
+    const auto down_binding = binding_from(settings.if_down_cmd, *found.address);
     if (!found.down_command.empty() &&
-        (!taken_from || !found.place || taken_from->device != found.place->device))
-        found.place.reset();
+        (!down_binding || !found.binding || down_binding->device != found.binding->device))
+        found.binding.reset();
     return found;
 }
 

@@ -17,7 +17,7 @@ struct address_config {
     std::string text;  ///< delegate_ip; empty if there is no virtual IP.
     std::optional<config::ip_address> address{};
     /// The interface on which pgtorii itself adds the address; nullopt if up_command adds it.
-    std::optional<interface_binding> place{};
+    std::optional<interface_binding> binding{};
 
     std::string up_command{};  ///< $_LFT_$ in it stands for the address's lifetime.
     std::string down_command{};

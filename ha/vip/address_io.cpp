@@ -123,15 +123,15 @@ address_result virtual_address::result_of(const address_order& order) const
     switch (order.what) {
     case address_order::kind::clear_cache: clear_cache_(); break;
     case address_order::kind::set: {
-        const bool was_there = check().is_present;
-        auto reply = result_from(set_address(*config_.address, *config_.place, order.lifetime));
-        reply.is_present = was_there;
+        const bool was_present = check().is_present;
+        auto reply = result_from(set_address(*config_.address, *config_.binding, order.lifetime));
+        reply.is_present = was_present;
         return reply;
     }
     case address_order::kind::remove:
-        return result_from(remove_address(*config_.address, *config_.place));
+        return result_from(remove_address(*config_.address, *config_.binding));
     case address_order::kind::announce:
-        return result_from(announce_address(*config_.address, config_.place->device));
+        return result_from(announce_address(*config_.address, config_.binding->device));
     case address_order::kind::check: return check();
     case address_order::kind::command: break;
     }

@@ -23,7 +23,7 @@ constexpr clock::duration kernel_delay = 400ms;
 constexpr clock::duration command_wait_timeout = 5s;
 /// A command that runs for longer is killed.
 constexpr std::chrono::milliseconds command_kill_timeout = 60s;
-constexpr clock::duration retry_pause = 1s;
+constexpr clock::duration address_retry_delay = 1s;
 constexpr clock::duration address_check_period = 2s;
 constexpr int announcement_count = 11;  // one a second for 10 s
 constexpr int test_attempt_count = 3;
@@ -47,9 +47,9 @@ std::string_view name_of(address_step step)
 void address_plan::start(clock::time_point now)
 {
     now_ = now;
-    is_by_command_ = !config_.place;
-    announces_by_command_ = !config_.place;
-    has_address_ = config_.place || !config_.up_command.empty();
+    uses_commands_ = !config_.binding;
+    announces_by_command_ = !config_.binding;
+    has_address_ = config_.binding || !config_.up_command.empty();
     if (has_address_) order(job::initial_check, {.what = address_order::kind::check});
 }
 
@@ -79,14 +79,14 @@ void address_plan::step(clock::time_point now)
 
 clock::duration address_plan::margin() const
 {
-    if (!is_by_command_ || !has_address_) return release_margin_min;
+    if (!uses_commands_ || !has_address_) return release_margin_min;
     return std::clamp(lease_length_ / 3, release_margin_min, release_margin_min + command_time);
 }
 
 /// Returns the lifetime of the address, rounded down so that it expires before the lease does.
 seconds address_plan::lifetime_of(clock::duration lease) const
 {
-    const auto left = lease - (is_by_command_ ? command_time : kernel_delay);
+    const auto left = lease - (uses_commands_ ? command_time : kernel_delay);
     return std::max(std::chrono::floor<seconds>(left), 0s);
 }
 
@@ -94,12 +94,12 @@ seconds address_plan::lifetime_of(clock::duration lease) const
 bool address_plan::advance()
 {
     switch (step_) {
-    case address_step::resting: take_down(); return begin_escalation();
+    case address_step::resting: request_removal(); return begin_escalation();
     case address_step::escalating: return escalate();
     case address_step::raising: return raise();
     case address_step::holding: hold(); return false;
     case address_step::lowering: return lower();
-    case address_step::de_escalating: take_down(); return de_escalate();
+    case address_step::de_escalating: request_removal(); return de_escalate();
     }
     return false;
 }
@@ -125,7 +125,7 @@ bool address_plan::escalate()
         add_log(message_level::warning, "wd_escalation_command has not finished yet",
                 "The escalation continues without waiting for it.");
     }
-    raise_at_ = now_;
+    add_at_ = now_;
     enter(has_address_ ? address_step::raising : address_step::holding);
     return true;
 }
@@ -133,17 +133,17 @@ bool address_plan::escalate()
 bool address_plan::raise()
 {
     const bool must_wait = is_running(job::raise) || is_running(job::lower);
-    if (!must_wait && !is_early(raise_at_)) order_address();
+    if (!must_wait && !is_early(add_at_)) request_address();
     return false;
 }
 
-void address_plan::order_address()
+void address_plan::request_address()
 {
     const auto lifetime = lifetime_left();
     if (lifetime < 1s) return;  // wait for the next renewal of the lease
     may_be_up_ = true;
     up_until_ = now_ + lifetime;
-    if (is_by_command_)
+    if (uses_commands_)
         run(job::raise, with_lifetime(config_.up_command, lifetime));
     else
         order(job::raise, {.what = address_order::kind::set, .lifetime = lifetime});
@@ -162,14 +162,14 @@ void address_plan::hold()
 /// other programs of each change.
 void address_plan::renew()
 {
-    if (is_by_command_ && !config_.has_lifetime()) return;
-    if (is_running(job::raise) || is_early(raise_at_)) return;
-    const clock::duration usual_gain = is_by_command_ ? 2s : 1s;
-    const clock::duration whole = lifetime_of(lease_length_);
+    if (uses_commands_ && !config_.has_lifetime()) return;
+    if (is_running(job::raise) || is_early(add_at_)) return;
+    const clock::duration usual_gain = uses_commands_ ? 2s : 1s;
+    const clock::duration full_lifetime = lifetime_of(lease_length_);
     // A short lifetime is renewed with the lease, or it would expire before a renewal gains a
     // second.
-    const auto gain = whole > 1s ? std::min(usual_gain, whole - 1s) : 250ms;
-    if (now_ + lifetime_left() >= up_until_ + gain) order_address();
+    const auto gain = full_lifetime > 1s ? std::min(usual_gain, full_lifetime - 1s) : 250ms;
+    if (now_ + lifetime_left() >= up_until_ + gain) request_address();
 }
 
 void address_plan::announce()
@@ -189,7 +189,7 @@ void address_plan::test()
     if (test_left_ == 0 || is_running(job::test) || is_running(job::ping)) return;
     if (is_early(test_at_)) return;
     --test_left_;
-    test_at_ = now_ + retry_pause;
+    test_at_ = now_ + address_retry_delay;
     order(job::test, {.what = address_order::kind::check});
 }
 
@@ -197,7 +197,7 @@ void address_plan::test()
 /// renewal would restore it.
 void address_plan::watch()
 {
-    if (!is_by_command_ || is_running(job::check) || is_early(check_at_)) return;
+    if (!uses_commands_ || is_running(job::check) || is_early(check_at_)) return;
     check_at_ = now_ + address_check_period;
     order(job::check, {.what = address_order::kind::check});
 }
@@ -211,31 +211,31 @@ void address_plan::begin_release()
         const auto late = std::chrono::floor<std::chrono::milliseconds>(now_ - lease_until_);
         add_log(message_level::warning,
                 fmt::format("leader lease expired {} ms before this process noticed", late.count()),
-                is_by_command_ ? "Another host may have had the virtual IP at the same time."
+                uses_commands_ ? "Another host may have had the virtual IP at the same time."
                                : "The kernel removed the virtual IP in time.");
     }
     // Only a new on_lease() may start another escalation.
     has_lease_ = false;
-    lower_at_ = now_;
-    lower_count_ = 0;
+    remove_at_ = now_;
+    removal_failure_count_ = 0;
     is_de_escalated_ = false;
     enter(address_step::lowering);
 }
 
 bool address_plan::lower()
 {
-    take_down();
+    request_removal();
     if (may_be_up_ && is_early(lease_until_)) return false;
     enter(address_step::de_escalating);
     return true;
 }
 
-void address_plan::take_down()
+void address_plan::request_removal()
 {
-    if (!may_be_up_ || is_running(job::lower) || is_early(lower_at_)) return;
-    if (is_by_command_ && config_.down_command.empty())
+    if (!may_be_up_ || is_running(job::lower) || is_early(remove_at_)) return;
+    if (uses_commands_ && config_.down_command.empty())
         may_be_up_ = false;  // some clouds move it when another host claims it
-    else if (is_by_command_)
+    else if (uses_commands_)
         run(job::lower, config_.down_command);
     else
         order(job::lower, {.what = address_order::kind::remove});
@@ -271,20 +271,20 @@ void address_plan::on_result(std::uint64_t id, const address_result& reply, cloc
     switch (purpose) {
     case job::initial_check: on_initial_check(reply); break;
     case job::escalation: on_escalation("watchdog escalation", reply); break;
-    case job::raise: on_raised(reply); break;
+    case job::raise: on_added(reply); break;
     case job::announce: on_announced(reply); break;
     case job::custom_announce: break;
     case job::test:
         // In a cloud, the address may be routed to this host without being on any of its
         // interfaces.
-        if (is_by_command_ && !reply.is_present)
+        if (uses_commands_ && !reply.is_present)
             run(job::ping, config_.test_command);
         else
             on_tested(reply.is_present, reply.is_done ? "no interface has it" : reply.cause);
         break;
     case job::ping: on_tested(reply.is_done, reply.cause); break;
     case job::check: on_checked(reply); break;
-    case job::lower: on_lowered(reply); break;
+    case job::lower: on_removed(reply); break;
     case job::de_escalation: on_escalation("watchdog de-escalation", reply); break;
     }
     step(now);
@@ -295,11 +295,11 @@ void address_plan::on_result(std::uint64_t id, const address_result& reply, cloc
 void address_plan::on_initial_check(const address_result& reply)
 {
     if (!reply.is_present || !reply.is_permanent || step_ != address_step::resting) return;
-    const bool is_ours = config_.place && !config_.place->label.empty() &&
-                         config_.place->label != config_.place->device &&
-                         config_.place->label == reply.label;
+    const bool is_ours = config_.binding && !config_.binding->label.empty() &&
+                         config_.binding->label != config_.binding->device &&
+                         config_.binding->label == reply.label;
     may_be_up_ = is_ours;
-    lower_at_ = now_;
+    remove_at_ = now_;
     add_log(message_level::warning, "virtual IP is present on this host, which is not the leader",
             is_ours ? "It was left here by an earlier run, and is removed."
                     : "It may belong to the host, and is not removed.",
@@ -320,23 +320,23 @@ void address_plan::on_escalation(std::string_view name, const address_result& re
     }
 }
 
-void address_plan::on_raised(const address_result& reply)
+void address_plan::on_added(const address_result& reply)
 {
     if (!is_active() || is_running(job::lower)) {
         // The lease ended while if_up_cmd was running, which may have added the address after its
         // removal.
         may_be_up_ = true;
-        lower_at_ = now_;
-        was_raised_late_ = is_running(job::lower);
+        remove_at_ = now_;
+        was_added_late_ = is_running(job::lower);
     } else if (reply.is_done) {
         if (std::exchange(has_failed_to_set_, false)) failure_.clear();
         const bool was_gone =
-            step_ == address_step::holding && !is_by_command_ && !reply.is_present;
+            step_ == address_step::holding && !uses_commands_ && !reply.is_present;
         if (was_gone)
             add_log(message_level::warning, "virtual IP has disappeared, adding it again");
         if (was_gone || step_ == address_step::raising) on_up();
-    } else if (reply.is_forbidden && !is_by_command_ && !config_.up_command.empty()) {
-        is_by_command_ = true;
+    } else if (reply.is_forbidden && !uses_commands_ && !config_.up_command.empty()) {
+        uses_commands_ = true;
         announces_by_command_ = true;
         add_log(
             message_level::log,
@@ -349,10 +349,10 @@ void address_plan::on_raised(const address_result& reply)
         failure_ = reply.cause;
         has_failed_to_set_ = true;
         up_until_ = clock::time_point::min();
-        raise_at_ = now_ + retry_pause;
+        add_at_ = now_ + address_retry_delay;
         warn_once("watchdog escalation failed to acquire delegate IP", reply.cause);
         // `ip addr add` also fails if the address is already present.
-        if (is_by_command_) order(job::check, {.what = address_order::kind::check});
+        if (uses_commands_) order(job::check, {.what = address_order::kind::check});
     }
 }
 
@@ -403,29 +403,29 @@ void address_plan::on_checked(const address_result& reply)
     const bool was_seen = std::exchange(was_seen_, reply.is_present);
     if (!was_seen || reply.is_present) return;
     add_log(message_level::warning, "virtual IP has disappeared, adding it again");
-    raise_at_ = now_;
+    add_at_ = now_;
     enter(address_step::raising);
 }
 
-void address_plan::on_lowered(const address_result& reply)
+void address_plan::on_removed(const address_result& reply)
 {
     if (is_running(job::raise)) {  // the removal is repeated when that ends
-        lower_at_ = clock::time_point::max();
-    } else if (std::exchange(was_raised_late_, false)) {
-        lower_at_ = now_;
+        remove_at_ = clock::time_point::max();
+    } else if (std::exchange(was_added_late_, false)) {
+        remove_at_ = now_;
     } else if (reply.is_done) {
         may_be_up_ = false;
         failure_.clear();
         add_log(message_level::log,
                 fmt::format("successfully released the delegate IP:\"{}\"", config_.text),
                 "'if_down_cmd' returned with success");
-    } else if (reply.is_forbidden && !is_by_command_ && !config_.down_command.empty()) {
-        is_by_command_ = true;
-        lower_at_ = now_;
-    } else if (has_failed_to_set_ && is_by_command_ && config_.place) {
+    } else if (reply.is_forbidden && !uses_commands_ && !config_.down_command.empty()) {
+        uses_commands_ = true;
+        remove_at_ = now_;
+    } else if (has_failed_to_set_ && uses_commands_ && config_.binding) {
         may_be_up_ = false;  // no interface had it: retries would only delay the next leader
-    } else if (++lower_count_ < removal_attempt_count) {
-        lower_at_ = now_ + retry_pause;
+    } else if (++removal_failure_count_ < removal_attempt_count) {
+        remove_at_ = now_ + address_retry_delay;
         warn_once("watchdog de-escalation failed to bring down delegate IP", reply.cause);
     } else {
         may_be_up_ = false;

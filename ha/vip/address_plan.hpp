@@ -140,12 +140,12 @@ private:
     void announce();
     void test();
     void watch();
-    void take_down();
-    void order_address();
+    void request_removal();
+    void request_address();
 
-    void on_raised(const address_result& reply);
+    void on_added(const address_result& reply);
     void on_up();
-    void on_lowered(const address_result& reply);
+    void on_removed(const address_result& reply);
     void on_announced(const address_result& reply);
     void on_tested(bool answers, const std::string& cause);
     void on_checked(const address_result& reply);
@@ -171,15 +171,15 @@ private:
     clock::time_point lease_until_{};
     clock::duration lease_length_{};
 
-    bool is_by_command_ = false;  // if_up_cmd and if_down_cmd add and remove the address
+    bool uses_commands_ = false;  // if_up_cmd and if_down_cmd add and remove the address
     bool announces_by_command_ = false;
     bool may_be_up_ = false;        // the address must be removed when the lease ends
     clock::time_point up_until_{};  // when the kernel removes the address
-    clock::time_point raise_at_{};  // the earliest next attempt to add it
-    clock::time_point lower_at_{};
-    int lower_count_ = 0;           // failed attempts to remove it
-    bool was_raised_late_ = false;  // it was added while if_down_cmd was running
-    bool is_de_escalated_ = false;  // wd_de_escalation_command was begun
+    clock::time_point add_at_{};    // the earliest next attempt to add it
+    clock::time_point remove_at_{};
+    int removal_failure_count_ = 0;  // failed attempts to remove it
+    bool was_added_late_ = false;    // it was added while if_down_cmd was running
+    bool is_de_escalated_ = false;   // wd_de_escalation_command was begun
 
     /// The remaining gratuitous ARP announcements.
     int announce_left_ = 0;

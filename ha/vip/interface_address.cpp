@@ -75,12 +75,12 @@ private:
     octets bytes_;
 };
 
-ifaddrmsg body_for(const config::ip_address& address, const interface_binding& place,
+ifaddrmsg body_for(const config::ip_address& address, const interface_binding& binding,
                    unsigned device_index)
 {
     ifaddrmsg body{};
     body.ifa_family = family_of(address);
-    body.ifa_prefixlen = static_cast<std::uint8_t>(place.prefix_bits);
+    body.ifa_prefixlen = static_cast<std::uint8_t>(binding.prefix_bits);
     body.ifa_index = device_index;
     return body;
 }
@@ -172,21 +172,21 @@ std::optional<assigned_address> read_address(std::span<const std::uint8_t> messa
 
 }  // namespace
 
-octets request_to_set(const config::ip_address& address, const interface_binding& place,
+octets request_to_set(const config::ip_address& address, const interface_binding& binding,
                       unsigned device_index, std::chrono::seconds lifetime, std::uint32_t sequence)
 {
     always_assert(lifetime.count() > 0 && lifetime.count() < forever);
-    auto body = body_for(address, place, device_index);
+    auto body = body_for(address, binding, device_index);
     // The lease guarantees that the address is unique, so skip the second of duplicate address
     // detection.
     if (!address.is_ipv4()) body.ifa_flags = IFA_F_NODAD;
     request message{RTM_NEWADDR, NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE, sequence, body};
     message.add(IFA_LOCAL, address.bytes());
     message.add(IFA_ADDRESS, address.bytes());
-    if (address.is_ipv4() && place.has_broadcast && place.prefix_bits < 31)
-        message.add(IFA_BROADCAST, broadcast_of(address, place.prefix_bits));
-    if (address.is_ipv4() && !place.label.empty())
-        message.add(IFA_LABEL, place.label.c_str(), place.label.size() + 1);
+    if (address.is_ipv4() && binding.has_broadcast && binding.prefix_bits < 31)
+        message.add(IFA_BROADCAST, broadcast_of(address, binding.prefix_bits));
+    if (address.is_ipv4() && !binding.label.empty())
+        message.add(IFA_LABEL, binding.label.c_str(), binding.label.size() + 1);
     ifa_cacheinfo times{};
     times.ifa_valid = static_cast<std::uint32_t>(lifetime.count());
     // A deprecated IPv6 address accepts connections, but is not chosen as the source of outgoing
@@ -196,10 +196,10 @@ octets request_to_set(const config::ip_address& address, const interface_binding
     return message.take();
 }
 
-octets request_to_remove(const config::ip_address& address, const interface_binding& place,
+octets request_to_remove(const config::ip_address& address, const interface_binding& binding,
                          unsigned device_index, std::uint32_t sequence)
 {
-    request message{RTM_DELADDR, NLM_F_ACK, sequence, body_for(address, place, device_index)};
+    request message{RTM_DELADDR, NLM_F_ACK, sequence, body_for(address, binding, device_index)};
     message.add(IFA_LOCAL, address.bytes());
     message.add(IFA_ADDRESS, address.bytes());
     return message.take();

@@ -39,10 +39,10 @@ struct assigned_address {
 };
 
 /// Builds a request that adds the address or renews its lifetime, which must be at least 1 s.
-octets request_to_set(const config::ip_address& address, const interface_binding& place,
+octets request_to_set(const config::ip_address& address, const interface_binding& binding,
                       unsigned device_index, std::chrono::seconds lifetime, std::uint32_t sequence);
 /// Builds a request that removes the address.
-octets request_to_remove(const config::ip_address& address, const interface_binding& place,
+octets request_to_remove(const config::ip_address& address, const interface_binding& binding,
                          unsigned device_index, std::uint32_t sequence);
 /// Builds a request that lists the addresses of all interfaces.
 octets request_to_list(std::uint32_t sequence);

@@ -56,7 +56,7 @@ error_code failure_of(const octets& request)
 }
 
 struct hardware {
-    bool has_neighbours = true;
+    bool has_neighbors = true;
     mac_address address{};
 };
 
@@ -66,8 +66,8 @@ result<hardware> hardware_of(int socket, const std::string& device)
     device.copy(request.ifr_name, sizeof request.ifr_name - 1);
     if (::ioctl(socket, SIOCGIFHWADDR, &request) != 0) return last_error();
     hardware found;
-    found.has_neighbours = request.ifr_hwaddr.sa_family != ARPHRD_LOOPBACK;
-    if (found.has_neighbours && request.ifr_hwaddr.sa_family != ARPHRD_ETHER)
+    found.has_neighbors = request.ifr_hwaddr.sa_family != ARPHRD_LOOPBACK;
+    if (found.has_neighbors && request.ifr_hwaddr.sa_family != ARPHRD_ETHER)
         return error_code{EOPNOTSUPP, boost::system::system_category()};
     std::memcpy(found.address.data(), request.ifr_hwaddr.sa_data, found.address.size());
     return found;
@@ -75,19 +75,19 @@ result<hardware> hardware_of(int socket, const std::string& device)
 
 }  // namespace
 
-error_code set_address(const config::ip_address& address, const interface_binding& place,
+error_code set_address(const config::ip_address& address, const interface_binding& binding,
                        std::chrono::seconds lifetime)
 {
-    const auto index = ::if_nametoindex(place.device.c_str());
+    const auto index = ::if_nametoindex(binding.device.c_str());
     if (index == 0) return last_error();
-    return failure_of(request_to_set(address, place, index, lifetime, sequence));
+    return failure_of(request_to_set(address, binding, index, lifetime, sequence));
 }
 
-error_code remove_address(const config::ip_address& address, const interface_binding& place)
+error_code remove_address(const config::ip_address& address, const interface_binding& binding)
 {
-    const auto index = ::if_nametoindex(place.device.c_str());
+    const auto index = ::if_nametoindex(binding.device.c_str());
     if (index == 0) return errno == ENODEV ? error_code{} : last_error();
-    const auto failure = failure_of(request_to_remove(address, place, index, sequence));
+    const auto failure = failure_of(request_to_remove(address, binding, index, sequence));
     return failure.value() == EADDRNOTAVAIL ? error_code{} : failure;
 }
 
@@ -102,7 +102,7 @@ error_code announce_address(const config::ip_address& address, const std::string
     if (!socket.is_open()) return last_error();
     const auto from = hardware_of(socket.get(), device);
     if (!from) return from.error();
-    if (!from->has_neighbours) return {};
+    if (!from->has_neighbors) return {};
     sockaddr_ll to{};
     to.sll_family = AF_PACKET;
     to.sll_ifindex = static_cast<int>(::if_nametoindex(device.c_str()));

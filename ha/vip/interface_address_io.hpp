@@ -13,10 +13,11 @@ namespace pgtorii::ha {
 
 /// Adds the address for a time, or renews it.
 [[nodiscard]] error_code set_address(const config::ip_address& address,
-                                     const interface_binding& place, std::chrono::seconds lifetime);
+                                     const interface_binding& binding,
+                                     std::chrono::seconds lifetime);
 /// Removes the address. A missing address is not an error.
 [[nodiscard]] error_code remove_address(const config::ip_address& address,
-                                        const interface_binding& place);
+                                        const interface_binding& binding);
 /// Returns the addresses of all interfaces. This needs no privileges.
 [[nodiscard]] result<std::vector<assigned_address>> list_addresses();
 /// Sends a gratuitous ARP or a neighbor advertisement for the address on this interface.

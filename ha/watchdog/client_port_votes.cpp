@@ -7,9 +7,9 @@
 
 namespace pgtorii::ha {
 
-std::optional<bool> client_port_votes::result_for(int member) const
+std::optional<bool> client_port_votes::result_for(int peer_id) const
 {
-    const auto found = failures_.find(member);
+    const auto found = failures_.find(peer_id);
     if (found == failures_.end()) return std::nullopt;
     if (found->second == 0) return true;
     return found->second >= failure_count_max_ ? std::optional{false} : std::nullopt;
@@ -25,11 +25,11 @@ std::string client_port_votes::ineligible_reason(clock::time_point now) const
     const auto answers = [](const auto& each) { return each.second == 0; };
     if (std::ranges::none_of(failures_, answers)) return {};
     std::string found;
-    for (const auto& [member, reported] : peer_results_) {
+    for (const auto& [peer_id, reported] : peer_results_) {
         if (now - reported.at >= result_lifetime_) continue;
         if (reported.cause.empty()) return {};
         if (found.empty())
-            found = fmt::format("its client port does not respond to watchdog node {}: {}", member,
+            found = fmt::format("its client port does not respond to watchdog node {}: {}", peer_id,
                                 reported.cause);
     }
     return found;

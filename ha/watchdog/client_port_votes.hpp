@@ -25,11 +25,11 @@ public:
     {
     }
 
-    void on_answer(int member) { failures_[member] = 0; }
+    void on_answer(int peer_id) { failures_[peer_id] = 0; }
     /// Counts a failure. Call it only if this node's own port has answered the same query since.
-    void on_failure(int member) { ++failures_[member]; }
-    /// Returns whether the port of `member` responds, or nullopt if that is undecided.
-    std::optional<bool> result_for(int member) const;
+    void on_failure(int peer_id) { ++failures_[peer_id]; }
+    /// Returns whether the port of `peer_id` responds, or nullopt if that is undecided.
+    std::optional<bool> result_for(int peer_id) const;
 
     /// Records a peer's result for this node's port. `cause` is the error, or empty on success.
     void on_peer_result(int from, std::string cause, clock::time_point now);

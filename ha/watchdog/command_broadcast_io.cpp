@@ -27,15 +27,15 @@ constexpr clock::duration drained_notice_period = 100ms;
 
 }  // namespace
 
-command_broadcast::command_broadcast(runtime::executor home, consensus& members,
+command_broadcast::command_broadcast(runtime::executor home, consensus& machine,
                                      const watchdog_config& config, sender send,
                                      std::function<void()> flush)
     : home_(std::move(home)),
-      consensus_(members),
+      consensus_(machine),
       config_(config),
       send_(std::move(send)),
       flush_(std::move(flush)),
-      orders_(std::random_device{}())
+      commands_(std::random_device{}())
 {
 }
 
@@ -43,7 +43,7 @@ awaitable<outcome> command_broadcast::broadcast(cluster_command what)
 {
     std::vector<int> others;
     for (const auto& each : consensus_.peers()) others.push_back(each.id);
-    const auto number = orders_.issue(what, others);
+    const auto number = commands_.issue(what, others);
     if (is_stop(what)) stop_ = stop::after_others;
     send_unanswered();
     const auto until = clock::now() + broadcast_timeout;
@@ -55,7 +55,7 @@ awaitable<outcome> command_broadcast::broadcast(cluster_command what)
     }
     auto failures = failures_of(number);
     // A stop command stays pending, so that it reaches a peer that reconnects during the shutdown.
-    if (!is_stop(what)) orders_.forget(number);
+    if (!is_stop(what)) commands_.forget(number);
     co_return failures;
 }
 
@@ -63,23 +63,23 @@ awaitable<outcome> command_broadcast::broadcast(cluster_command what)
 bool command_broadcast::is_awaited(std::uint64_t order) const
 {
     return std::ranges::any_of(consensus_.peers(), [&](const peer_status& each) {
-        return orders_.is_unanswered(order, each.id) && consensus_.is_alive(each, boot_now());
+        return commands_.is_unanswered(order, each.id) && consensus_.is_alive(each, boot_now());
     });
 }
 
 outcome command_broadcast::failures_of(std::uint64_t order) const
 {
-    auto reasons = orders_.refusals(order);
+    auto reasons = commands_.refusals(order);
     for (const auto& each : consensus_.peers()) {
-        if (orders_.is_unanswered(order, each.id) && consensus_.is_alive(each, boot_now()))
+        if (commands_.is_unanswered(order, each.id) && consensus_.is_alive(each, boot_now()))
             reasons[each.id] = "it did not respond";
     }
     if (reasons.empty()) return std::nullopt;
     std::string text;
-    for (const auto& [member, reason] : reasons) {
-        const auto& place = *config_.find(member);
-        text += fmt::format("{}{}:{}: {}", text.empty() ? "" : "; ", place.hostname, place.wd_port,
-                            reason);
+    for (const auto& [peer_id, reason] : reasons) {
+        const auto& endpoint = *config_.find(peer_id);
+        text += fmt::format("{}{}:{}: {}", text.empty() ? "" : "; ", endpoint.hostname,
+                            endpoint.wd_port, reason);
     }
     const bool has_failed = std::ranges::any_of(
         reasons, [](const auto& each) { return !each.second.starts_with(restart_required_mark); });
@@ -88,27 +88,27 @@ outcome command_broadcast::failures_of(std::uint64_t order) const
                    .detail = text};
 }
 
-void command_broadcast::on_message(const member_message& message)
+void command_broadcast::on_message(const watchdog_message& message)
 {
-    if (const auto* const answer = std::get_if<member_message::order_answer>(&message.content))
-        orders_.on_answer(message.from, *answer);
-    const auto* const order = std::get_if<member_message::order>(&message.content);
+    if (const auto* const answer = std::get_if<watchdog_message::order_answer>(&message.content))
+        commands_.on_answer(message.from, *answer);
+    const auto* const order = std::get_if<watchdog_message::order>(&message.content);
     if (!order) return;
-    if (const auto answer = orders_.known_answer(message.from, *order))
+    if (const auto answer = commands_.known_answer(message.from, *order))
         return send_(consensus_.message_to(message.from, *answer));
     if (!running_.emplace(message.from, order->number).second) return;
-    const auto& place = *config_.find(message.from);
+    const auto& endpoint = *config_.find(message.from);
     runtime::log::write(
         config::message_level::log, {},
         {.message = fmt::format("received cluster-wide command from watchdog node {}:{}",
-                                place.hostname, place.wd_port)});
+                                endpoint.hostname, endpoint.wd_port)});
     if (is_stop(order->what)) stop_ = stop::with_others;
     execute_(order->what, [this, from = message.from, given = *order](const outcome& refused) {
         const auto why = !refused                  ? std::string{}
                          : refused->detail.empty() ? refused->message
                                                    : refused->detail;
         running_.erase({from, given.number});
-        send_(consensus_.message_to(from, orders_.record_outcome(from, given, why)));
+        send_(consensus_.message_to(from, commands_.record_outcome(from, given, why)));
     });
 }
 
@@ -120,7 +120,7 @@ void command_broadcast::repeat()
 void command_broadcast::send_unanswered()
 {
     repeat_at_ = clock::now() + repeat_period;
-    for (const auto& [to, order] : orders_.unanswered()) send_(consensus_.message_to(to, order));
+    for (const auto& [to, order] : commands_.unanswered()) send_(consensus_.message_to(to, order));
 }
 
 bool command_broadcast::are_others_ready() const

@@ -18,14 +18,14 @@ namespace pgtorii::ha {
 /// could not let its clients write. Control thread only.
 class command_broadcast {
 public:
-    using sender = std::function<void(const member_message&)>;
+    using sender = std::function<void(const watchdog_message&)>;
     /// Executes a command, and calls the function with its outcome, at once or later.
     using command_handler =
         std::function<void(cluster_command, const std::function<void(outcome)>&)>;
 
     /// `flush` processes the output of the consensus after each call to it. Both references must
     /// outlive this object.
-    command_broadcast(runtime::executor home, consensus& members, const watchdog_config& config,
+    command_broadcast(runtime::executor home, consensus& machine, const watchdog_config& config,
                       sender send, std::function<void()> flush);
     /// Sets the handler of received commands. Call it before the first message.
     void serve(command_handler handler) { execute_ = std::move(handler); }
@@ -33,7 +33,7 @@ public:
     /// Sends a command to all peers and waits for the live ones. An error names those that failed.
     runtime::awaitable<outcome> broadcast(cluster_command what);
     /// Handles commands and their answers, and ignores other messages.
-    void on_message(const member_message& message);
+    void on_message(const watchdog_message& message);
     /// Resends unanswered commands, because messages can be lost. Call it several times a second.
     void repeat();
 
@@ -61,7 +61,7 @@ private:
     sender send_;
     std::function<void()> flush_;
     command_handler execute_;
-    command_tracker orders_;
+    command_tracker commands_;
     std::set<std::pair<int, std::uint64_t>> running_;  // by sender and number
     clock::time_point repeat_at_{};
     stop stop_ = stop::own;

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 
 #include <cstddef>
 #include <cstdint>
@@ -21,8 +21,8 @@ inline constexpr const char* restart_required_mark = "restart required";
 /// is answered, and each receiver executes it once. No I/O.
 class command_tracker {
 public:
-    using order = member_protocol::order;
-    using order_answer = member_protocol::order_answer;
+    using order = watchdog_protocol::order;
+    using order_answer = watchdog_protocol::order_answer;
 
     /// `first_number` must be random, so that commands after a restart do not look like duplicates.
     explicit command_tracker(std::uint64_t first_number) : last_number_(first_number) {}
@@ -34,17 +34,17 @@ public:
     /// Returns the unanswered commands with their receivers. Messages can be lost, so the caller
     /// resends these periodically.
     std::vector<std::pair<int, order>> unanswered() const;
-    void on_answer(int member, const order_answer& what);
-    bool is_unanswered(std::uint64_t number, int member) const;
+    void on_answer(int peer_id, const order_answer& what);
+    bool is_unanswered(std::uint64_t number, int peer_id) const;
     /// Returns the error of each node on which this command has failed.
     std::map<int, std::string> refusals(std::uint64_t number) const;
 
     /// Returns the earlier answer to a duplicate command. If it returns nullopt, the caller
     /// executes the command and calls record_outcome().
-    std::optional<order_answer> known_answer(int member, const order& what) const;
+    std::optional<order_answer> known_answer(int peer_id, const order& what) const;
     /// Records the outcome of a command and returns the answer to send. `refusal` is empty on
     /// success.
-    order_answer record_outcome(int member, const order& what, std::string refusal);
+    order_answer record_outcome(int peer_id, const order& what, std::string refusal);
 
 private:
     struct sent_command {
@@ -52,7 +52,7 @@ private:
         std::map<int, std::optional<std::string>> refusals;  // by node; nullopt until it answers
     };
     struct executed_command {
-        int member;
+        int peer_id;
         order_answer answer;
     };
     static constexpr std::size_t executed_count_max = 64;

@@ -20,10 +20,10 @@ constexpr clock::duration in_flight_grace = 300ms;
 
 }  // namespace
 
-leader_decisions::leader_decisions(runtime::executor home, consensus& members,
+leader_decisions::leader_decisions(runtime::executor home, consensus& machine,
                                    std::function<void()> flush)
     : home_(std::move(home)),
-      consensus_(members),
+      consensus_(machine),
       flush_(std::move(flush))
 {
 }

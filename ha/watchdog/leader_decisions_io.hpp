@@ -14,7 +14,7 @@ class leader_decisions {
 public:
     /// `flush` processes the output of the consensus after each call to it. The consensus must
     /// outlive this object.
-    leader_decisions(runtime::executor home, consensus& members, std::function<void()> flush);
+    leader_decisions(runtime::executor home, consensus& machine, std::function<void()> flush);
 
     /// Returns the term in which this node leads, or 0 if it is not the leader.
     std::uint64_t leading_term() const;

@@ -69,7 +69,7 @@ bool is_any_interface_up(const config::string_list& names)
 }  // namespace
 
 life_check::life_check(runtime::executor home, settings_ptr settings, const watchdog_config& config,
-                       member_network& network, listener notify)
+                       peer_network& network, listener notify)
     : home_(home),
       settings_(std::move(settings)),
       config_(config),
@@ -80,9 +80,9 @@ life_check::life_check(runtime::executor home, settings_ptr settings, const watc
       wake_(home),
       tasks_(home)
 {
-    network_.listen([this](int member, std::string_view text) {
+    network_.listen([this](int peer_id, std::string_view text) {
         if (!text.starts_with(port_result_prefix)) return;
-        votes_.on_peer_result(member, port_cause_from(text.substr(port_result_prefix.size())),
+        votes_.on_peer_result(peer_id, port_cause_from(text.substr(port_result_prefix.size())),
                               clock::now());
         update_eligibility();
     });
@@ -176,20 +176,21 @@ awaitable<void> life_check::ask(const watchdog_node_config* node)
 
 void life_check::send_results()
 {
-    for (const auto& [member, cause] : causes_) {
-        if (member == config_.consensus.self) continue;
-        const auto before = votes_.result_for(member);
+    for (const auto& [peer_id, cause] : causes_) {
+        if (peer_id == config_.consensus.self) continue;
+        const auto before = votes_.result_for(peer_id);
         if (cause.empty())
-            votes_.on_answer(member);
+            votes_.on_answer(peer_id);
         else if (own_cause_.empty())
-            votes_.on_failure(member);
-        const auto responds = votes_.result_for(member);
+            votes_.on_failure(peer_id);
+        const auto responds = votes_.result_for(peer_id);
         // A disconnected peer is logged elsewhere.
-        if (!responds || !network_.connection_error(member).empty()) continue;
-        network_.send_text(member, fmt::format("{}{}", port_result_prefix, *responds ? "" : cause));
+        if (!responds || !network_.connection_error(peer_id).empty()) continue;
+        network_.send_text(peer_id,
+                           fmt::format("{}{}", port_result_prefix, *responds ? "" : cause));
         if (!*responds && before != responds) {
             log_life_check(message_level::warning,
-                           fmt::format("wd_lifecheck_query failed on watchdog node {}", member),
+                           fmt::format("wd_lifecheck_query failed on watchdog node {}", peer_id),
                            cause);
         }
     }

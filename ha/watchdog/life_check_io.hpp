@@ -4,7 +4,7 @@
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/control/task_group.hpp"
 #include "core/runtime/tls/tls_context.hpp"
-#include "ha/peers/member_network_io.hpp"
+#include "ha/peers/peer_network_io.hpp"
 #include "ha/watchdog/client_port_votes.hpp"
 #include "ha/watchdog/watchdog_config.hpp"
 
@@ -28,7 +28,7 @@ public:
 
     /// `config` and `network` must outlive this object.
     life_check(runtime::executor home, settings_ptr settings, const watchdog_config& config,
-               member_network& network, listener notify);
+               peer_network& network, listener notify);
 
     void start();
     void stop() { tasks_.stop(); }
@@ -49,7 +49,7 @@ private:
     runtime::executor home_;
     settings_ptr settings_;
     const watchdog_config& config_;
-    member_network& network_;
+    peer_network& network_;
     listener notify_;
     runtime::tls_context_ptr tls_;
     client_port_votes votes_;

@@ -20,12 +20,12 @@ constexpr std::size_t peer_request_count_max = 16;
 
 }  // namespace
 
-peer_queries::peer_queries(const consensus& members, member_network& network,
-                           runtime::task_group& tasks, topic about)
-    : consensus_(members),
+peer_queries::peer_queries(const consensus& machine, peer_network& network,
+                           runtime::task_group& tasks, topic message_topic)
+    : consensus_(machine),
       network_(network),
       tasks_(tasks),
-      topic_(about),
+      topic_(message_topic),
       last_number_(std::random_device{}())
 {
     network_.listen([this](int peer, std::string_view text) { receive(peer, text); });

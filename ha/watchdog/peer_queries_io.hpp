@@ -3,7 +3,7 @@
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/control/task_group.hpp"
 #include "ha/consensus/consensus.hpp"
-#include "ha/peers/member_network_io.hpp"
+#include "ha/peers/peer_network_io.hpp"
 
 #include <cstdint>
 #include <functional>
@@ -18,7 +18,7 @@ namespace pgtorii::ha {
 /// topics that they do not know. Control thread only.
 class peer_queries {
 public:
-    static constexpr std::size_t bytes_max = member_message::bytes_max - 64;
+    static constexpr std::size_t bytes_max = watchdog_message::bytes_max - 64;
     /// Returns a response of at most bytes_max.
     using handler = std::function<runtime::awaitable<std::string>(std::string request)>;
 
@@ -28,8 +28,8 @@ public:
     };
 
     /// The arguments must outlive this object. The handler runs in `tasks`.
-    peer_queries(const consensus& members, member_network& network, runtime::task_group& tasks,
-                 topic about = {"", true});
+    peer_queries(const consensus& machine, peer_network& network, runtime::task_group& tasks,
+                 topic message_topic = {"", true});
     void serve(handler respond) { respond_ = std::move(respond); }
 
     /// Returns the other nodes that are reachable and can have clients.
@@ -43,7 +43,7 @@ private:
     runtime::awaitable<> respond(int peer, std::uint64_t number, std::string request);
 
     const consensus& consensus_;
-    member_network& network_;
+    peer_network& network_;
     runtime::task_group& tasks_;
     topic topic_;
     handler respond_;

@@ -81,7 +81,7 @@ bool only_peers_reach_primary(const cluster_evidence& observed, int primary, con
     if (primary < 0 || id >= observed.servers.size()) return false;
     const auto& server = observed.servers[id];
     if (!server.is_lost || server.is_detached) return false;
-    std::size_t reaching = 0;
+    std::size_t reaching_peer_count = 0;
     std::size_t voting = 0;  // peers that would vote for a node that reaches it
     for (const auto& peer : self.peers()) {
         if (!self.is_alive(peer, now)) continue;
@@ -89,11 +89,11 @@ bool only_peers_reach_primary(const cluster_evidence& observed, int primary, con
         const bool reaches = found != peer.reports.end() &&
                              found->found == server_report::reachability::answers &&
                              peer.reported_at >= now - report_delay;
-        if (reaches) ++reaching;
+        if (reaches) ++reaching_peer_count;
         if (reaches || peer.is_witness) ++voting;
     }
     // Stepping down helps only if those peers can elect one of themselves.
-    return reaching > 0 && voting >= self.votes_needed();
+    return reaching_peer_count > 0 && voting >= self.votes_needed();
 }
 
 }  // namespace pgtorii::ha

@@ -2,7 +2,7 @@
 
 #include "core/base/clock.hpp"
 #include "ha/consensus/consensus.hpp"
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 #include "ha/view/evidence.hpp"
 #include "ha/watchdog/server_votes.hpp"
 

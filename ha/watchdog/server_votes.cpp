@@ -22,15 +22,15 @@ std::uint32_t failures_of(int node, const std::vector<server_report>& reports,
 down_vote_result count_down_votes(int node, const consensus& leader, const down_rules& rules,
                                   clock::time_point now)
 {
-    down_vote_result verdict;
+    down_vote_result counted;
     const bool is_one_enough =
         !rules.failover_when_quorum_exists || !rules.failover_require_consensus;
     const auto add = [&](std::uint32_t failures) {
         if (failures == 0) return;
-        verdict.votes += rules.allow_multiple_failover_requests_from_node ? failures : 1;
+        counted.votes += rules.allow_multiple_failover_requests_from_node ? failures : 1;
     };
     add(failures_of(node, leader.reports(), now - leader.reported_at(), rules.age_max));
-    const bool do_others_count =
+    const bool counts_peer_votes =
         rules.failover_require_consensus || !rules.failover_when_quorum_exists;
     std::size_t checker_count = 1;
     std::size_t live_checker_count = 1;
@@ -39,14 +39,14 @@ down_vote_result count_down_votes(int node, const consensus& leader, const down_
         ++checker_count;
         if (!leader.is_alive(each, now)) continue;
         ++live_checker_count;
-        if (do_others_count)
+        if (counts_peer_votes)
             add(failures_of(node, each.reports, now - each.reported_at, rules.age_max));
     }
     // Witnesses check no servers. With two nodes and a witness, one surviving node must be enough.
-    verdict.needed = is_one_enough ? 1 : std::min(checker_count / 2 + 1, live_checker_count);
-    verdict.votes = std::min(verdict.votes, verdict.needed);
-    verdict.is_down = verdict.votes == verdict.needed;
-    return verdict;
+    counted.needed = is_one_enough ? 1 : std::min(checker_count / 2 + 1, live_checker_count);
+    counted.votes = std::min(counted.votes, counted.needed);
+    counted.is_down = counted.votes == counted.needed;
+    return counted;
 }
 
 }  // namespace pgtorii::ha

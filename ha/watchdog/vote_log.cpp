@@ -15,18 +15,18 @@ server_opinion opinion_on(int node, const consensus& self, clock::time_point now
     const auto id = static_cast<std::size_t>(node);
     if (self.unreachable_servers()[id]) return down;
     // The leader's set never includes the primary, so count the peers' reports.
-    std::size_t checking = 1;
-    std::size_t missing = 1;
+    std::size_t checker_count = 1;
+    std::size_t down_vote_count = 1;
     for (const auto& each : self.peers()) {
         if (each.is_witness || !self.is_alive(each, now)) continue;
-        ++checking;
-        if (each.status && each.status->unreachable[id]) ++missing;
+        ++checker_count;
+        if (each.status && each.status->unreachable[id]) ++down_vote_count;
     }
-    return missing > checking / 2 ? down : unconfirmed;
+    return down_vote_count > checker_count / 2 ? down : unconfirmed;
 }
 
-std::vector<log_text> vote_log::on_own(int node, bool is_unreachable, server_opinion opinion,
-                                       clock::time_point now)
+std::vector<log_text> vote_log::on_own_vote(int node, bool is_unreachable, server_opinion opinion,
+                                            clock::time_point now)
 {
     const auto found = own_.find(node);
     if (!is_unreachable) {
@@ -59,16 +59,16 @@ std::vector<log_text> vote_log::on_own(int node, bool is_unreachable, server_opi
              fmt::format("Too few other watchdog nodes have reported node {} as down.", node)}};
 }
 
-std::vector<log_text> vote_log::on_vote(int member, int node, bool is_unreachable, bool is_down)
+std::vector<log_text> vote_log::on_vote(int peer_id, int node, bool is_unreachable, bool is_down)
 {
     if (!is_unreachable) {
-        votes_.erase({member, node});
+        votes_.erase({peer_id, node});
         return {};
     }
-    if (!votes_.emplace(member, node).second || is_down) return {};
+    if (!votes_.emplace(peer_id, node).second || is_down) return {};
     return {{message_level::log, "failover requires the majority vote, waiting for consensus",
              fmt::format("failover request noted: watchdog node {} cannot reach backend node {}",
-                         member, node)}};
+                         peer_id, node)}};
 }
 
 }  // namespace pgtorii::ha

@@ -29,10 +29,10 @@ public:
     explicit vote_log(clock::duration grace_period) : grace_period_(grace_period) {}
 
     /// Records whether this node cannot reach the server `node`.
-    std::vector<log_text> on_own(int node, bool is_unreachable, server_opinion opinion,
-                                 clock::time_point now);
-    /// Records on the leader whether the peer `member` cannot reach the server `node`.
-    std::vector<log_text> on_vote(int member, int node, bool is_unreachable, bool is_down);
+    std::vector<log_text> on_own_vote(int node, bool is_unreachable, server_opinion opinion,
+                                      clock::time_point now);
+    /// Records on the leader whether the peer `peer_id` cannot reach the server `node`.
+    std::vector<log_text> on_vote(int peer_id, int node, bool is_unreachable, bool is_down);
 
 private:
     struct own_vote {

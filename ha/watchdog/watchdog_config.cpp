@@ -35,25 +35,26 @@ int node_id_from(std::string_view text, const std::string& path)
 watchdog_node_config node_config_of(const config::settings& settings, std::size_t index)
 {
     const auto& node = settings.watchdog_nodes[index];
-    watchdog_node_config place{.id = static_cast<int>(index),
-                               .hostname = node.hostname,
-                               .pgpool_port = node.pgpool_port,
-                               .wd_port = node.wd_port,
-                               .addresses = {node.hostname}};
-    const bool is_usable = !place.hostname.empty() &&
-                           place.hostname.find_first_of(blanks) == std::string::npos &&
-                           place.hostname.size() < endpoint_bytes_max - 20;
+    watchdog_node_config endpoint{.id = static_cast<int>(index),
+                                  .hostname = node.hostname,
+                                  .pgpool_port = node.pgpool_port,
+                                  .wd_port = node.wd_port,
+                                  .addresses = {node.hostname}};
+    const bool is_usable = !endpoint.hostname.empty() &&
+                           endpoint.hostname.find_first_of(blanks) == std::string::npos &&
+                           endpoint.hostname.size() < endpoint_bytes_max - 20;
     if (!is_usable) {
         throw watchdog_config_error{
             fmt::format("hostname{} is not a valid host name", index),
             "Set it to the name or address at which the other watchdog nodes reach that node."};
     }
-    if (index >= settings.heartbeats.size() || !settings.heartbeats[index].configured) return place;
+    if (index >= settings.heartbeats.size() || !settings.heartbeats[index].configured)
+        return endpoint;
     for (const auto& each : settings.heartbeats[index].heartbeat_hostname.items) {
-        if (!each.empty() && std::ranges::count(place.addresses, each) == 0)
-            place.addresses.push_back(each);
+        if (!each.empty() && std::ranges::count(endpoint.addresses, each) == 0)
+            endpoint.addresses.push_back(each);
     }
-    return place;
+    return endpoint;
 }
 
 consensus_times times_of(const config::settings& settings)
@@ -82,15 +83,15 @@ watchdog_config watchdog_config_of(const config::settings& settings, std::string
     voting.self = node_id_from(node_id, path);
     for (std::size_t i = 0; i < settings.watchdog_nodes.size(); ++i) {
         if (!settings.watchdog_nodes[i].configured) continue;
-        auto place = node_config_of(settings, i);
-        voting.members.push_back(
-            {.id = place.id,
-             .place = fmt::format("{}:{}:{}", place.hostname, place.wd_port, place.pgpool_port)});
-        built.nodes.push_back(std::move(place));
+        auto endpoint = node_config_of(settings, i);
+        voting.members.push_back({.id = endpoint.id,
+                                  .endpoint = fmt::format("{}:{}:{}", endpoint.hostname,
+                                                          endpoint.wd_port, endpoint.pgpool_port)});
+        built.nodes.push_back(std::move(endpoint));
     }
-    if (built.nodes.size() > member_count_max) {
+    if (built.nodes.size() > watchdog_node_count_max) {
         throw watchdog_config_error{
-            fmt::format("the watchdog has more than {} nodes", member_count_max), {}};
+            fmt::format("the watchdog has more than {} nodes", watchdog_node_count_max), {}};
     }
     const auto* const self = built.find(voting.self);
     if (!self) {

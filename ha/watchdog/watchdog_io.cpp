@@ -2,7 +2,7 @@
 
 #include "config/text/secret_file.hpp"
 #include "core/runtime/log/log.hpp"
-#include "ha/peers/member_settings.hpp"
+#include "ha/peers/peer_settings.hpp"
 #include "ha/view/basic_record.hpp"
 #include "ha/view/boot_clock.hpp"
 #include "ha/view/status_file_io.hpp"
@@ -64,14 +64,14 @@ consensus_config with_seed(consensus_config built)
     return built;
 }
 
-member_network_config network_config_of(const watchdog_config& config,
-                                        const config::settings& settings)
+peer_network_config network_config_of(const watchdog_config& config,
+                                      const config::settings& settings)
 {
-    member_network_config built{.self = config.consensus.self,
-                                .members = {},
-                                .key = config::secret{settings.wd_authkey},
-                                .settings =
-                                    shared_settings_of(settings, config.consensus.times.election)};
+    peer_network_config built{.self = config.consensus.self,
+                              .members = {},
+                              .key = config::secret{settings.wd_authkey},
+                              .settings =
+                                  shared_settings_of(settings, config.consensus.times.election)};
     for (const auto& each : config.nodes) {
         built.members.push_back({.id = each.id,
                                  .hosts = each.addresses,
@@ -92,24 +92,24 @@ watchdog_config read_watchdog_config(const config::settings& settings,
 }
 
 watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watchdog_config config,
-                   watchdog_board& board, virtual_address::cache_clearer clear_cache)
+                   shared_watchdog_report& published, virtual_address::cache_clearer clear_cache)
     : home_(control.get_executor()),
       config_(std::move(config)),
       path_(work_file(*settings, failover_file::name)),
-      board_(board),
+      published_(published),
       delegate_ip_(settings->delegate_ip),
       consensus_(with_seed(config_.consensus), load_persistent_state(path_), boot_now()),
       decisions_(home_, consensus_, [this] { flush_and_wake(); }),
       proposals_(home_, consensus_, [this] { flush_and_wake(); }),
       network_(control, network_config_of(config_, *settings),
-               [this](const member_message& message) {
+               [this](const watchdog_message& message) {
                    consensus_.on_message(message, boot_now());
-                   orders_.on_message(message);
+                   commands_.on_message(message);
                    flush_and_wake();
                }),
-      orders_(
+      commands_(
           home_, consensus_, config_,
-          [this](const member_message& message) { network_.send(message); },
+          [this](const watchdog_message& message) { network_.send(message); },
           [this] { flush_and_wake(); }),
       address_(control, *settings, std::move(clear_cache)),
       vote_log_(config_.consensus.times.election / 2),
@@ -118,9 +118,10 @@ watchdog::watchdog(boost::asio::io_context& control, settings_ptr settings, watc
              .allow_multiple_failover_requests_from_node =
                  settings->allow_multiple_failover_requests_from_node},
       promotes_(cluster_config_of(*settings).failover.promotes()),
-      trusted_(
-          home_, settings,
-          [this](std::size_t answer_count, std::size_t count) { on_trusted(answer_count, count); }),
+      trusted_(home_, settings,
+               [this](std::size_t answer_count, std::size_t count) {
+                   on_trusted_servers_checked(answer_count, count);
+               }),
       life_check_(home_, settings, config_, network_,
                   [this](const std::string& reason) {
                       life_check_failure_ = reason;
@@ -137,7 +138,7 @@ void watchdog::serve(callbacks handlers)
 {
     callbacks_ = std::move(handlers);
     proposals_.serve(callbacks_.decide);
-    orders_.serve(callbacks_.execute);
+    commands_.serve(callbacks_.execute);
 }
 
 void watchdog::start()
@@ -248,9 +249,10 @@ void watchdog::watch_address()
     const auto now = boot_now();
     const auto address = address_.report();
     if (address.has_failed_to_set || address.step == address_step::holding)
-        consensus_.on_vip(address.has_failed_to_set, now);
+        consensus_.on_vip_result(address.has_failed_to_set, now);
     const bool is_busy = newest().is_closed || newest().plan.what != agreed_plan::kind::none;
-    if (is_busy || !consensus_.should_leave_for_vip(now) || std::exchange(is_stepping_down_, true))
+    if (is_busy || !consensus_.should_step_down_for_vip(now) ||
+        std::exchange(is_stepping_down_, true))
         return;
     const auto why =
         fmt::format("it could not set the virtual IP {}: {}", delegate_ip_, address.failure);
@@ -261,23 +263,23 @@ void watchdog::watch_address()
 void watchdog::log_missing_quorum()
 {
     const auto now = boot_now();
-    const auto trouble = why_too_few_vote(consensus_, now);
-    if (trouble.empty()) {
+    const auto problem_reason = why_too_few_vote(consensus_, now);
+    if (problem_reason.empty()) {
         quorum_problem_since_.reset();
         logged_quorum_problem_.clear();
         return;
     }
     if (!quorum_problem_since_) quorum_problem_since_ = now;
     if (now < *quorum_problem_since_ + 3 * config_.consensus.times.election) return;
-    if (std::exchange(logged_quorum_problem_, trouble) != trouble)
-        log_watchdog(message_level::warning, "the watchdog cannot elect a leader", trouble);
+    if (std::exchange(logged_quorum_problem_, problem_reason) != problem_reason)
+        log_watchdog(message_level::warning, "the watchdog cannot elect a leader", problem_reason);
 }
 
 awaitable<void> watchdog::leave()
 {
     is_stopping_ = true;
     // A cluster-wide shutdown needs no successor.
-    if (orders_.is_cluster_shutdown())
+    if (commands_.is_cluster_shutdown())
         co_await release_vip();
     else
         co_await hand_over("it is shutting down");
@@ -295,7 +297,7 @@ awaitable<void> watchdog::work()
         report_servers();
         watch_address();
         log_missing_quorum();
-        orders_.repeat();
+        commands_.repeat();
         consensus_.tick(boot_now());
         flush();
         const auto now = boot_now();
@@ -318,12 +320,12 @@ void watchdog::report_servers()
     if (leading_term() > 0)
         consensus_.set_unreachable(unreachable_standbys(observed, consensus_, rules_, now));
     log_votes(now);
-    const bool do_others_count =
+    const bool counts_peer_votes =
         rules_.failover_require_consensus || !rules_.failover_when_quorum_exists;
-    if (const auto text = outvoted_.step(observed, consensus_, promotes_ && do_others_count, now))
+    if (const auto text = outvoted_.step(observed, consensus_, promotes_ && counts_peer_votes, now))
         log_watchdog(text->level, text->message, text->detail, text->hint);
-    if (lone_primary_ >= 0) {
-        const auto objection = why_cannot_serve_alone(lone_primary_, newest(), observed);
+    if (serve_alone_primary_ >= 0) {
+        const auto objection = why_cannot_serve_alone(serve_alone_primary_, newest(), observed);
         if (!objection.empty()) stop_serving_alone(objection);
     }
     if (!isolation_reason_.empty() && (observed.primary >= 0 || now >= isolation_until_)) {
@@ -368,8 +370,8 @@ void watchdog::log_votes(clock::time_point now)
     using reachability = server_report::reachability;
     for (const auto& each : consensus_.reports()) {
         const bool is_unreachable = each.found == reachability::unreachable;
-        add(vote_log_.on_own(each.node, is_unreachable, opinion_on(each.node, consensus_, now),
-                             now));
+        add(vote_log_.on_own_vote(each.node, is_unreachable, opinion_on(each.node, consensus_, now),
+                                  now));
     }
     if (leading_term() > 0) {
         for (const auto& peer : consensus_.peers()) {
@@ -386,8 +388,8 @@ void watchdog::log_votes(clock::time_point now)
 void watchdog::flush()
 {
     for (const auto& each : consensus_.take_events()) on_event(each);
-    follow_lease();
-    follow_quorum();
+    renew_vip_lease();
+    track_quorum();
     // Apply the permission before any message reports that this node's clients have stopped
     // writing.
     if (const auto now = current_permission(); now != permission_) {
@@ -422,7 +424,7 @@ void watchdog::on_event(const consensus_event& event)
         log_watchdog(each.level, each.message, each.detail, each.hint);
 }
 
-void watchdog::follow_lease()
+void watchdog::renew_vip_lease()
 {
     const auto now = boot_now();
     const auto until = consensus_.lease_until();
@@ -437,14 +439,15 @@ void watchdog::follow_lease()
     address_.on_lease(clock::now() + length);
 }
 
-void watchdog::follow_quorum()
+void watchdog::track_quorum()
 {
     if (!lacks_voters(consensus_, boot_now()))
         no_quorum_since_.reset();
     else if (!no_quorum_since_)
         no_quorum_since_ = clock::now();
     // A leader relies on its grants to know which nodes write.
-    if (lone_primary_ >= 0 && has_leader()) stop_serving_alone("The watchdog has a leader again.");
+    if (serve_alone_primary_ >= 0 && has_leader())
+        stop_serving_alone("The watchdog has a leader again.");
 }
 
 outcome watchdog::serve_alone()
@@ -454,7 +457,7 @@ outcome watchdog::serve_alone()
     if (!no_quorum_since_) objection = "The watchdog has a quorum, or has only just lost it.";
     if (!objection.empty())
         return refusal{.message = "this node cannot serve alone", .detail = objection};
-    lone_primary_ = observed.primary;
+    serve_alone_primary_ = observed.primary;
     log_watchdog(message_level::warning, "this watchdog node serves writes without a quorum",
                  "There is no failover until the watchdog has a leader again.",
                  "Do not start the other watchdog nodes where they cannot reach this one.");
@@ -464,22 +467,23 @@ outcome watchdog::serve_alone()
 
 void watchdog::stop_serving_alone(const std::string& why)
 {
-    lone_primary_ = -1;
+    serve_alone_primary_ = -1;
     log_watchdog(message_level::log, "this watchdog node no longer serves alone", why);
 }
 
 write_permission watchdog::current_permission() const
 {
     using enum write_permission::kind;
-    if (lone_primary_ >= 0)
-        return {.level = open, .primary = lone_primary_, .no_quorum_since = no_quorum_since_};
+    if (serve_alone_primary_ >= 0)
+        return {
+            .level = open, .primary = serve_alone_primary_, .no_quorum_since = no_quorum_since_};
     const auto now = boot_now();
     const auto& agreed = consensus_.agreed();
     const auto& state = agreed.id.number > 0 ? agreed : consensus_.newest();
     const auto until = consensus_.grant_until();
-    const bool is_leaving = state.plan.what == agreed_plan::kind::switchover;
+    const bool is_draining = state.plan.what == agreed_plan::kind::switchover;
     // New transactions also wait if the renewal of the grant is late.
-    const bool is_ending = is_leaving || until <= now + config_.consensus.times.lease() / 4;
+    const bool is_ending = is_draining || until <= now + config_.consensus.times.lease() / 4;
     return {.level = until <= now ? closed
                      : is_ending  ? ending
                                   : open,
@@ -519,16 +523,16 @@ void watchdog::report()
     built.address_step = name_of(address.step);
     built.address_failure = address.failure;
     built.is_escalated = address.is_escalated;
-    if (lone_primary_ >= 0)
+    if (serve_alone_primary_ >= 0)
         built.why_leaderless += "; this node serves writes alone (pcp_serve_alone)";
-    board_.set(std::move(built));
+    published_.set(std::move(built));
 }
 
 /// Handles a check of trusted_servers. This node may lead if at least one host responds, but half
 /// of the votes are a quorum only if all do.
-void watchdog::on_trusted(std::size_t answer_count, std::size_t count)
+void watchdog::on_trusted_servers_checked(std::size_t answer_count, std::size_t count)
 {
-    consensus_.on_trusted(answer_count == count);
+    consensus_.on_trusted_servers_checked(answer_count == count);
     const bool was_lost = !network_failure_.empty();
     network_failure_ = answer_count == 0 ? "none of the trusted_servers responds" : "";
     if (was_lost == !network_failure_.empty()) return;

@@ -6,14 +6,14 @@
 #include "core/runtime/control/executor.hpp"
 #include "core/runtime/control/task_group.hpp"
 #include "ha/consensus/consensus.hpp"
-#include "ha/peers/member_network_io.hpp"
+#include "ha/peers/peer_network_io.hpp"
 #include "ha/view/evidence.hpp"
 #include "ha/view/refusal.hpp"
 #include "ha/vip/address_io.hpp"
 #include "ha/watchdog/command_broadcast_io.hpp"
 #include "ha/watchdog/leader_decisions_io.hpp"
+#include "ha/watchdog/leader_proposals_io.hpp"
 #include "ha/watchdog/life_check_io.hpp"
-#include "ha/watchdog/member_proposals_io.hpp"
 #include "ha/watchdog/outvoted_leader.hpp"
 #include "ha/watchdog/peer_queries_io.hpp"
 #include "ha/watchdog/server_votes.hpp"
@@ -48,9 +48,9 @@ class watchdog {
 public:
     using settings_ptr = std::shared_ptr<const config::settings>;
 
-    /// Loads the state file. Each new report is published on `board`.
+    /// Loads the state file. Each new report is published on `published`.
     watchdog(boost::asio::io_context& control, settings_ptr settings, watchdog_config config,
-             watchdog_board& board, virtual_address::cache_clearer clear_cache);
+             shared_watchdog_report& published, virtual_address::cache_clearer clear_cache);
 
     /// Connects to the peers, and starts the consensus and the background checks.
     void start();
@@ -72,7 +72,7 @@ public:
         std::function<void()> on_permission;
         std::function<void(const agreed_state&)> on_agreed;
         /// Carries out a proposal when this node is the leader.
-        member_proposals::decider decide;
+        leader_proposals::decider decide;
         /// Executes a cluster-wide command on this node.
         command_broadcast::command_handler execute;
     };
@@ -116,14 +116,14 @@ public:
     }
 
     /// Sends a cluster-wide command to all peers, and waits for the live ones to answer.
-    runtime::awaitable<outcome> broadcast_command(cluster_command handlers)
+    runtime::awaitable<outcome> broadcast_command(cluster_command command)
     {
-        return orders_.broadcast(handlers);
+        return commands_.broadcast(handlers);
     }
     /// In a cluster-wide shutdown, waits until the peers have no clients left.
-    runtime::awaitable<void> wait_for_others() { return orders_.wait_for_others(); }
-    void stop_alone() { orders_.stop_alone(); }
-    bool is_cluster_shutdown() const { return orders_.is_cluster_shutdown(); }
+    runtime::awaitable<void> wait_for_others() { return commands_.wait_for_others(); }
+    void stop_alone() { commands_.stop_alone(); }
+    bool is_cluster_shutdown() const { return commands_.is_cluster_shutdown(); }
 
     int node_id() const { return config_.consensus.self; }
     peer_queries& queries() { return queries_; }
@@ -142,10 +142,10 @@ private:
     void flush_and_wake();
     write_permission current_permission() const;
     void on_event(const consensus_event& event);
-    void on_trusted(std::size_t answer_count, std::size_t count);
+    void on_trusted_servers_checked(std::size_t answer_count, std::size_t count);
     void update_eligibility();
     void report_servers();
-    void follow_quorum();
+    void track_quorum();
     void stop_serving_alone(const std::string& why);
     void log_votes(clock::time_point now);
     runtime::awaitable<void> release_vip();
@@ -153,20 +153,20 @@ private:
     runtime::awaitable<void> step_down(std::string why);
     void watch_address();
     void log_missing_quorum();
-    void follow_lease();
+    void renew_vip_lease();
     void log_state_change();
     void report();
 
     runtime::executor home_;
     const watchdog_config config_;
     std::string path_;
-    watchdog_board& board_;
+    shared_watchdog_report& published_;
     std::string delegate_ip_;
     consensus consensus_;
     leader_decisions decisions_;
-    member_proposals proposals_;
-    member_network network_;
-    command_broadcast orders_;
+    leader_proposals proposals_;
+    peer_network network_;
+    command_broadcast commands_;
     virtual_address address_;
     callbacks callbacks_;
     vote_log vote_log_;
@@ -174,7 +174,7 @@ private:
     bool promotes_;  // automatic failover is configured
     outvoted_leader outvoted_{2 * config_.consensus.times.election};
     std::optional<clock::time_point> no_quorum_since_;
-    int lone_primary_ = -1;  // the primary while pcp_serve_alone applies; otherwise -1
+    int serve_alone_primary_ = -1;  // the primary while pcp_serve_alone applies; otherwise -1
     write_permission permission_{.level = write_permission::kind::closed};
     trusted_servers trusted_;
     life_check life_check_;

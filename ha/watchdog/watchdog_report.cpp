@@ -11,25 +11,25 @@ namespace {
 
 using config::message_level;
 
-constexpr auto unnamed_member = "Not_Set";  // Pgpool-II's word
+constexpr auto unnamed_watchdog_node = "Not_Set";  // Pgpool-II's word
 
 /// Pgpool-II's node names end in the name from uname(). Peers do not send theirs, so their
 /// configured host name is used.
-std::string name_of_member(const watchdog_node_config& place, bool is_self)
+std::string watchdog_node_name(const watchdog_node_config& endpoint, bool is_self)
 {
     utsname system{};
     const bool is_known = is_self && ::uname(&system) == 0;
-    return fmt::format("{}:{} Linux {}", place.hostname, place.pgpool_port,
-                       is_known ? system.nodename : place.hostname.c_str());
+    return fmt::format("{}:{} Linux {}", endpoint.hostname, endpoint.pgpool_port,
+                       is_known ? system.nodename : endpoint.hostname.c_str());
 }
 
-std::string trouble_of(const peer_status& peer, watchdog_state state,
-                       const std::function<std::string(int)>& connection_error)
+std::string describe_peer_problem(const peer_status& peer, watchdog_state state,
+                                  const std::function<std::string(int)>& connection_error)
 {
     if (peer.has_left) return "it was shut down";
-    auto trouble = connection_error(peer.id);
-    if (!trouble.empty()) return trouble;
-    if (!peer.has_same_list)
+    auto problem_reason = connection_error(peer.id);
+    if (!problem_reason.empty()) return problem_reason;
+    if (!peer.has_same_node_list)
         return "its hostnameN, wd_portN and pgpool_portN differ from those of this node";
     if (state == watchdog_state::dead || state == watchdog_state::lost)
         return "it does not respond";
@@ -50,8 +50,9 @@ std::string why_no_leader(const consensus& self, const watchdog_report& report,
                                 report.votes_needed, report.members.size(),
                                 report.alive_count == 1 ? "only this one is" : "too few are");
         for (const auto& each : report.members) {
-            if (!each.trouble.empty() && each.id != report.self)
-                text += fmt::format("; {}:{}: {}", each.hostname, each.wd_port, each.trouble);
+            if (!each.problem_reason.empty() && each.id != report.self)
+                text +=
+                    fmt::format("; {}:{}: {}", each.hostname, each.wd_port, each.problem_reason);
         }
         return text;
     }
@@ -75,9 +76,9 @@ std::string why_too_few_vote(const consensus& self, clock::time_point now)
     for (const auto& each : self.peers()) {
         if (can_vote(each, self, now)) continue;
         if (!self.is_alive(each, now)) absent.push_back(each.id);
-        const auto trouble =
-            trouble_of(each, state_of(each, self, now), [](int) { return std::string{}; });
-        text += fmt::format("; watchdog node {}: {}", each.id, trouble);
+        const auto problem_reason = describe_peer_problem(each, state_of(each, self, now),
+                                                          [](int) { return std::string{}; });
+        text += fmt::format("; watchdog node {}: {}", each.id, problem_reason);
     }
     if (absent.empty()) return text;
     return fmt::format("{}. Start watchdog node {}. If a node is permanently gone, remove its "
@@ -85,9 +86,9 @@ std::string why_too_few_vote(const consensus& self, clock::time_point now)
                        text, fmt::join(absent, " and "));
 }
 
-const watchdog_member* watchdog_report::find(int id) const
+const watchdog_node_status* watchdog_report::find(int id) const
 {
-    const auto found = std::ranges::find(members, id, &watchdog_member::id);
+    const auto found = std::ranges::find(members, id, &watchdog_node_status::id);
     return found == members.end() ? nullptr : &*found;
 }
 
@@ -110,35 +111,35 @@ watchdog_report report_of(const consensus& self, const watchdog_config& config,
                            .votes_needed = self.votes_needed(),
                            .alive_count = 1,
                            .may_write = self.may_write(now)};
-    const auto add = [&report](const watchdog_node_config& place) -> watchdog_member& {
-        return report.members.emplace_back(watchdog_member{.id = place.id,
-                                                           .name = unnamed_member,
-                                                           .hostname = place.hostname,
-                                                           .pgpool_port = place.pgpool_port,
-                                                           .wd_port = place.wd_port});
+    const auto add = [&report](const watchdog_node_config& endpoint) -> watchdog_node_status& {
+        return report.members.emplace_back(watchdog_node_status{.id = endpoint.id,
+                                                                .name = unnamed_watchdog_node,
+                                                                .hostname = endpoint.hostname,
+                                                                .pgpool_port = endpoint.pgpool_port,
+                                                                .wd_port = endpoint.wd_port});
     };
     auto& own = add(config.own_node());
-    own.name = name_of_member(config.own_node(), true);
+    own.name = watchdog_node_name(config.own_node(), true);
     own.priority = config.consensus.priority;
     own.is_witness = config.consensus.is_witness;
     own.state = own_state(self, now);
-    own.trouble =
+    own.problem_reason =
         self.ineligible_reason().empty() ? self.no_vote_reason(now) : self.ineligible_reason();
     for (const auto& peer : self.peers()) {
-        const auto& place = *config.find(peer.id);
-        auto& shown = add(place);
+        const auto& endpoint = *config.find(peer.id);
+        auto& shown = add(endpoint);
         shown.state = state_of(peer, self, now);
         shown.priority = peer.priority;
         shown.is_witness = peer.is_witness;
         shown.connection_failure = connection_error(peer.id);
         shown.has_address_failed = peer.status && peer.status->vip_failure_age;
-        if (shown.state != watchdog_state::dead) shown.name = name_of_member(place, false);
+        if (shown.state != watchdog_state::dead) shown.name = watchdog_node_name(endpoint, false);
         const bool is_alive = self.is_alive(peer, now);
         if (is_alive) ++report.alive_count;
         if (!can_vote(peer, self, now))
-            shown.trouble = trouble_of(peer, shown.state, connection_error);
+            shown.problem_reason = describe_peer_problem(peer, shown.state, connection_error);
         else if (peer.status && !peer.status->can_lead && !peer.is_witness)
-            shown.trouble = "it is not eligible as leader; see its log for the reason";
+            shown.problem_reason = "it is not eligible as leader; see its log for the reason";
     }
     report.why_leaderless = why_no_leader(self, report, now);
     return report;
@@ -147,9 +148,10 @@ watchdog_report report_of(const consensus& self, const watchdog_config& config,
 std::vector<log_text> text_of(const consensus_event& event, const watchdog_config& config)
 {
     using kind = consensus_event::kind;
-    const auto* const place = config.find(event.member);
-    const auto name = place ? name_of_member(*place, event.member == config.consensus.self)
-                            : std::string{unnamed_member};
+    const auto* const endpoint = config.find(event.member);
+    const auto name = endpoint
+                          ? watchdog_node_name(*endpoint, event.member == config.consensus.self)
+                          : std::string{unnamed_watchdog_node};
     const auto log = [](std::string message, std::string detail = {}, std::string hint = {}) {
         return std::vector{
             log_text{message_level::log, std::move(message), std::move(detail), std::move(hint)}};
@@ -165,7 +167,7 @@ std::vector<log_text> text_of(const consensus_event& event, const watchdog_confi
     case kind::left: return log(fmt::format("remote node \"{}\" is shutting down", name));
     case kind::voting_suspended: return log("this watchdog node does not vote yet", event.text);
     case kind::voting_resumed: return log("this watchdog node now votes");
-    case kind::list_differs: {
+    case kind::node_list_differs: {
         auto text =
             log(fmt::format("node \"{}\" has a different list of watchdog nodes", name),
                 "Its votes and other messages are ignored.",

@@ -2,8 +2,8 @@
 
 #include "core/base/clock.hpp"
 #include "ha/consensus/consensus.hpp"
-#include "ha/view/board.hpp"
 #include "ha/view/cluster_event.hpp"
+#include "ha/view/synchronized_value.hpp"
 #include "ha/watchdog/watchdog_config.hpp"
 #include "ha/watchdog/watchdog_state.hpp"
 
@@ -19,7 +19,7 @@
 namespace pgtorii::ha {
 
 /// The status of one watchdog node, as seen by this node.
-struct watchdog_member {
+struct watchdog_node_status {
     int id = 0;
     std::string name;  ///< "host:port Linux host", or Not_Set if it has never sent a message.
     std::string hostname;
@@ -27,8 +27,8 @@ struct watchdog_member {
     int wd_port = 0;
     int priority = 1;
     watchdog_state state = watchdog_state::dead;
-    bool is_witness = false;  ///< It only votes.
-    std::string trouble{};    ///< Why it cannot vote or lead; empty if it can.
+    bool is_witness = false;       ///< It only votes.
+    std::string problem_reason{};  ///< Why it cannot vote or lead; empty if it can.
     /// Why a peer is not connected. It shows a crash before the heartbeats have timed out.
     std::string connection_failure{};
     bool has_address_failed = false;  ///< The peer's last attempt to set the virtual IP failed.
@@ -51,10 +51,10 @@ struct watchdog_report {
     std::string address_step{};     ///< The state of the virtual IP, such as "holding".
     std::string address_failure{};  ///< The last error of the virtual IP, if any.
     bool is_escalated = false;
-    std::vector<watchdog_member> members{};  ///< This node first, then its peers by ID.
+    std::vector<watchdog_node_status> members{};  ///< This node first, then its peers by ID.
 
     /// Returns null if there is no such node.
-    const watchdog_member* find(int id) const;
+    const watchdog_node_status* find(int id) const;
     /// Returns the remaining time of this node's lease, or zero if it is not the leader.
     std::chrono::milliseconds lease_left(clock::time_point now) const;
 };
@@ -73,6 +73,6 @@ std::string why_too_few_vote(const consensus& self, clock::time_point now);
 std::vector<log_text> text_of(const consensus_event& event, const watchdog_config& config);
 
 /// Shares the latest report between threads.
-using watchdog_board = board<watchdog_report>;
+using shared_watchdog_report = synchronized_value<watchdog_report>;
 
 }  // namespace pgtorii::ha

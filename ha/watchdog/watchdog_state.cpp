@@ -54,7 +54,7 @@ watchdog_state state_of(const peer_status& peer, const consensus& self, clock::t
     if (peer.last_contact == clock::time_point{}) return watchdog_state::dead;
     if (peer.has_left) return watchdog_state::shutdown;
     if (!self.is_alive(peer, now)) return watchdog_state::lost;
-    if (!peer.has_same_list) return watchdog_state::add_message_sent;
+    if (!peer.has_same_node_list) return watchdog_state::add_message_sent;
     if (peer.id == self.leader()) return watchdog_state::leader;
     return self.leader() >= 0 ? watchdog_state::standby : watchdog_state::participating;
 }
@@ -73,7 +73,7 @@ watchdog_quorum quorum_of(const consensus& self, clock::time_point now)
 
 bool can_vote(const peer_status& peer, const consensus& self, clock::time_point now)
 {
-    return self.is_alive(peer, now) && peer.has_same_list &&
+    return self.is_alive(peer, now) && peer.has_same_node_list &&
            peer.memory == file_condition::intact && (!peer.status || peer.status->can_vote);
 }
 

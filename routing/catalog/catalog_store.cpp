@@ -10,14 +10,14 @@ namespace pgtorii::routing {
 
 namespace {
 
-std::size_t slot_bytes(const entry_key& key, const catalog_entry& entry)
+std::size_t cache_entry_bytes(const entry_key& key, const catalog_entry& entry)
 {
     constexpr std::size_t overhead = 240;  // the cache entry, container nodes and malloc headers
     return overhead + key.name.size() + entry.bytes;
 }
 
 /// Calls `use` with an index for each object class and each pair of name bits in the mask.
-void for_each_member(name_mask names, auto use)
+void for_each_mask_index(name_mask names, auto use)
 {
     if ((names & environment_objects) != 0) use(0);
     if ((names & dependent_objects) != 0) use(1);
@@ -68,7 +68,7 @@ catalog_store::group catalog_store::group_of(const entry_key& key)
     }
 }
 
-bool catalog_store::is_in_use(const slot& each) const
+bool catalog_store::is_in_use(const cache_entry& each) const
 {
     constexpr std::uint64_t period_count = 6;
     return each.used_in != 0 && each.used_in + period_count >= period_;
@@ -76,8 +76,8 @@ bool catalog_store::is_in_use(const slot& each) const
 
 catalog_store::found catalog_store::use(const entry_key& key, revision min_revision)
 {
-    const auto position = slots_.find(key);
-    if (position == slots_.end()) return {};
+    const auto position = entries_.find(key);
+    if (position == entries_.end()) return {};
     auto& stored = position->second;
     if (stored.used_in != period_) stored.read_count = stored.unchanged_count = 0;
     stored.used_in = period_;
@@ -95,7 +95,7 @@ bool catalog_store::postpone_read(const entry_key& key, bool is_for_ddl)
     // Checking a statement's effects afterwards costs as much as reading 50 partitions, and each
     // statement calls this function about five times.
     constexpr std::size_t tables_per_call = 10;
-    auto& stored = slots_.at(key);
+    auto& stored = entries_.at(key);
     const auto* const relation = stored.entry->as<relation_entry>();
     const std::size_t reads = is_for_ddl ? stored.read_count : stored.unchanged_count;
     if (!relation || relation->table_count < table_count_min || reads < read_count_min ||
@@ -107,7 +107,7 @@ bool catalog_store::postpone_read(const entry_key& key, bool is_for_ddl)
 bool catalog_store::note_absence(const entry_key& key, std::uint64_t where)
 {
     constexpr std::size_t count_max = 20'000;
-    auto& stored = slots_.at(key);
+    auto& stored = entries_.at(key);
     if (absences_.size() >= count_max) absences_.clear();
     stored.needs_reread |= absences_.insert(mixed_hash(where, key_hash{}(key))).second;
     return stored.needs_reread;
@@ -115,13 +115,13 @@ bool catalog_store::note_absence(const entry_key& key, std::uint64_t where)
 
 bool catalog_store::take_new_match(const entry_key& key)
 {
-    return std::exchange(slots_.at(key).has_new_match, false);
+    return std::exchange(entries_.at(key).has_new_match, false);
 }
 
 entry_ptr catalog_store::peek(const entry_key& key) const
 {
-    const auto position = slots_.find(key);
-    return position == slots_.end() ? nullptr : position->second.entry;
+    const auto position = entries_.find(key);
+    return position == entries_.end() ? nullptr : position->second.entry;
 }
 
 void catalog_store::invalidate(ddl_scope scope, revision now, bool is_ddl)
@@ -137,7 +137,7 @@ void catalog_store::invalidate(ddl_scope scope, revision now, bool is_ddl)
 
 void catalog_store::invalidate(name_mask names, revision now)
 {
-    for_each_member(names, [&](std::size_t each) { named_ddl_at_.at(each) = now; });
+    for_each_mask_index(names, [&](std::size_t each) { named_ddl_at_.at(each) = now; });
     last_named_ddl_ = now;
 }
 
@@ -145,8 +145,8 @@ revision catalog_store::last_ddl_on(name_mask names) const
 {
     if (names == all_names) return last_named_ddl_;
     revision last = 0;
-    for_each_member(names,
-                    [&](std::size_t each) { last = std::max(last, named_ddl_at_.at(each)); });
+    for_each_mask_index(names,
+                        [&](std::size_t each) { last = std::max(last, named_ddl_at_.at(each)); });
     return last;
 }
 
@@ -165,8 +165,8 @@ void catalog_store::invalidate_environment(revision now)
 
 catalog_store::change catalog_store::compare(const entry_key& key, const catalog_entry& entry) const
 {
-    const auto position = slots_.find(key);
-    if (position == slots_.end())
+    const auto position = entries_.find(key);
+    if (position == entries_.end())
         return key.kind >= entry_kind::type && key.object >= first_user_oid ? change::added
                                                                             : change::none;
     const auto& before = position->second;
@@ -183,17 +183,17 @@ catalog_store::change catalog_store::compare(const entry_key& key, const catalog
 catalog_store::change catalog_store::put(const entry_key& key, entry_ptr entry, revision read_at)
 {
     const auto difference = compare(key, *entry);
-    const auto [position, is_new] = slots_.try_emplace(key);
+    const auto [position, is_new] = entries_.try_emplace(key);
     auto& stored = position->second;
     if (is_new) {
         stored.position = by_use_.insert(by_use_.end(), &*position);
     } else {
-        bytes_ -= slot_bytes(key, *stored.entry);
+        bytes_ -= cache_entry_bytes(key, *stored.entry);
         stored.has_new_match |= gains_match(*stored.entry, *entry);
         stored.unchanged_count =
             stored.entry->version == entry->version ? stored.unchanged_count + 1 : 0;
     }
-    bytes_ += slot_bytes(key, *entry);
+    bytes_ += cache_entry_bytes(key, *entry);
     stored.entry = std::move(entry);
     stored.read_at = read_at;
     ++stored.read_count;
@@ -206,7 +206,7 @@ void catalog_store::add_stale(std::size_t count, std::vector<entry_key>& keys) c
 {
     // A client waits for these, and should not wait for the partitions of another table.
     constexpr std::size_t small_bytes = 8UL * 1024;
-    const auto is_small = [this](const entry_key& key, const slot& stored) {
+    const auto is_small = [this](const entry_key& key, const cache_entry& stored) {
         const auto entry = key.kind == entry_kind::relation_writes
                                ? peek({entry_kind::relation, key.object})
                                : stored.entry;
@@ -245,11 +245,11 @@ bool catalog_store::trim(std::size_t bytes_max)
     if (bytes_ <= bytes_max) return false;
     bool was_in_use = false;
     while (bytes_ > bytes_max / 4 * 3) {
-        const auto position = slots_.find(by_use_.back()->first);
+        const auto position = entries_.find(by_use_.back()->first);
         was_in_use |= is_in_use(position->second);
-        bytes_ -= slot_bytes(position->first, *position->second.entry);
+        bytes_ -= cache_entry_bytes(position->first, *position->second.entry);
         by_use_.pop_back();
-        slots_.erase(position);
+        entries_.erase(position);
     }
     return was_in_use;
 }

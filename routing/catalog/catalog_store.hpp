@@ -86,11 +86,11 @@ public:
     std::size_t bytes() const { return bytes_; }
 
 private:
-    struct slot {
+    struct cache_entry {
         entry_ptr entry;
         revision read_at = 0;
         std::uint64_t used_in = 0;  // the period of the last use; zero if only prefetched
-        std::list<const std::pair<const entry_key, slot>*>::iterator position;
+        std::list<const std::pair<const entry_key, cache_entry>*>::iterator position;
         bool needs_reread = false;  // the name was not found in a new search path
         bool is_used_since_read = false;
         bool has_new_match = false;         // another object with this name has appeared
@@ -116,10 +116,10 @@ private:
     static group group_of(const entry_key& key);
     change compare(const entry_key& key, const catalog_entry& entry) const;
     revision stale_before(const entry_key& key, const catalog_entry& entry) const;
-    bool is_in_use(const slot& each) const;
+    bool is_in_use(const cache_entry& each) const;
 
-    std::unordered_map<entry_key, slot, key_hash> slots_;
-    std::list<const std::pair<const entry_key, slot>*> by_use_;  // the most recent first
+    std::unordered_map<entry_key, cache_entry, key_hash> entries_;
+    std::list<const std::pair<const entry_key, cache_entry>*> by_use_;  // the most recent first
     std::array<revision, group_count> stale_before_{};
     std::array<revision, group_count> ddl_at_{};  // the last known DDL on each whole group
     // The last DDL on each pair of name bits, and on each of the four object classes of a

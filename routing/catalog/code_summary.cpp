@@ -173,7 +173,7 @@ void add_names(const statement_facts& statement, code_summary& into)
     if (statement.names_objects) into.effects |= effect::varies;
 }
 
-bool is_nameless(const query_facts& text)
+bool has_no_catalog_names(const query_facts& text)
 {
     return std::ranges::all_of(text.statements, [](const statement_facts& each) {
         return (each.utility == utility_kind::none || is_shared_object_ddl(each)) &&

@@ -101,6 +101,6 @@ struct code_summary {
 void add_names(const statement_facts& statement, code_summary& into);
 
 /// Returns true if a query has no name that needs a catalog lookup.
-bool is_nameless(const query_facts& text);
+bool has_no_catalog_names(const query_facts& text);
 
 }  // namespace pgtorii::routing

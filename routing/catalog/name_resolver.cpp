@@ -68,7 +68,7 @@ const catalog_entry* name_resolver::find_entry(const entry_key& key, bool is_fix
     if (!found.is_fresh && !(found.entry && is_postponed(key))) missing_.push_back(key);
     if (!found.entry) return nullptr;
     names_ |= found.entry->names & ~droppable_objects;
-    has_gap_ |= !found.entry->exists();
+    has_unreadable_object_ |= !found.entry->exists();
     // A name matters only through the objects that it resolves to.
     if (key.kind >= entry_kind::relation && key.kind != entry_kind::search_path)
         version_ += found.entry->version;
@@ -102,9 +102,9 @@ void name_resolver::read_ahead(const name_entry& name, const name_use& use, oid 
     const auto kind = use.events != 0 ? entry_kind::relation_writes : entry_kind::relation;
     if (store_.peek({kind, wanted})) return;
     for (const auto& each : name.matches) {
-        if (ahead_.size() >= count_max) break;
+        if (prefetch_keys_.size() >= count_max) break;
         if (each.is_simple && !store_.peek({kind, each.object}))
-            ahead_.push_back({kind, each.object});
+            prefetch_keys_.push_back({kind, each.object});
     }
 }
 
@@ -154,7 +154,8 @@ name_resolver::candidates name_resolver::resolve(const name_use& use, const name
 
 std::vector<entry_key> name_resolver::take_missing()
 {
-    if (!missing_.empty()) missing_.insert(missing_.end(), ahead_.begin(), ahead_.end());
+    if (!missing_.empty())
+        missing_.insert(missing_.end(), prefetch_keys_.begin(), prefetch_keys_.end());
     return std::move(missing_);
 }
 

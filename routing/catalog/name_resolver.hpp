@@ -59,7 +59,7 @@ public:
     std::uint64_t version() const { return version_; }
     name_mask names() const { return names_; }
     /// Returns true if an object was gone or could not be read.
-    bool has_gap() const { return has_gap_; }
+    bool has_unreadable_object() const { return has_unreadable_object_; }
     /// Returns true if a name has gained an object that may hide the one in cached plans.
     bool may_shadow_object() const { return may_shadow_object_; }
     /// Returns true if a stale relation was used because its lookup has been postponed.
@@ -78,10 +78,10 @@ private:
     bool is_ddl_;
     std::vector<oid> postponed_;  // stale relations that are not read again yet
     std::vector<entry_key> missing_;
-    std::vector<entry_key> ahead_;
+    std::vector<entry_key> prefetch_keys_;
     std::uint64_t version_ = 0;
     name_mask names_ = 0;
-    bool has_gap_ = false;
+    bool has_unreadable_object_ = false;
     bool may_shadow_object_ = false;
 };
 

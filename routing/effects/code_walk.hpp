@@ -12,7 +12,7 @@ namespace pgtorii::routing {
 struct call_context {
     enum class origin : std::uint8_t { call, read, write };
     origin from = origin::call;  ///< What the client's query does that leads here.
-    bool is_in_text = true;      ///< The client's query names the object directly.
+    bool is_in_query = true;     ///< The client's query names the object directly.
     /// Inside a function, volatility and row locks do not decide the route.
     bool is_in_function = false;
     bool is_in_immutable = false;  ///< The planner may turn the result into a constant.
@@ -26,8 +26,8 @@ struct call_context {
     call_context below(origin by) const
     {
         auto inner = *this;
-        if (is_in_text) inner.from = by;
-        inner.is_in_text = false;
+        if (is_in_query) inner.from = by;
+        inner.is_in_query = false;
         return inner;
     }
     call_context in_coercion() const
@@ -73,7 +73,7 @@ private:
     }
     call_context with_scope(call_context context, const std::optional<std::string>& path,
                             const std::string& user);
-    void note_code(const call_context& context);
+    void note_user_code(const call_context& context);
     void add_effects(unsigned effects, const call_context& context);
     void add_code(const code_summary& code, const call_context& context, unsigned except = 0);
     void add_name(const name_use& use, const call_context& context);
@@ -93,14 +93,14 @@ private:
     void add_operand_casts(const function_entry& function, const call_context& context);
     bool is_field_of_row(const name_use& use, const call_context& context) const
     {
-        return use.what == name_use::kind::field && context.is_in_text && !may_have_scalar_field_;
+        return use.what == name_use::kind::field && context.is_in_query && !may_have_scalar_field_;
     }
     oid required_type(const name_use& use, const function_entry& function,
                       const call_context& context);
     void add_overloads(const name_use& use, const std::vector<oid>& functions,
                        const call_context& context);
     void add_domain_casts(const name_use& use, const call_context& context);
-    void reach_waiting();
+    void reach_waiting_casts();
 
     catalog_store& store_;
     name_resolver names_;

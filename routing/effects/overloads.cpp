@@ -84,7 +84,7 @@ oid required_argument_type(name_resolver& names, const name_use& use,
 }
 
 /// Returns false if t.f cannot mean f(t) for a table t, unless its row type has a cast.
-bool may_take_row(const function_entry& function)
+bool accepts_row_argument(const function_entry& function)
 {
     constexpr oid json = 114;
     constexpr oid varchar = 1043;
@@ -93,7 +93,7 @@ bool may_take_row(const function_entry& function)
     });
 }
 
-bool may_take_row(name_resolver& names, const type_entry& domain)
+bool accepts_row_argument(name_resolver& names, const type_entry& domain)
 {
     const auto* const base = find_user_type(names, domain.parts.empty() ? 0 : domain.parts.front());
     return base && !base->is_enum && !is_base_type(base);
@@ -115,7 +115,7 @@ void code_walk::note_cast(oid function)
 oid code_walk::required_type(const name_use& use, const function_entry& function,
                              const call_context& context)
 {
-    if (is_field_of_row(use, context)) return may_take_row(function) ? 0 : castable_row;
+    if (is_field_of_row(use, context)) return accepts_row_argument(function) ? 0 : castable_row;
     const auto type = required_argument_type(names_, use, function);
     const bool has_cast =
         type != 0 && environment_ &&
@@ -153,7 +153,7 @@ void code_walk::add_domain_casts(const name_use& use, const call_context& contex
     for (const auto each : names_.resolve(domain, scopes_[context.scope]).objects) {
         const auto* const type = names_.find<type_entry>({entry_kind::type, each});
         const object_visit visit{entry_kind::type, each, table_event::insert, inner};
-        if (type && may_take_row(names_, *type))
+        if (type && accepts_row_argument(names_, *type))
             reach(visit.kind, each, inner, visit.events);
         else
             waiting_overloads_.emplace(castable_row, visit);
@@ -204,7 +204,7 @@ void code_walk::add_casts(oid type, bool is_target, const call_context& context)
 }
 
 /// Reaches the casts and overloads for whose types the statement may have values.
-void code_walk::reach_waiting()
+void code_walk::reach_waiting_casts()
 {
     const bool has_any_type = may_use_temporary_table_ || (effects_ & effect::uses_cursor) != 0;
     for (const auto& [type, visit] : waiting_casts_) {

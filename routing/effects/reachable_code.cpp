@@ -56,7 +56,7 @@ call_context code_walk::with_scope(call_context context, const std::optional<std
     return context;
 }
 
-void code_walk::note_code(const call_context& context)
+void code_walk::note_user_code(const call_context& context)
 {
     facts_.leaves_state |= context.from == origin::call;
     facts_.reading_runs_code |= context.from == origin::read;
@@ -72,7 +72,7 @@ void code_walk::add_effects(unsigned effects, const call_context& context)
     effects_ |= effects;
     if (has(unknown | leaves_state | advances_sequence | reads_sequence | writes_unknown) ||
         (context.from == origin::write && has(needs_primary)))
-        note_code(context);
+        note_user_code(context);
     facts_.folds_settings |= context.is_in_immutable && has(reads_setting);
     if (has(runs_ddl) && environment_) {
         for (const auto each : environment_->event_triggers)
@@ -102,11 +102,11 @@ void code_walk::add_code(const code_summary& code, const call_context& context, 
     std::ranges::copy(code.custom_settings, std::back_inserter(result_.custom_settings));
     std::ranges::copy(code.temporary_tables, std::back_inserter(facts_.temporary_tables));
     may_store_calls_ |= code.may_store_calls;
-    const bool creates_table = !context.is_in_text && !code.temporary_tables.empty();
+    const bool creates_table = !context.is_in_query && !code.temporary_tables.empty();
     code_creates_table_ |= creates_table;
     if (creates_table || !code.written_relations.empty()) {
         code_writes_ = true;
-        note_code(context);
+        note_user_code(context);
     }
 }
 
@@ -121,7 +121,7 @@ void code_walk::add_unresolved(const name_use& use, const call_context& context)
     // f(x) is a cast if only a type has that name.
     if (use.what == function && !use.is_optional)
         add_name({type, use.schema, use.name, 0, true}, context);
-    if (!context.is_in_text) {
+    if (!context.is_in_query) {
         if (!is_relation) return;
         add_effects(effect::varies | (use.events != 0 ? effect::advances_sequence : 0), context);
         code_writes_ |= use.events != 0;
@@ -135,7 +135,7 @@ void code_walk::add_unresolved(const name_use& use, const call_context& context)
 void code_walk::add_name(const name_use& use, const call_context& context)
 {
     using enum name_use::kind;
-    if (!context.is_in_text && !used_names_.emplace(use, context).second) return;
+    if (!context.is_in_query && !used_names_.emplace(use, context).second) return;
     has_truncated_name_ |= environment_ && !environment_->is_utf8 && may_be_truncated(use);
     const auto found = names_.resolve(use, scopes_[context.scope]);
     if (use.what == function && found.builtin_volatility != 0)
@@ -155,7 +155,7 @@ void code_walk::add_name(const name_use& use, const call_context& context)
         facts_.searched_names.push_back(use.name);
     const bool is_ddl = use.what == dropped_relation ||
                         use.events == (table_event::maintain | table_event::defaults);
-    if (context.is_in_text) {
+    if (context.is_in_query) {
         facts_.reads_temporary_table |= is_relation && is_temp_schema(use.schema);
         if (is_relation && !found.objects.empty()) facts_.names_no_permanent_relation = false;
     } else {
@@ -190,7 +190,7 @@ void code_walk::visit_relation(const object_visit& visit)
     else if (facts_.tables.size() <= relation_entry::table_count_max)
         std::ranges::copy(relation->tables, std::back_inserter(facts_.tables));
     if (!relation->tree.empty()) facts_.trees.push_back(relation->tree);
-    facts_.reads_system_catalog |= visit.context.is_in_text && relation->is_system;
+    facts_.reads_system_catalog |= visit.context.is_in_query && relation->is_system;
     // A function could catch the standby's error, and return a wrong result.
     if (inner.from != origin::write && !inner.is_coercion)
         facts_.reads_unlogged_table |= relation->has_unlogged;
@@ -225,7 +225,7 @@ void code_walk::add_written(const relation_entry& relation, const call_context& 
     if (relation.is_system) add_effects(effect::unknown, context);
     if (!context.is_in_function) return;
     code_writes_ = true;
-    note_code(context);
+    note_user_code(context);
 }
 
 /// nextval() in a default is so common that it does not count as code.
@@ -290,7 +290,7 @@ void code_walk::visit_function(const object_visit& visit)
     has_user_function_ = true;
     if ((function->declared_effects & effect::is_volatile) != 0 && context.from != origin::write &&
         !context.is_coercion)
-        note_code(context);
+        note_user_code(context);
     for (const auto each : function->support_functions) reach(visit.kind, each, context);
     auto inner = context;
     inner.is_in_function = true;
@@ -309,15 +309,15 @@ void code_walk::visit_type(const object_visit& visit)
     const auto* const type = names_.find<type_entry>({visit.kind, visit.object});
     if (!type) return;
     const auto inner = visit.context.below(origin::call);
-    const bool is_made = visit.events != 0;
+    const bool creates_values = visit.events != 0;
     has_type_with_code_ |= type->is_domain;
-    add_casts(visit.object, is_made, inner);
+    add_casts(visit.object, creates_values, inner);
     for (const auto each : type->parts) reach(visit.kind, each, inner, visit.events);
-    add_code(type->checks, is_made ? inner : inner.in_coercion());
-    if (!is_made) return;
+    add_code(type->checks, creates_values ? inner : inner.in_coercion());
+    if (!creates_values) return;
     if (type->input_function >= first_user_oid)
         reach(entry_kind::function, type->input_function, inner);
-    else if (visit.context.is_in_text)
+    else if (visit.context.is_in_query)
         add_effects(effect::varies, inner);  // the input of a domain or a row may be 'now'
     if ((visit.events & table_event::defaults) != 0)
         add_defaults(type->default_value, visit.events, inner);
@@ -327,7 +327,8 @@ void code_walk::finish()
 {
     using namespace effect;
     const auto has = [this](unsigned any) { return (effects_ & any) != 0; };
-    if (names_.has_gap() || has_truncated_name_ || visited_.size() >= visit_count_max) {
+    if (names_.has_unreadable_object() || has_truncated_name_ ||
+        visited_.size() >= visit_count_max) {
         add_effects(unknown | is_volatile, {});
         facts_.tables_are_all = facts_.names_no_permanent_relation = false;
     }
@@ -414,7 +415,7 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
     });
     facts_.names_no_permanent_relation = true;
     add_code(code, {});
-    reach_waiting();
+    reach_waiting_casts();
     while (!pending_.empty()) {
         const auto visit = pending_.back();
         pending_.pop_back();
@@ -424,7 +425,7 @@ resolution code_walk::run(std::string_view namespace_key, const query_facts& tex
         case entry_kind::function: visit_function(visit); break;
         default: visit_type(visit); break;
         }
-        if (pending_.empty()) reach_waiting();
+        if (pending_.empty()) reach_waiting_casts();
     }
     finish();
     result_.may_shadow_object = names_.may_shadow_object();

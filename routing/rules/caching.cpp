@@ -67,8 +67,8 @@ bool has_prefix_ignoring_case(std::string_view text, std::string_view with)
 }
 
 /// Returns true if the list matches a table's written or resolved name, with or without the schema.
-bool lists_any(const config::pattern_list* list, const statement_facts& read,
-               const catalog_facts* catalog)
+bool lists_any_table(const config::pattern_list* list, const statement_facts& read,
+                     const catalog_facts* catalog)
 {
     if (!list || list->empty()) return false;
     const auto is_listed = [list](std::string_view table) {
@@ -122,7 +122,7 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
     if (catalog->locks_rows) return cache_refusal::row_lock;
     if (catalog->hides_rows) return cache_refusal::row_security;
     if (hint == cache_hint::force) return cache_refusal::none;
-    if (lists_any(lists.unsafe, read, catalog)) return cache_refusal::unsafe_table;
+    if (lists_any_table(lists.unsafe, read, catalog)) return cache_refusal::unsafe_table;
     if (read.reads_system_catalog || catalog->reads_system_catalog)
         return cache_refusal::system_catalog;
     if (catalog->reads_foreign_table) return cache_refusal::foreign_table;
@@ -130,7 +130,7 @@ cache_refusal judge_caching(const query_facts& text, std::string_view sql,
     if (read.tells_moment || read.asks_of_server || catalog->asks_of_server ||
         catalog->may_answer_otherwise || (has_literal && may_have_relative_time(sql)))
         return cache_refusal::changing;
-    if (catalog->reads_unlogged_table && !lists_any(lists.safe, read, catalog))
+    if (catalog->reads_unlogged_table && !lists_any_table(lists.safe, read, catalog))
         return cache_refusal::unlogged_table;
     return cache_refusal::none;
 }

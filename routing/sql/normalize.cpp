@@ -81,7 +81,7 @@ bool continues_literal(token_kind literal, const token& next, bool is_adjacent)
            (next.kind == token_kind::word || next.kind == token_kind::number);
 }
 
-void cut_and_repair(std::string& text)
+void truncate_to_valid_utf8(std::string& text)
 {
     if (text.size() > normalized_bytes_max) {
         auto size = normalized_bytes_max;
@@ -120,7 +120,7 @@ std::string normalize(std::string_view sql)
         text += '$' + std::to_string(++parameter);
     }
     while (text.ends_with(';') || text.ends_with(' ')) text.pop_back();
-    cut_and_repair(text);
+    truncate_to_valid_utf8(text);
     return text;
 }
 

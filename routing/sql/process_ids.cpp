@@ -184,7 +184,7 @@ bool take_column(token_cursor& at, process_id_uses& uses)
             if (call)
                 uses.signals.push_back(*call);
             else
-                uses.own_ids.push_back(text);
+                uses.backend_pid_calls.push_back(text);
             at = ahead;
             return true;
         }

@@ -37,10 +37,11 @@ struct process_filter {
 };
 
 struct process_id_uses {
-    std::vector<std::string_view> own_ids;  ///< Calls of pg_backend_pid() that are result columns.
+    std::vector<std::string_view>
+        backend_pid_calls;  ///< Calls of pg_backend_pid() that are result columns.
     std::vector<signal_call> signals;
     std::vector<process_filter> filters;
-    bool has_only_calls = false;  ///< The statement consists of `own_ids` and `signals`.
+    bool has_only_calls = false;  ///< The statement consists of `backend_pid_calls` and `signals`.
     /// The query reads pg_stat_activity, and ends with `WHERE pid = x`.
     bool has_sole_filter = false;
     /// The statement mentions pg_cancel_backend or pg_terminate_backend.

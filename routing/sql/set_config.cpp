@@ -27,8 +27,8 @@ constexpr std::uint32_t varchar_oid = 1043;
 
 /// Begins the statement for a setting whose value is a list, such as search_path.
 constexpr std::string_view list_call = "SELECT pg_catalog.set_config('";
-constexpr std::string_view local_end = ", true)";
-constexpr std::string_view lasting_end = ", false)";
+constexpr std::string_view local_call_end = ", true)";
+constexpr std::string_view session_call_end = ", false)";
 
 /// Returns nullopt if only the server knows the value.
 std::optional<bound_value> value_of_argument(const set_config_call::argument& given,
@@ -129,7 +129,7 @@ std::string sql_of_assignment(std::string_view name, std::optional<std::string_v
     if (value && is_list_setting(name)) {
         sql.append(list_call).append(name).append("', ");
         sql += quote_literal(*value, false);
-        sql.append(is_local ? local_end : lasting_end);
+        sql.append(is_local ? local_call_end : session_call_end);
         return sql;
     }
     // In quotes, since a part may be a keyword: "app"."user".
@@ -202,7 +202,7 @@ bool has_escape_string(std::string_view sql)
 }
 
 /// The parser decodes escapes as UTF-8, which need not be the client's encoding.
-bool has_foreign_bytes(std::span<const set_config_call> calls)
+bool has_non_ascii_value(std::span<const set_config_call> calls)
 {
     return std::ranges::any_of(calls, [](const set_config_call& each) {
         return std::ranges::any_of(each.value.text, is_high);
@@ -210,7 +210,7 @@ bool has_foreign_bytes(std::span<const set_config_call> calls)
 }
 
 /// Marks the statement as a SET, whose effects the session's recorded settings cover completely.
-void make_setting(statement_facts& facts)
+void treat_as_set(statement_facts& facts)
 {
     facts.change = setting_change::set;
     facts.calls_set_config = facts.keeps_custom_setting = facts.counts_as_write = false;
@@ -312,8 +312,9 @@ computed_names computed_custom_names(std::span<const set_config_call> calls,
 std::string as_session_level(std::string_view set)
 {
     if (set.empty()) return {};
-    if (set.starts_with(list_call) && set.ends_with(local_end))
-        return std::string{set.substr(0, set.size() - local_end.size())}.append(lasting_end);
+    if (set.starts_with(list_call) && set.ends_with(local_call_end))
+        return std::string{set.substr(0, set.size() - local_call_end.size())}.append(
+            session_call_end);
     lexer tokens{set};
     tokens.next();
     const auto second = tokens.next();
@@ -329,7 +330,7 @@ std::string as_call(std::string_view name, std::string_view sql)
     const auto value = sql.substr(sql.find(before_value) + before_value.size());
     std::string call{list_call.substr(select_bytes)};
     call.append(name).append("', ").append(value == "DEFAULT" ? "NULL" : value);
-    return call.append(sql.starts_with("SET LOCAL") ? local_end : lasting_end);
+    return call.append(sql.starts_with("SET LOCAL") ? local_call_end : session_call_end);
 }
 
 void resolve_set_config(std::string_view sql, query_facts& facts)
@@ -337,11 +338,11 @@ void resolve_set_config(std::string_view sql, query_facts& facts)
     const bool has_escapes = has_escape_string(sql);
     for (auto& each : facts.statements) {
         const auto& calls = each.set_config_calls;
-        if ((has_escapes && has_foreign_bytes(calls)) || mixes_parameter_types(calls) ||
+        if ((has_escapes && has_non_ascii_value(calls)) || mixes_parameter_types(calls) ||
             each.asks_of_server)
             each.only_calls_set_config = false;
         if (each.only_calls_set_config) each.assignments = assignments_of(calls);
-        if (!each.assignments.empty()) make_setting(each);
+        if (!each.assignments.empty()) treat_as_set(each);
         resolve_setting_names(each);
     }
     const auto& first = facts.first();
@@ -357,7 +358,7 @@ void resolve_set_config(std::string_view sql, query_facts& facts)
         facts.if_named = std::make_shared<const query_facts>(variant);
     }
     if (first.only_calls_set_config) {
-        make_setting(variant.statements.front());
+        treat_as_set(variant.statements.front());
         facts.if_assigned = std::make_shared<const query_facts>(std::move(variant));
     }
 }

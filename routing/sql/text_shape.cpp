@@ -13,14 +13,14 @@ namespace pgtorii::routing {
 void text_shape::assign_exact(std::string_view sql)
 {
     key_.assign(sql);
-    marks_.clear();
+    placeholders_.clear();
 }
 
 void text_shape::assign(std::string_view key)
 {
     assign_exact(key);
     for (std::size_t i = 0; i < key.size(); ++i) {
-        if (is_mark(key[i])) marks_.push_back(i);
+        if (is_mark(key[i])) placeholders_.push_back(i);
     }
 }
 
@@ -29,7 +29,7 @@ bool text_shape::fits(std::string_view sql) const
     std::string_view key{key_};
     std::size_t run = 0;  // the offset of the current part of the key
     std::size_t list_tokens = 0;
-    for (const auto mark : marks_) {
+    for (const auto mark : placeholders_) {
         const auto length = mark - run;
         if (sql.size() <= length || std::memcmp(sql.data(), &key[run], length) != 0) return false;
         sql.remove_prefix(length);

@@ -25,7 +25,7 @@ public:
 
 private:
     std::string key_;
-    std::vector<std::size_t> marks_;  // the offsets of the placeholders in the key
+    std::vector<std::size_t> placeholders_;  // the offsets of the placeholders in the key
 };
 
 /// Returns an 8-bit hash of the start of a text. Comments and strings do not change it.

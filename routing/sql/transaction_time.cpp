@@ -43,11 +43,11 @@ bool may_have_relative_time(std::string_view text)
     for (std::size_t at = 0; at < text.size(); ++at) {
         const char first = lower_case(text[at]);
         if (first != 'n' && first != 't' && first != 'y') continue;
-        const bool is_one = std::ranges::any_of(words, [text, at](std::string_view word) {
+        const bool is_time_word = std::ranges::any_of(words, [text, at](std::string_view word) {
             return equals_ignoring_case(text.substr(at, word.size()), word) &&
                    !is_letter_at(text, at + word.size());
         });
-        if (is_one && !continues_word(text, at)) return true;
+        if (is_time_word && !continues_word(text, at)) return true;
     }
     return false;
 }

@@ -79,7 +79,7 @@ event_log play(bytes all, const std::vector<bytes>& pieces, const config::settin
         const auto& found = next.found;
         if (next.what == step_kind::wait) {
             require(next.bytes > present.size());
-            require(present.size() < core::whole_bytes_max(limits));
+            require(present.size() < core::buffered_bytes_max(limits));
             if (piece != pieces.end()) {
                 end += piece++->size();
                 continue;
@@ -104,8 +104,8 @@ event_log play(bytes all, const std::vector<bytes>& pieces, const config::settin
         const auto size = is_served ? found.bytes : next.bytes;
         require(size <= present.size());
         if (is_served && !found.is_whole) {
-            seen.is_truncated =
-                found.type == unit::kind::query || present.size() >= core::whole_bytes_max(limits);
+            seen.is_truncated = found.type == unit::kind::query ||
+                                present.size() >= core::buffered_bytes_max(limits);
             if (seen.is_truncated) return seen;
         }
         seen.events.push_back({next.what, begin, size, found.type, found.has_end});
@@ -205,7 +205,7 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
         rest = rest.subspan(message->whole.size());
     }
 
-    if (options & option_long_stream) all.resize(all.size() + core::whole_bytes_max(limits));
+    if (options & option_long_stream) all.resize(all.size() + core::buffered_bytes_max(limits));
     const bool segments_fail = (options & option_segments_fail) != 0;
     auto at_once = play(all, {all}, limits, segments_fail);
     auto in_pieces = play(all, pieces_of(all, data[0]), limits, segments_fail);

@@ -27,7 +27,9 @@ prepared_ptr known_statement(const session_record& record, std::string_view name
 /// Matches messages against the sequence [Parse] Bind [Describe] Execute.
 class single_statement_matcher {
 public:
-    explicit single_statement_matcher(bool takes_any_text) : takes_any_text_(takes_any_text) {}
+    explicit single_statement_matcher(bool accepts_any_text) : accepts_any_text_(accepts_any_text)
+    {
+    }
 
     const prepared_ptr& statement() const { return statement_; }
     bool has_executed() const { return last_ == 'E'; }
@@ -38,25 +40,25 @@ public:
     {
         const char before = std::exchange(last_, type);
         switch (type) {
-        case 'P': return before == 0 && take_parse(client, record, lease, body);
-        case 'B': return (before == 0 || before == 'P') && take_bind(record, body);
-        case 'D': return before == 'B' && takes_portal(protocol::read_describe(body));
-        case 'E': return (before == 'B' || before == 'D') && takes_all(body);
+        case 'P': return before == 0 && match_parse(client, record, lease, body);
+        case 'B': return (before == 0 || before == 'P') && match_bind(record, body);
+        case 'D': return before == 'B' && describes_unnamed_portal(protocol::read_describe(body));
+        case 'E': return (before == 'B' || before == 'D') && fetches_all_rows(body);
         default: return false;
         }
     }
 
 private:
-    bool take_parse(const client& client, session_record& record, const lease& lease,
-                    std::span<const std::byte> body)
+    bool match_parse(const client& client, session_record& record, const lease& lease,
+                     std::span<const std::byte> body)
     {
         const auto parse = protocol::read_parse(body);
         if (!parse || !parse->statement.empty()) return false;
         statement_ = statement_of(client, record, lease, *parse);
-        return statement_->facts->is_self_contained || takes_any_text_;
+        return statement_->facts->is_self_contained || accepts_any_text_;
     }
 
-    bool take_bind(const session_record& record, std::span<const std::byte> body)
+    bool match_bind(const session_record& record, std::span<const std::byte> body)
     {
         const auto bind = protocol::read_bind_names(body);
         if (!bind || !bind->portal.empty()) return false;
@@ -64,15 +66,15 @@ private:
         statement_ = known_statement(record, bind->statement);
         note_bind_formats(statement_, *bind, body);
         return statement_ && statement_->facts &&
-               (statement_->facts->is_self_contained || takes_any_text_);
+               (statement_->facts->is_self_contained || accepts_any_text_);
     }
 
-    static bool takes_portal(const result<protocol::named_object>& described)
+    static bool describes_unnamed_portal(const result<protocol::named_object>& described)
     {
         return described && described->kind == 'P' && described->name.empty();
     }
 
-    static bool takes_all(std::span<const std::byte> body)
+    static bool fetches_all_rows(std::span<const std::byte> body)
     {
         const auto execute = protocol::read_execute(body);
         return execute && execute->portal.empty() && execute->row_count_max == 0;
@@ -80,30 +82,31 @@ private:
 
     prepared_ptr statement_;
     char last_ = 0;
-    bool takes_any_text_;
+    bool accepts_any_text_;
 };
 
 /// Decodes a single-statement request. Returns false if the request has another form.
-bool read_single_statement(analysis_parts session, std::size_t length, bool takes_any_text = false)
+bool read_single_statement(analysis_access session, std::size_t length,
+                           bool accepts_any_text = false)
 {
     auto& items = session.work().items;
     const auto bytes = session.client().input.bytes().first(length);
-    single_statement_matcher reader{takes_any_text};
+    single_statement_matcher matcher{accepts_any_text};
     prepared_ptr bound;
     for (std::size_t at = 0; at < length;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
         const auto total = header.total();
-        const bool is_end = header.type == 'S' && reader.has_executed() && at + total == length;
+        const bool is_end = header.type == 'S' && matcher.has_executed() && at + total == length;
         const auto body = bytes.subspan(at + protocol::frame_header::size, header.body_size());
         if (!is_end &&
-            !reader.take(session.client(), session.record(), session.lease(), header.type, body))
+            !matcher.take(session.client(), session.record(), session.lease(), header.type, body))
             return false;
         auto& item = items.emplace_back();
         item.type = header.type;
         item.offset = static_cast<std::uint32_t>(at);
         item.total = static_cast<std::uint32_t>(total);
         item.names_portal = header.type != 'P' && !is_end;
-        if (!is_end) item.statement = bound ? bound : reader.statement();
+        if (!is_end) item.statement = bound ? bound : matcher.statement();
         if (header.type == 'B' && item.statement->facts->first().calls_set_config) {
             bound = bind_settings(*item.statement, body,
                                   session.client().text_rules.ascii_safe_encoding);
@@ -114,7 +117,7 @@ bool read_single_statement(analysis_parts session, std::size_t length, bool take
     return !items.empty() && items.back().type == 'S';
 }
 
-analyzed_request analyze_query(const client& client, session_record& record, unit_at_work& work,
+analyzed_request analyze_query(const client& client, session_record& record, current_request& work,
                                const unit& request)
 {
     if (!request.is_whole) {
@@ -130,14 +133,15 @@ analyzed_request analyze_query(const client& client, session_record& record, uni
     sql = sql.substr(0, sql.find('\0'));
     const auto& facts = *analyze(client, work, sql);
     if (!facts.is_plain_read) {
-        for (const auto& each : facts.statements) need_statement(client, record, work, each);
-        if (facts.runs_hidden_code) need_statements_of_sql(record, work);
+        for (const auto& each : facts.statements)
+            require_named_statements(client, record, work, each);
+        if (facts.runs_hidden_code) require_sql_prepared_statements(record, work);
         if (facts.uses_process_ids) look_up_for_query(client, record, work, sql);
     }
     return {analyzed_request::kind::query, sql};
 }
 
-analyzed_request analyze_extended(analysis_parts session, const unit& request)
+analyzed_request analyze_extended(analysis_access session, const unit& request)
 {
     auto& work = session.work();
     work.needed_statements.clear();
@@ -164,7 +168,7 @@ analyzed_request analyze_extended(analysis_parts session, const unit& request)
 
 }  // namespace
 
-analyzed_request analyze_request(analysis_parts session, const unit& request)
+analyzed_request analyze_request(analysis_access session, const unit& request)
 {
     auto& work = session.work();
     work.items.clear();
@@ -176,7 +180,7 @@ analyzed_request analyze_request(analysis_parts session, const unit& request)
                : analyze_extended(session, request);
 }
 
-std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit& request)
+std::optional<std::string_view> analyze_ahead(analysis_access session, const unit& request)
 {
     auto& work = session.work();
     if (request.type == unit::kind::query) {
@@ -196,14 +200,15 @@ std::optional<std::string_view> analyze_ahead(analysis_parts session, const unit
     return statement.text;
 }
 
-const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
+const routing::query_facts_ptr& analyze(const client& client, current_request& work,
                                         std::string_view sql)
 {
     work.facts = client.home.facts.find_or_analyze(sql, client.text_rules);
     return work.facts;
 }
 
-void need_statements_of_query(const client& client, session_record& record, unit_at_work& work)
+void require_statements_of_query(const client& client, session_record& record,
+                                 current_request& work)
 {
     const auto buffered = client.input.bytes();
     const auto header = protocol::peek_header(buffered);
@@ -211,7 +216,7 @@ void need_statements_of_query(const client& client, session_record& record, unit
     const std::string_view body{reinterpret_cast<const char*>(buffered.data()) + 5,
                                 header->total() - 5};
     for (const auto& each : analyze(client, work, body.substr(0, body.find('\0')))->statements)
-        need_statement(client, record, work, each);
+        require_named_statements(client, record, work, each);
 }
 
 }  // namespace pgtorii::core

@@ -28,7 +28,7 @@ std::uint32_t portal_hash_of(std::string_view name)
 }
 
 /// Records the existing statement, if any, whose name a Parse reuses.
-void note_conflict(const session_record& record, const unit_at_work& work, request_message& item,
+void note_conflict(const session_record& record, const current_request& work, request_message& item,
                    std::string_view name)
 {
     if (auto taken = statement_named(record, work, name))
@@ -36,7 +36,7 @@ void note_conflict(const session_record& record, const unit_at_work& work, reque
 }
 
 /// Resolves the prepared statements that a message's SQL names, and the statement of its portal.
-void look_up_names(const client& client, session_record& record, unit_at_work& work,
+void look_up_names(const client& client, session_record& record, current_request& work,
                    request_message& item)
 {
     if (names_statements(item) && !item.statement->is_sql) {
@@ -44,7 +44,7 @@ void look_up_names(const client& client, session_record& record, unit_at_work& w
         auto kept = std::exchange(work.needed_statements, {});
         // A query on pg_prepared_statements needs the statements only when it runs.
         if (!first.lists_statements || item.type == 'B')
-            need_statement(client, record, work, first);
+            require_named_statements(client, record, work, first);
         auto named = std::exchange(work.needed_statements, std::move(kept));
         if (!named.empty()) item.make_extra().named = std::move(named);
     }
@@ -62,8 +62,8 @@ void look_up_names(const client& client, session_record& record, unit_at_work& w
 
 }  // namespace
 
-void read_item(analysis_parts session, protocol::frame_header header, std::size_t at,
-               request_message& item)
+void decode_message(analysis_access session, protocol::frame_header header, std::size_t at,
+                    request_message& item)
 {
     item.type = header.type;
     item.offset = static_cast<std::uint32_t>(at);
@@ -139,8 +139,8 @@ void read_item(analysis_parts session, protocol::frame_header header, std::size_
     look_up_names(session.client(), session.record(), session.work(), item);
 }
 
-request_message read_item_head(const client& client, const session_record& record,
-                               const unit_at_work& work, protocol::frame_header header)
+request_message decode_message_head(const client& client, const session_record& record,
+                                    const current_request& work, protocol::frame_header header)
 {
     request_message item;
     item.type = header.type;
@@ -173,7 +173,7 @@ request_message read_item_head(const client& client, const session_record& recor
     return item;
 }
 
-bool is_for_command(const unit_at_work& work, const request_message& item)
+bool is_for_command(const current_request& work, const request_message& item)
 {
     const bool is_command = item.statement && item.statement->is_command();
     if (!item.names_portal || (item.type == 'B' && (is_command || item.name.empty())))
@@ -182,7 +182,7 @@ bool is_for_command(const unit_at_work& work, const request_message& item)
     return opened && opened->command;
 }
 
-void keep_name(unit_at_work& work, const request_message& item)
+void save_statement_name(current_request& work, const request_message& item)
 {
     const bool is_parse = item.type == 'P' && item.statement;
     const bool is_close = item.type == 'C' && !item.names_portal;
@@ -190,7 +190,7 @@ void keep_name(unit_at_work& work, const request_message& item)
         work.names.keep(is_parse ? std::string_view{item.statement->name} : item.name);
 }
 
-void apply_item(unit_at_work& work, const request_message& item)
+void apply_message(current_request& work, const request_message& item)
 {
     if (item.is_broken) return;
     switch (item.type) {
@@ -231,7 +231,7 @@ bool changes_session_state(const session_record& record, const request_message& 
     }
 }
 
-bool has_pending_state_change(unit_at_work& work, const server_link& link)
+bool has_pending_state_change(current_request& work, const server_link& link)
 {
     if (work.now.has_pending_state_change() &&
         (link.ledger.is_settled() || link.ledger.is_skipping()))
@@ -246,13 +246,13 @@ bool is_renamed(const request_message& item)
     return item.type == 'B' || (item.type == 'D' && !item.names_portal);
 }
 
-const prepared_statement* item_statement(const request_message& item)
+const prepared_statement* required_statement(const request_message& item)
 {
     if (item.type == 'B' || (item.type == 'D' && !item.names_portal)) return item.statement.get();
     return item.type == 'P' ? item.extra().conflict.get() : nullptr;
 }
 
-const std::string& item_name(const request_message& item)
+const std::string& required_statement_name(const request_message& item)
 {
     return item.type == 'P' ? item.extra().conflict->name : item.statement->link_name();
 }

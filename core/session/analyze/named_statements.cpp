@@ -36,7 +36,7 @@ std::uint64_t content_of(const client& client, const session_record& record,
 }
 
 /// Returns the session's prepared statements at this point of the request, in order of creation.
-std::vector<prepared_ptr> all_statements(const session_record& record, const unit_at_work& work)
+std::vector<prepared_ptr> all_statements(const session_record& record, const current_request& work)
 {
     auto all = work.names.all(record.prepared);
     std::erase_if(all, [](const prepared_ptr& each) { return each->is_cut || each->is_command(); });
@@ -46,7 +46,7 @@ std::vector<prepared_ptr> all_statements(const session_record& record, const uni
 
 }  // namespace
 
-prepared_ptr statement_named(const session_record& record, const unit_at_work& work,
+prepared_ptr statement_named(const session_record& record, const current_request& work,
                              std::string_view name)
 {
     return work.names.find(std::string{significant_part(name)}, record.prepared);
@@ -73,8 +73,9 @@ bool names_statements(const request_message& item)
            first.lists_statements;
 }
 
-void for_each_part(const session_record& record, const unit_at_work& work,
-                   const routing::statement_facts& facts, const part_visitor& visit, int depth)
+void for_each_nested_statement(const session_record& record, const current_request& work,
+                               const routing::statement_facts& facts,
+                               const statement_visitor& visit, int depth)
 {
     constexpr int depth_max = 10;  // limits nested EXECUTE
     visit(facts);
@@ -83,7 +84,7 @@ void for_each_part(const session_record& record, const unit_at_work& work,
         const auto content = prepared ? routing::content_of(prepared) : nullptr;
         if (!content) return;
         for (const auto& each : content->statements)
-            for_each_part(record, work, each, visit, depth + 1);
+            for_each_nested_statement(record, work, each, visit, depth + 1);
     };
     const auto visit_named = [&](const std::string& name) {
         if (const auto prepared = statement_named(record, work, name))
@@ -145,7 +146,8 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
     statement->search_path = record.settings.search_path_now();
     // A statement that names or lists prepared statements is not shared. Shared statements are
     // closed to hide them from it, and it must not be among them.
-    if (!parse.statement.empty() && lease.shares_links() && !statement->facts->names_statements) {
+    if (!parse.statement.empty() && lease.shares_connections() &&
+        !statement->facts->names_statements) {
         statement->content = content_of(client, record, *statement);
         if (statement->content != 0) statement->shared_name = shared_name_of(statement->content);
     }
@@ -158,8 +160,8 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
     return statement;
 }
 
-void need_statement(const client& client, session_record& record, unit_at_work& work,
-                    const routing::statement_facts& facts)
+void require_named_statements(const client& client, session_record& record, current_request& work,
+                              const routing::statement_facts& facts)
 {
     if (facts.lists_statements) {
         work.needed_statements = all_statements(record, work);
@@ -186,7 +188,7 @@ void need_statement(const client& client, session_record& record, unit_at_work& 
     }
 }
 
-void need_statements_of_sql(const session_record& record, unit_at_work& work)
+void require_sql_prepared_statements(const session_record& record, current_request& work)
 {
     record.prepared.for_each_named([&](const prepared_ptr& each) {
         if (each->is_sql) work.needed_statements.push_back(each);
@@ -238,7 +240,7 @@ void note_closed(session_record& record, const lease& lease, const prepared_stat
     close_everywhere(lease, closed.name);
 }
 
-void forget_statements(session_record& record, const lease& lease, unit_at_work& work,
+void forget_statements(session_record& record, const lease& lease, current_request& work,
                        server_link& link, const std::string& name)
 {
     const auto forget = [&](const std::string& each) {

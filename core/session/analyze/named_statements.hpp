@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 #include "protocol/client_messages.hpp"
 
 #include <functional>
@@ -19,18 +19,19 @@ inline bool names_prepared_statement(routing::statement_kind kind)
            kind == routing::statement_kind::deallocate;
 }
 /// Returns the statement that `name` means at this point of the request.
-prepared_ptr statement_named(const session_record& record, const unit_at_work& work,
+prepared_ptr statement_named(const session_record& record, const current_request& work,
                              std::string_view name);
 /// Returns the facts of the statement that an EXECUTE or DEALLOCATE names, or null.
 routing::query_facts_ptr prepared_facts(const session_record& record,
                                         const routing::query_facts& facts);
 /// Returns true if the message runs or prepares SQL that names prepared statements.
 bool names_statements(const request_message& item);
-using part_visitor = std::function<void(const routing::statement_facts&)>;
+using statement_visitor = std::function<void(const routing::statement_facts&)>;
 /// Calls `visit` with a statement and with the prepared statements that it names. Skips unknown
 /// names, which the server does not know either.
-void for_each_part(const session_record& record, const unit_at_work& work,
-                   const routing::statement_facts& facts, const part_visitor& visit, int depth = 0);
+void for_each_nested_statement(const session_record& record, const current_request& work,
+                               const routing::statement_facts& facts,
+                               const statement_visitor& visit, int depth = 0);
 /// Returns the statement as the server would use it now. After a change of search_path PostgreSQL
 /// parses the text again under the current settings, so the result is that of a new Parse.
 /// note_reading() replaces the old statement once the server has done so.
@@ -40,11 +41,11 @@ prepared_ptr as_parsed_now(const client& client, session_record& record, prepare
 prepared_ptr statement_of(const client& client, session_record& record, const lease& lease,
                           const protocol::parse_message& parse);
 /// Records the prepared statements that this statement names or lists, for replay.
-void need_statement(const client& client, session_record& record, unit_at_work& work,
-                    const routing::statement_facts& facts);
+void require_named_statements(const client& client, session_record& record, current_request& work,
+                              const routing::statement_facts& facts);
 /// Records all statements made by PREPARE for replay, because user code may run them. Omits those
 /// made by Parse: no program names them in SQL, and a driver may have hundreds.
-void need_statements_of_sql(const session_record& record, unit_at_work& work);
+void require_sql_prepared_statements(const session_record& record, current_request& work);
 /// Records that the client has changed a setting that affects how literals are parsed.
 void note_text_setting_changed(session_record& record, const lease& lease);
 /// Makes each connection that still has the dropped statement `name` close it at its next use.
@@ -56,11 +57,11 @@ void note_prepared(const client& client, session_record& record, server_link& li
 void note_closed(session_record& record, const lease& lease, const prepared_statement& closed);
 /// Records that a server has run DEALLOCATE, or DEALLOCATE ALL if `name` is empty. Drops only what
 /// the server is known to have had, since a new statement may have been sent under the name.
-void forget_statements(session_record& record, const lease& lease, unit_at_work& work,
+void forget_statements(session_record& record, const lease& lease, current_request& work,
                        server_link& link, const std::string& name);
 
 /// Drops the unnamed statement and portal, as every Query does, even one answered locally.
-inline void end_unnamed(session_record& record, unit_at_work& work)
+inline void drop_unnamed_objects(session_record& record, current_request& work)
 {
     record.prepared.remove(std::string{});
     work.portals.close({});

@@ -35,7 +35,7 @@ bool needs_internal_describe(const request_message& item, std::span<const std::b
     return !described || described->kind != 'S' || described->name != name;
 }
 
-void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
+void send_internal_describe(session_home& home, current_request& work, server_link& link,
                             const prepared_ptr& statement)
 {
     home.replies.describe_statement(statement->link_name());
@@ -61,7 +61,7 @@ void learn_parameter_types(const client& client, const prepared_statement& state
     statement.inferred.learn(description, statement.declared_types, have_same_oids);
 }
 
-void on_parameter_description(pin_parts session, server_link& link, std::uint32_t tag,
+void on_parameter_description(pinning_access session, server_link& link, std::uint32_t tag,
                               std::span<const std::byte> description)
 {
     const auto* const described = session.work().described.find(tag);

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 #include "protocol/client_messages.hpp"
 
 #include <cstddef>
@@ -15,7 +15,7 @@ namespace pgtorii::core {
 /// the client's input after the message, as far as it has arrived.
 bool needs_internal_describe(const request_message& item, std::span<const std::byte> following);
 /// Sends an internal Describe for the statement's parameter types, as part of the client's request.
-void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
+void send_internal_describe(session_home& home, current_request& work, server_link& link,
                             const prepared_ptr& statement);
 /// Records whether a Bind sends binary values for parameters whose types the server has inferred.
 /// The statement may be null.
@@ -25,7 +25,7 @@ void note_bind_formats(const prepared_ptr& statement, const protocol::bind_names
 void learn_parameter_types(const client& client, const prepared_statement& statement,
                            std::span<const std::byte> description);
 /// Records the parameter types in a server's reply to the Describe with this tag.
-void on_parameter_description(pin_parts session, server_link& link, std::uint32_t tag,
+void on_parameter_description(pinning_access session, server_link& link, std::uint32_t tag,
                               std::span<const std::byte> description);
 
 }  // namespace pgtorii::core

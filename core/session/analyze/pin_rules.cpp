@@ -39,7 +39,7 @@ bool is_trusted(const client& client, doubt cause)
 }
 
 /// Returns the reason that SHOW POOL_PINS displays.
-const char* cause_of(doubt cause)
+const char* pin_reason_for(doubt cause)
 {
     switch (cause) {
     case doubt::no_facts:
@@ -54,7 +54,7 @@ const char* cause_of(doubt cause)
 
 /// Pins the session for state that is known to persist. Temporary tables and similar objects pin it
 /// only once they exist: see pin_for_completed().
-void pin_for_state(pin_parts session, const verdict& found)
+void pin_for_state(pinning_access session, const verdict& found)
 {
     if (found.leaves(verdict::connections)) pin(session, "dblink_connect()");
     if (found.leaves(verdict::advisory_locks))
@@ -69,14 +69,14 @@ void pin_for_state(pin_parts session, const verdict& found)
         pin(session, "a function whose effect stays with its session");
 }
 
-void pin_for_unknown_effects(pin_parts session, doubt cause)
+void pin_for_unknown_effects(pinning_access session, doubt cause)
 {
     const auto& work = session.work();
     const bool is_long = work.facts == session.home().unreadable_facts;
     const bool uses_state_check =
         routing::is_unlikely(cause) ||
         (cause == doubt::unparsed && is_trusted(session.client(), doubt::function));
-    pin(session, is_long ? "a text longer than long_statement_size_max" : cause_of(cause),
+    pin(session, is_long ? "a text longer than long_statement_size_max" : pin_reason_for(cause),
         uses_state_check ? pin_end::audit : pin_end_for_unknown_code(session.client()));
 }
 
@@ -88,10 +88,11 @@ void mark_unknown_state(const lease& lease, pending_effects& effects, server_lin
     effects.note_unknown_state();
 }
 
-void note_unknown_state(pin_parts session, server_link& link, doubt cause)
+void note_unknown_state(pinning_access session, server_link& link, doubt cause)
 {
     link.doubt_mark_statement();
-    if (routing::is_unlikely(cause) && !needs_verdicts(session.client(), session.lease())) return;
+    if (routing::is_unlikely(cause) && !needs_effect_analysis(session.client(), session.lease()))
+        return;
     link.residue.add(routing::is_unlikely(cause) ? residue::names_by_triggers
                                                  : residue::names_by_code);
     if (is_trusted(session.client(), cause)) return;
@@ -103,7 +104,7 @@ void note_unknown_state(pin_parts session, server_link& link, doubt cause)
     if (!routing::is_unlikely(cause) || cause == doubt::no_facts)
         session.effects().note_private_plans();
     pin_for_unknown_effects(session, cause);
-    if (!needs_verdicts(session.client(), session.lease())) return;
+    if (!needs_effect_analysis(session.client(), session.lease())) return;
     session.effects().note_search_path_change();
     if (link.node() == session.lease().main_node())
         session.effects().note_unknown_code_on_primary();
@@ -112,7 +113,7 @@ void note_unknown_state(pin_parts session, server_link& link, doubt cause)
 /// Records on the connection the custom settings that a statement may define, before it is sent.
 /// The session adopts them only when the statement has run (apply_effects). Until then they count
 /// as another session's, which at worst costs a new connection.
-void note_custom_names(analysis_parts session, server_link& link, const auto& facts)
+void note_custom_names(analysis_access session, server_link& link, const auto& facts)
 {
     const bool is_refused =
         session.transaction().status() == 'E' && !session.work().now.may_end_failed_state;
@@ -122,7 +123,8 @@ void note_custom_names(analysis_parts session, server_link& link, const auto& fa
 }
 
 /// In session pooling, makes the next read check whether it must still go to the primary.
-void recheck_reads_pin(pin_parts session, server_link& link, const routing::statement_facts& facts)
+void recheck_read_pin(pinning_access session, server_link& link,
+                      const routing::statement_facts& facts)
 {
     auto& tracker = session.record().tracker;
     const bool may_change = facts.calls_set_config ||
@@ -133,7 +135,7 @@ void recheck_reads_pin(pin_parts session, server_link& link, const routing::stat
     mark_unknown_state(session.lease(), session.effects(), link, doubt::no_facts);
 }
 
-void note_temporary(pin_parts session, const verdict& found)
+void note_temporary(pinning_access session, const verdict& found)
 {
     auto& tables = session.record().temporary;
     auto& effects = session.effects();
@@ -165,7 +167,7 @@ void note_altered_tables(temporary_tables& tables, const routing::statement_fact
     tables.add(names, temporary_tables::kind::unknown);
 }
 
-bool is_rollback(pin_parts session)
+bool is_rollback(pinning_access session)
 {
     const auto& work = session.work();
     const auto& tracker = session.record().tracker;
@@ -186,9 +188,9 @@ bool may_change_literals(session_record& record, const routing::statement_facts&
 
 }  // namespace
 
-void pin(pin_parts session, const char* reason, pin_end until, std::uint8_t state_kinds)
+void pin(pinning_access session, const char* reason, pin_end until, std::uint8_t state_kinds)
 {
-    if (!session.lease().shares_links()) return;
+    if (!session.lease().shares_connections()) return;
     session.work().now.pins = true;
     session.pinning().pin(reason, until, state_kinds);
 }
@@ -200,14 +202,14 @@ pin_end pin_end_for_unknown_code(const client& client)
     return uses_state_check ? pin_end::audit : pin_end::discard;
 }
 
-void note_hidden_pin(pin_parts session)
+void pin_if_tracker_pinned(pinning_access session)
 {
     if (!session.pinning().is_pinned() && session.record().tracker.is_pinned())
         pin(session, "a statement that may have any effect",
             pin_end_for_unknown_code(session.client()));
 }
 
-void list_reads_pin(const client& client, const session_record& record, pinning& pinning)
+void show_read_pin(const client& client, const session_record& record, pinning& pinning)
 {
     const char* reason = record.tracker.pinned_by();
     if (!reason && !record.settings.is_certain()) reason = "settings that cannot be replayed";
@@ -217,7 +219,7 @@ void list_reads_pin(const client& client, const session_record& record, pinning&
     pinning.list_unless_pinned(is_relevant ? reason : nullptr);
 }
 
-void note_verdict(pin_parts session, server_link& link, const verdict& found)
+void note_verdict(pinning_access session, server_link& link, const verdict& found)
 {
     auto& effects = session.effects();
     auto& pinning = session.pinning();
@@ -250,12 +252,12 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
     }
     const bool pins_code =
         session.client().settings->pin_unknown_functions == config::unknown_function_policy::pin;
-    if (found.runs_code && pins_code) pin(session, cause_of(doubt::function));
+    if (found.runs_code && pins_code) pin(session, pin_reason_for(doubt::function));
     if (!is_main && is_main_free) pinning.attribute_to_standbys();
     link.judged_names.add(found.doubt == doubt::none ? found.used_names : routing::all_names);
     if (found.folds_settings) effects.note_private_plans();
     effects.catalog.add_ddl(found.ddl, found.changed_names);
-    if (!is_main || !needs_verdicts(session.client(), session.lease())) return;
+    if (!is_main || !needs_effect_analysis(session.client(), session.lease())) return;
     // RESET undoes a login trigger's settings, but the connection for catalog lookups still has
     // them.
     if (found.leaves(verdict::namespace_) ||
@@ -267,28 +269,27 @@ void note_verdict(pin_parts session, server_link& link, const verdict& found)
     const bool relies_on_catalog = found.writes == routing::extent::tables || found.runs_code;
     if (relies_on_catalog)
         effects.catalog.rely_on_names(found.used_names & ~routing::dependent_objects);
-    if ((relies_on_catalog || found.changed_names != 0) && !effects.catalog.has_reliance())
+    if ((relies_on_catalog || found.changed_names != 0) && !effects.catalog.has_dependency())
         effects.catalog.rely_on_revision(
             session.client().catalog().min_revision_for(session.work().way.catalog_revision));
 }
 
-void note_defined_settings(pin_parts session, server_link& link,
+void note_defined_settings(pinning_access session, server_link& link,
                            const routing::statement_facts& facts)
 {
-    for_each_part(session.record(), session.work(), facts,
-                  [&](const routing::statement_facts& each) {
-                      if (each.told_settings.empty())
-                          note_custom_names(session, link, each);
-                      else if (link.unconfirmed_names.add(each, session.client().identity()))
-                          session.effects().note_unconfirmed_names();
-                      if (may_change_literals(session.record(), each))
-                          session.effects().note_private_plans();
-                      if (each.names_settings) session.effects().catalog.note_setting_names();
+    for_each_nested_statement(
+        session.record(), session.work(), facts, [&](const routing::statement_facts& each) {
+            if (each.told_settings.empty())
+                note_custom_names(session, link, each);
+            else if (link.unconfirmed_names.add(each, session.client().identity()))
+                session.effects().note_unconfirmed_names();
+            if (may_change_literals(session.record(), each)) session.effects().note_private_plans();
+            if (each.names_settings) session.effects().catalog.note_setting_names();
 
-                      if (session.pinning().is_pinned() && may_end_pin(each))
-                          session.pinning().request_check();
-                      if (!session.lease().shares_links()) recheck_reads_pin(session, link, each);
-                  });
+            if (session.pinning().is_pinned() && may_end_pin(each))
+                session.pinning().request_check();
+            if (!session.lease().shares_connections()) recheck_read_pin(session, link, each);
+        });
 }
 
 void note_temporary_ddl(session_record& record, const routing::query_facts& text)
@@ -296,7 +297,8 @@ void note_temporary_ddl(session_record& record, const routing::query_facts& text
     for (const auto& each : text.statements) note_altered_tables(record.temporary, each);
 }
 
-void note_bound_settings(pin_parts session, server_link& link, const prepared_statement& executed)
+void note_bound_settings(pinning_access session, server_link& link,
+                         const prepared_statement& executed)
 {
     // The text has no such names, so note_defined_settings() has already asked for a confirmation.
     for (const auto& name : executed.bound_names)
@@ -307,13 +309,13 @@ void note_bound_settings(pin_parts session, server_link& link, const prepared_st
         session.effects().note_private_plans();
 }
 
-bool review_transaction_effects(pin_parts session, server_link& link, char status)
+bool review_transaction_effects(pinning_access session, server_link& link, char status)
 {
     auto& effects = session.effects();
     auto& progress = session.work().now;
     auto& catalog = session.client().catalog();
     // The statement may have run newer code than the cached facts described.
-    const auto [relied_on, used] = effects.catalog.take_reliance();
+    const auto [relied_on, used] = effects.catalog.take_dependency();
     // A deferred trigger runs after the transaction's own DDL.
     const bool precedes_own_ddl = routing::overlap(used, effects.catalog.changed_names());
     if (effects.catalog.has_ddl() && is_rollback(session)) {
@@ -355,22 +357,22 @@ bool review_transaction_effects(pin_parts session, server_link& link, char statu
     if (can_check)
         progress.hold_ready_for_catalog_check();
     else if (effects.catalog.has_unknown_change())
-        session.cluster().suspect_catalog(catalog);
+        session.cluster().note_possible_ddl(catalog);
     return can_check;
 }
 
-void withdraw_ddl(pin_parts session)
+void withdraw_ddl(pinning_access session)
 {
     auto& effects = session.effects();
     effects.catalog.forget_ddl();
     if (session.work().now.is_sole_pin_cause) (void)effects.catalog.take_unknown_change();
 }
 
-void withdraw_verdict(pin_parts session, server_link& link)
+void withdraw_effects(pinning_access session, server_link& link)
 {
     withdraw_ddl(session);
     auto& effects = session.effects();
-    (void)effects.catalog.take_reliance();
+    (void)effects.catalog.take_dependency();
     if (!session.work().now.is_sole_pin_cause ||
         (session.pinning().state_kinds() & pinning::long_statement) != 0)
         return;
@@ -380,10 +382,10 @@ void withdraw_verdict(pin_parts session, server_link& link)
     session.pinning().unpin();
 }
 
-void publish_ddl(pin_parts session, bool has_ended, char status)
+void publish_ddl(pinning_access session, bool has_ended, char status)
 {
     auto& effects = session.effects();
-    session.lease().prefer_last_links();
+    session.lease().prefer_last_connections();
     auto& catalog = session.client().catalog();
     // Statements that the transaction prepares from now on may have another result type.
     if (!has_ended) {
@@ -415,12 +417,13 @@ bool has_unknown_state(const lease& lease, const pending_effects& effects)
 bool may_check_primary(const session_record& record, const transaction& transaction,
                        const lease& lease)
 {
-    return (!lease.shares_links() || transaction.status() == 'T') && transaction.status() != 'E' &&
-           !transaction.is_in_request() && !record.settings.has_uncommitted();
+    return (!lease.shares_connections() || transaction.status() == 'T') &&
+           transaction.status() != 'E' && !transaction.is_in_request() &&
+           !record.settings.has_uncommitted();
 }
 
 std::vector<std::string> foreign_statements(const session_record& record, const lease& lease,
-                                            const unit_at_work& work, const server_link& link,
+                                            const current_request& work, const server_link& link,
                                             const routing::query_facts& facts)
 {
     std::vector<std::string> found;
@@ -429,7 +432,8 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
     }
     const auto is_foreign = [&](const std::string& name, const placed_statement& entry) {
         if (name.empty() || entry.is_closed) return false;  // SQL cannot name the unnamed statement
-        if (!lease.shares_links() && name != mark_statement_name && entry.id != catalog_statement)
+        if (!lease.shares_connections() && name != mark_statement_name &&
+            entry.id != catalog_statement)
             return false;
         const auto known = record.prepared.find(name);
         if (known && known->id == entry.id) return false;
@@ -451,7 +455,7 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
         if (names_prepared_statement(each.kind)) add_if_foreign(each.name);
         for (const auto& name : each.executed) add_if_foreign(name);
     };
-    for (const auto& each : facts.statements) for_each_part(record, work, each, visit);
+    for (const auto& each : facts.statements) for_each_nested_statement(record, work, each, visit);
     if (!refers_to_all && !may_refer_to_any) return found;
     found.clear();
     for (const auto& [name, entry] : link.statements) {
@@ -462,7 +466,7 @@ std::vector<std::string> foreign_statements(const session_record& record, const 
     return found;
 }
 
-void pin_for_completed(pin_parts session, const server_link& link,
+void pin_for_completed(pinning_access session, const server_link& link,
                        const routing::statement_facts& facts, bool has_taken_effect)
 {
     struct cause {
@@ -480,8 +484,8 @@ void pin_for_completed(pin_parts session, const server_link& link,
         cause{facts.takes_advisory_lock, "advisory locks", pinning::advisory_locks},
         cause{facts.holds_cursor, "a cursor WITH HOLD", pinning::held_cursors},
         cause{facts.effects_unknown, "a statement that may have any effect", pinning::anything}};
-    const bool is_lasting = facts.kind == statement_kind::load;
-    const auto until = is_lasting              ? pin_end::discard
+    const bool is_permanent = facts.kind == statement_kind::load;
+    const auto until = is_permanent            ? pin_end::discard
                        : facts.effects_unknown ? pin_end_for_unknown_code(session.client())
                                                : pin_end::audit;
     bool is_first = true;

@@ -14,7 +14,7 @@ using routing::verdict;
 
 namespace {
 
-catalog_service::asker requester_of(analysis_parts session)
+catalog_service::asker requester_of(analysis_access session)
 {
     // A search_path that user code has set is gone with the connection that had it.
     if (session.effects().may_have_unknown_state() &&
@@ -64,16 +64,16 @@ std::unique_ptr<routing::catalog_facts> with_temporary(const temporary_tables& t
     };
     if (!facts.missing_relations.empty())
         copy->has_unresolved_name = !std::ranges::all_of(facts.missing_relations, is_temporary);
-    const bool uses_one = std::ranges::any_of(facts.searched_names, is_temporary);
-    if (uses_one && facts.omits_overloads) return nullptr;
+    const bool uses_temporary = std::ranges::any_of(facts.searched_names, is_temporary);
+    if (uses_temporary && facts.omits_overloads) return nullptr;
     // A temporary table may have a serial column.
-    copy->numbers_rows |= uses_one;
-    copy->code_takes_numbers |= uses_one && !facts.code_is_read_only;
+    copy->numbers_rows |= uses_temporary;
+    copy->code_takes_numbers |= uses_temporary && !facts.code_is_read_only;
     return copy;
 }
 
 /// Only the query cache gains from facts about the tables of VACUUM and ANALYZE.
-bool gains_from_facts(const cluster_context& cluster, const routing::query_facts& text)
+bool benefits_from_catalog(const cluster_context& cluster, const routing::query_facts& text)
 {
     return routing::needs_catalog(text) &&
            (cluster.cache || text.is_multi() || !text.first().keeps_rows);
@@ -81,33 +81,34 @@ bool gains_from_facts(const cluster_context& cluster, const routing::query_facts
 
 /// Returns true if the server refuses any write by this query. Before PostgreSQL 16, a function can
 /// end READ ONLY with RESET; COPY of a table is trusted not to.
-bool is_kept_read_only(analysis_parts session, const routing::query_facts& text)
+bool is_enforced_read_only(analysis_access session, const routing::query_facts& text)
 {
     constexpr int first_without_reset = 16;
     if (!session.record().tracker.is_read_only() || text.is_multi()) return false;
     if (text.first().copies_table) return true;
-    const auto* const link = session.lease().main_link();
+    const auto* const link = session.lease().main_connection();
     return text.first().kind == statement_kind::select && link &&
            link->major_version >= first_without_reset;
 }
 
 /// Returns true for a read-only transaction on the primary that keeps using new names, as pg_dump
 /// does. One state check at its end is cheaper than a lookup for each table.
-bool resembles_dump(analysis_parts session, const routing::query_facts& text)
+bool resembles_dump(analysis_access session, const routing::query_facts& text)
 {
     constexpr unsigned many_lookups = 5;
     return session.work().lookup_count >= many_lookups && session.transaction().status() == 'T' &&
-           is_kept_read_only(session, text) &&
+           is_enforced_read_only(session, text) &&
            !session.record().tracker.traits().transaction_shareable;
 }
 
-verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text, bool is_on_primary,
-                   int depth)
+verdict possible_effects_at_depth(analysis_access session, const routing::query_facts_ptr& text,
+                                  bool is_on_primary, int depth)
 {
     constexpr int depth_max = 10;  // limits nested EXECUTE
     if (!text || depth > depth_max) return {};
-    const bool has_names = gains_from_facts(session.cluster(), *text);
-    const bool requests_facts = has_names && needs_verdicts(session.client(), session.lease());
+    const bool has_names = benefits_from_catalog(session.cluster(), *text);
+    const bool requests_facts =
+        has_names && needs_effect_analysis(session.client(), session.lease());
     const routing::catalog_facts* catalog = nullptr;
     const bool facts_apply =
         has_names && do_facts_apply(session.record(), session.effects(), *text, is_on_primary);
@@ -137,7 +138,7 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
             }
             if (!named) return {.doubt = routing::doubt::unresolved_name};
             const auto content = named->facts ? routing::content_of(named->facts) : nullptr;
-            auto run = verdict_at(session, content, is_on_primary, depth + 1);
+            auto run = possible_effects_at_depth(session, content, is_on_primary, depth + 1);
             // Settings assigned through EXECUTE or FETCH are not recorded.
             if (content && routing::is_set_by_select(content->first()))
                 run.state |= verdict::settings | verdict::custom_settings | verdict::namespace_;
@@ -154,19 +155,20 @@ verdict verdict_at(analysis_parts session, const routing::query_facts_ptr& text,
 
 }  // namespace
 
-const routing::catalog_facts* facts_of(analysis_parts session, const routing::query_facts_ptr& text)
+const routing::catalog_facts* facts_of(analysis_access session,
+                                       const routing::query_facts_ptr& text)
 {
     return session.cluster().catalog().facts_for(requester_of(session), text);
 }
 
-const routing::catalog_facts* applicable_facts_of(analysis_parts session,
+const routing::catalog_facts* applicable_facts_of(analysis_access session,
                                                   const routing::query_facts_ptr& text)
 {
     if (!do_facts_apply(session.record(), session.effects(), *text, true)) return nullptr;
     return facts_of(session, text);
 }
 
-const routing::catalog_facts* find_or_request_facts(analysis_parts session,
+const routing::catalog_facts* find_or_request_facts(analysis_access session,
                                                     const routing::query_facts_ptr& text)
 {
     const auto* const known = facts_of(session, text);
@@ -175,13 +177,13 @@ const routing::catalog_facts* find_or_request_facts(analysis_parts session,
     return known;
 }
 
-bool needs_verdicts(const client& client, const lease& lease)
+bool needs_effect_analysis(const client& client, const lease& lease)
 {
     auto& catalog = client.catalog();
     if (catalog.is_relied_on()) return true;
     const bool is_trusting =
         client.settings->pin_unknown_functions == config::unknown_function_policy::trust;
-    const bool moves = lease.shares_links() ||
+    const bool moves = lease.shares_connections() ||
                        (client.rules()->is_balancing() && client.cluster().view->nodes.size() > 1);
     const bool relies =
         !lease.is_exclusive &&
@@ -190,30 +192,32 @@ bool needs_verdicts(const client& client, const lease& lease)
     return relies;
 }
 
-bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text)
+bool lacks_facts(analysis_access session, const routing::query_facts_ptr& text)
 {
     // The lookup might take and reset the connection that has the value for currval().
-    const bool reads_sequences = text->first().tells_numbers && session.lease().shares_links();
+    const bool reads_sequences =
+        text->first().tells_numbers && session.lease().shares_connections();
     // Only a transaction whose reads are proven to be plain can move to another server.
     const bool may_move =
         session.transaction().status() == 'T' && text->first().kind == statement_kind::select &&
         session.work().reads.has_only_read() && session.cluster().view->nodes.size() > 1;
-    return (needs_verdicts(session.client(), session.lease()) || may_move) &&
-           gains_from_facts(session.cluster(), *text) && !reads_sequences &&
+    return (needs_effect_analysis(session.client(), session.lease()) || may_move) &&
+           benefits_from_catalog(session.cluster(), *text) && !reads_sequences &&
            session.transaction().status() != 'E' && !session.lease().is_exclusive &&
            do_facts_apply(session.record(), session.effects(), *text, true) &&
            !facts_of(session, text) && !resembles_dump(session, *text);
 }
 
-runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr text,
+runtime::task<bool> wait_for_facts(cache_access session, routing::query_facts_ptr text,
                                    clock::time_point until)
 {
     auto& client = session.client();
     auto& home = session.home();
     const auto left = until - home.loop.now();
     if (left <= clock::duration::zero() || !text) co_return false;
-    (void)needs_verdicts(client,
-                         session.lease());  // first, since it can invalidate a lookup in progress
+    (void)needs_effect_analysis(
+        client,
+        session.lease());  // first, since it can invalidate a lookup in progress
     if (!session.cluster().catalog().ask(requester_of(session), text, client.id)) co_return false;
     if (!co_await wait_for_event(client, event_catalog, left)) co_return false;
     // A change found by the request's own lookup does not count as concurrent DDL.
@@ -224,23 +228,23 @@ runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr
     co_return true;
 }
 
-verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text,
-                    bool is_on_primary)
+verdict possible_effects(analysis_access session, const routing::query_facts_ptr& text,
+                         bool is_on_primary)
 {
-    auto found = verdict_at(session, text, is_on_primary, 0);
-    if (text && is_kept_read_only(session, *text)) {
+    auto found = possible_effects_at_depth(session, text, is_on_primary, 0);
+    if (text && is_enforced_read_only(session, *text)) {
         found.writes = routing::extent::nothing;
         found.catalog = routing::catalog_effect::none;
     }
     return found;
 }
 
-bool request_catalog_check(analysis_parts session)
+bool request_catalog_check(analysis_access session)
 {
     return session.cluster().catalog().ask(requester_of(session), nullptr, session.client().id);
 }
 
-void note_namespace(analysis_parts session, const routing::effect_check& check)
+void note_namespace(analysis_access session, const routing::effect_check& check)
 {
     auto& settings = session.record().settings;
     settings.observe_namespace({});
@@ -252,7 +256,7 @@ void note_namespace(analysis_parts session, const routing::effect_check& check)
     settings.observe_namespace(std::move(statements));
 }
 
-bool is_catalog_confirmed(analysis_parts session)
+bool is_catalog_confirmed(analysis_access session)
 {
     return session.cluster().catalog().is_confirmed(requester_of(session));
 }

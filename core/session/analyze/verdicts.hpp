@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 #include "routing/catalog/effect_check.hpp"
 #include "routing/effects/verdict.hpp"
 
@@ -14,40 +14,40 @@ namespace pgtorii::core {
 inline bool has_unknown_primary_state(const lease& lease, const pending_effects& effects)
 {
     if (!effects.may_have_unknown_state()) return false;
-    const auto* const primary = lease.main_link();
+    const auto* const primary = lease.main_connection();
     return primary && primary->residue.has(residue::unknown_state);
 }
 
 /// Returns the catalog facts of the names in a text, resolved by the session's record, or null if
 /// they are unknown. The pointer is valid until the next call to the catalog.
-const routing::catalog_facts* facts_of(analysis_parts session,
+const routing::catalog_facts* facts_of(analysis_access session,
                                        const routing::query_facts_ptr& text);
 /// Returns the catalog facts of a text, or null if they are unknown or the session's own changes
 /// may have outdated them.
-const routing::catalog_facts* applicable_facts_of(analysis_parts session,
+const routing::catalog_facts* applicable_facts_of(analysis_access session,
                                                   const routing::query_facts_ptr& text);
 /// Returns the catalog facts of a text. If they are unknown, starts a lookup for later statements
 /// and returns null.
-const routing::catalog_facts* find_or_request_facts(analysis_parts session,
+const routing::catalog_facts* find_or_request_facts(analysis_access session,
                                                     const routing::query_facts_ptr& text);
 /// Returns true if the cached catalog facts have been verified recently enough to be used.
-bool is_catalog_confirmed(analysis_parts session);
+bool is_catalog_confirmed(analysis_access session);
 /// Requests a catalog check. Returns true if event_catalog will follow.
-bool request_catalog_check(analysis_parts session);
+bool request_catalog_check(analysis_access session);
 /// Records how the primary resolves names.
-void note_namespace(analysis_parts session, const routing::effect_check& check);
+void note_namespace(analysis_access session, const routing::effect_check& check);
 /// Returns true if pooling, load balancing, the query cache or other sessions of the database need
 /// to know the effects of this session's statements. Otherwise no server is queried for them.
-bool needs_verdicts(const client& client, const lease& lease);
+bool needs_effect_analysis(const client& client, const lease& lease);
 /// Returns true if a catalog lookup could narrow down the possible effects of a query.
-bool lacks_facts(analysis_parts session, const routing::query_facts_ptr& text);
+bool lacks_facts(analysis_access session, const routing::query_facts_ptr& text);
 /// Waits for new facts about the names in a text. Returns false if none arrive by `until`.
-runtime::task<bool> wait_for_facts(cache_parts session, routing::query_facts_ptr text,
+runtime::task<bool> wait_for_facts(cache_access session, routing::query_facts_ptr text,
                                    clock::time_point until);
 
 /// Returns the possible effects of a query that is being sent, including the prepared statements
 /// that it executes. Requests missing catalog facts for the next time.
-routing::verdict verdict_now(analysis_parts session, const routing::query_facts_ptr& text,
-                             bool is_on_primary = true);
+routing::verdict possible_effects(analysis_access session, const routing::query_facts_ptr& text,
+                                  bool is_on_primary = true);
 
 }  // namespace pgtorii::core

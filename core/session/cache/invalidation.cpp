@@ -43,7 +43,7 @@ void for_each_written(const client& client, const routing::verdict& verdict, Use
 }
 
 /// Returns the facts of the statements that the request runs. An unknown statement yields null.
-std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work,
+std::vector<routing::query_facts_ptr> texts_of_request(const current_request& work,
                                                        const unit& request)
 {
     if (request.type == unit::kind::query) return {work.facts};
@@ -60,20 +60,20 @@ std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work,
     return texts;
 }
 
-std::uint32_t shared_version_in(const shared_results::lookup_result& seen)
+std::uint32_t shared_version_in(const shared_results::lookup_result& fetched)
 {
-    const bool is_known = seen.what == shared_results::lookup_result::kind::known;
-    return is_known ? static_cast<std::uint32_t>(std::hash<std::string>{}(seen.versions.front()))
+    const bool is_known = fetched.what == shared_results::lookup_result::kind::known;
+    return is_known ? static_cast<std::uint32_t>(std::hash<std::string>{}(fetched.versions.front()))
                     : 0;
 }
 
 /// Refreshes the catalog facts of these statements after DDL through another pgtorii. Returns false
 /// if such DDL is still in progress.
-task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_facts_ptr>& texts)
+task<bool> refresh_facts(cache_access session, const std::vector<routing::query_facts_ptr>& texts)
 {
     if (!session.work().way.has_checked_memcached) {
-        const auto seen = co_await look_up_in_memcached(session, {}, short_name({}));
-        if (seen.what == shared_results::lookup_result::kind::being_written) co_return false;
+        const auto fetched = co_await look_up_in_memcached(session, {}, hashed_name({}));
+        if (fetched.what == shared_results::lookup_result::kind::being_written) co_return false;
     }
     const auto until = session.home().loop.now() + session.client().settings->catalog_wait_timeout;
     for (const auto& each : texts) {
@@ -85,7 +85,7 @@ task<bool> refresh_facts(cache_parts session, const std::vector<routing::query_f
 }
 
 /// Returns the combined effects of a request, as far as other instances need to know them.
-task<routing::verdict> verdict_of_request(cache_parts session, const unit& request)
+task<routing::verdict> effects_of_request(cache_access session, const unit& request)
 {
     if (!request.is_whole) co_return routing::verdict{};
     // The next segment is announced when it arrives.
@@ -112,7 +112,7 @@ task<routing::verdict> verdict_of_request(cache_parts session, const unit& reque
         const bool may_have_ended = session.record().tracker.is_read_only() && has_other_kind;
         if (may_have_ended && each && routing::needs_catalog(*each))
             all.add({.doubt = routing::doubt::function});
-        all.add(verdict_now(session, each));
+        all.add(possible_effects(session, each));
         has_other_kind |= !each || each->first().kind != routing::statement_kind::select;
     }
     co_return all;
@@ -139,18 +139,18 @@ task<> announce(client& client, cache_state& caching, const routing::verdict& ve
 /// and its commit.
 void check_concurrent_ddl(const client& client, std::uint32_t version, shared_results& shared)
 {
-    shared.lookup({table_versions::name_of({}, {})}, short_name({}),
+    shared.lookup({table_versions::name_of({}, {})}, hashed_name({}),
                   [&shared, version, database = std::string{client.database()}](
-                      const shared_results::lookup_result& seen) {
-                      if (seen.what != shared_results::lookup_result::kind::unreachable &&
-                          shared_version_in(seen) != version)
+                      const shared_results::lookup_result& fetched) {
+                      if (fetched.what != shared_results::lookup_result::kind::unreachable &&
+                          shared_version_in(fetched) != version)
                           invalidate_shared(shared, database);
                   });
 }
 
 }  // namespace
 
-void note_written(cache_parts session, const routing::verdict& verdict)
+void note_written(cache_access session, const routing::verdict& verdict)
 {
     add_writes(session.client(), session.work().written, verdict);
     auto* const cache = session.cluster().cache;
@@ -171,7 +171,7 @@ void note_written(cache_parts session, const routing::verdict& verdict)
         session.caching().writes->begin();
 }
 
-task<> note_catalog_written(cache_parts session)
+task<> note_catalog_written(cache_access session)
 {
     auto* const cache = session.cluster().cache;
     if (!cache || !cache->shared) co_return;
@@ -192,12 +192,12 @@ void end_writes(const client& client, pending_effects& effects, cache_state& cac
     caching.writes->end(client.cluster().causal.request());
 }
 
-void leave_writes(cache_parts session, const server_link& link)
+void track_unfinished_writes(cache_access session, const server_link& link)
 {
     const bool is_writer =
         session.lease().is_exclusive || link.node() == session.transaction().writing_node();
     if (is_writer && session.effects().catalog.may_have_changed()) {
-        session.cluster().suspect_catalog(session.client().catalog());
+        session.cluster().note_possible_ddl(session.client().catalog());
         // The catalog cache may not learn of the commit, so no result may outlive it.
         if (auto& writes = session.caching().writes)
             writes->add(session.cluster().cache->tables.of(session.client().database(), {}));
@@ -214,9 +214,9 @@ void leave_writes(cache_parts session, const server_link& link)
         session.cluster().unfinished().keep(affects_cache ? std::move(cached) : nullptr, link);
 }
 
-task<> announce_writes(cache_parts session, const unit& request, bool is_for_primary)
+task<> announce_writes(cache_access session, const unit& request, bool is_for_primary)
 {
-    const auto found = co_await verdict_of_request(session, request);
+    const auto found = co_await effects_of_request(session, request);
     // A read that a standby refuses is announced when it is run again.
     const bool only_lacks_facts =
         found.doubt != routing::doubt::none && found.doubt <= routing::doubt::unresolved_name;
@@ -225,14 +225,14 @@ task<> announce_writes(cache_parts session, const unit& request, bool is_for_pri
 }
 
 task<shared_results::lookup_result>
-look_up_in_memcached(cache_parts session, std::vector<std::string> tables, std::string item)
+look_up_in_memcached(cache_access session, std::vector<std::string> tables, std::string item)
 {
     tables.insert(tables.begin(), table_versions::name_of({}, {}));
-    runtime::awaited_value<shared_results::lookup_result> seen{
+    runtime::awaited_value<shared_results::lookup_result> fetched{
         session.home().loop, session.client().events, event_memcached};
-    session.cluster().cache->shared->lookup(std::move(tables), std::move(item), seen.deliver());
-    while (!seen.is_there()) session.client().note(co_await session.client().wait());
-    auto found = seen.take();
+    session.cluster().cache->shared->lookup(std::move(tables), std::move(item), fetched.deliver());
+    while (!fetched.is_there()) session.client().note(co_await session.client().wait());
+    auto found = fetched.take();
     if (found.what != shared_results::lookup_result::kind::known) co_return found;
     session.client().catalog().note_shared_version(found.versions.front());
     session.work().way.has_checked_memcached = true;

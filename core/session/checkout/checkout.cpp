@@ -34,7 +34,7 @@ bool is_ready_for_read(const session_record& record, const transaction& transact
 }
 
 /// Reports to the client that the connection was lost before any of the request was sent.
-void report_lost_link(loss_parts session, server_link& link)
+void report_lost_connection(failure_access session, server_link& link)
 {
     auto& client = session.client();
     const int node = link.node();
@@ -47,13 +47,13 @@ void report_lost_link(loss_parts session, server_link& link)
     }
     const bool has_transaction = session.transaction().status() != 'I';
     client.send_error(has_transaction ? rolled_back_error(node) : lost);
-    drop_link(client, session.lease(), session.work(), link);
+    drop_connection(client, session.lease(), session.work(), link);
     if (has_transaction) lose_transaction(session);
 }
 
 }  // namespace
 
-task<request_outcome> hold_request(connection_parts session, unit& request)
+task<request_outcome> hold_request(connection_access session, unit& request)
 {
     if (session.transaction().status() == 'I' && session.lease().is_blocked_by_pause()) {
         co_await session.lease().wait_for_resume();
@@ -61,10 +61,10 @@ task<request_outcome> hold_request(connection_parts session, unit& request)
         if (outcome != request_outcome::pending) co_return outcome;
     }
     if (session.transaction().is_displaced() && !co_await move_before_request(session, request))
-        co_return unless_over(session, request_outcome::refused);
+        co_return unless_session_ended(session, request_outcome::refused);
     if (!session.transaction().is_lost() || co_await replace_lost_transaction(session, request))
         co_return request_outcome::pending;
-    co_return unless_over(session, request_outcome::refused);
+    co_return unless_session_ended(session, request_outcome::refused);
 }
 
 request_outcome check_pinned_node(client& client, const lease& lease, const pinning& pinning,
@@ -83,26 +83,26 @@ request_outcome check_pinned_node(client& client, const lease& lease, const pinn
     return request_outcome::session_ended;
 }
 
-server_link* check_out_at_once(connection_parts session, const unit& request,
+server_link* check_out_at_once(connection_access session, const unit& request,
                                const unit_route& route)
 {
     auto& lease = session.lease();
-    if (lease.shares_links() && !lease.has_slot_for(route.node))
+    if (lease.shares_connections() && !lease.has_pool_slot_for(route.node))
         (void)lease.take_idle(lease.budget_of(route.node));
-    auto* link = route.node >= 0 ? lease.link_to(route.node) : nullptr;
+    auto* link = route.node >= 0 ? lease.connection_to(route.node) : nullptr;
     if (!link) return nullptr;
     const bool is_plain = session.work().way.plain_read && request.type == unit::kind::query &&
                           !session.cluster().cache;
     if (!is_plain || !is_ready_for_read(session.record(), session.transaction(), lease, *link) ||
         must_discard_plans(session.client(), lease, session.work(), *link)) {
-        link = ready_link(session, route.node);
+        link = ready_connection(session, route.node);
         if (!link || must_check_result_type(session, request, *link)) return nullptr;
     }
     return is_route_outdated(session.client(), session.transaction(), lease, route, *link) ? nullptr
                                                                                            : link;
 }
 
-server_link* check_out_after_queue(connection_parts session, const unit& request,
+server_link* check_out_after_queue(connection_access session, const unit& request,
                                    const unit_route& route)
 {
     session.work().way.plain_read = nullptr;  // the view may have changed during the wait
@@ -110,12 +110,12 @@ server_link* check_out_after_queue(connection_parts session, const unit& request
     return check_out_at_once(session, request, route);
 }
 
-task<server_link*> check_out(connection_parts session, const unit& request, unit_route& route)
+task<server_link*> check_out(connection_access session, const unit& request, unit_route& route)
 {
     auto& client = session.client();
-    session.work().way.carries_begin = false;  // replayed state must follow the BEGIN
-    for (bool has_lost_link = false;;) {
-        auto* const link = co_await check_out_link(session, route);
+    session.work().way.sends_deferred_begin = false;  // replayed state must follow the BEGIN
+    for (bool has_lost_connection = false;;) {
+        auto* const link = co_await check_out_connection(session, route);
         if (!link || client.is_over()) co_return nullptr;
         // A cancel request that arrived during the wait would reach the server before the
         // statement, so cancel the statement here.
@@ -127,13 +127,13 @@ task<server_link*> check_out(connection_parts session, const unit& request, unit
         if (!co_await replay_and_describe(session, *link) || client.is_over()) co_return nullptr;
         if (link->is_broken()) {
             // Do not retry after a second loss, which the statement itself may have caused.
-            if (std::exchange(has_lost_link, true) ||
+            if (std::exchange(has_lost_connection, true) ||
                 has_unmovable_state(session.lease(), session.pinning()) ||
                 session.work().portals.has_named()) {
-                report_lost_link(session, *link);
+                report_lost_connection(session, *link);
                 co_return nullptr;
             }
-            drop_link_at_checkout(session, *link);
+            drop_at_checkout(session, *link);
             // Waits for the view to show the failure.
             (void)co_await is_gone(client, session.lease(), route.node);
             continue;

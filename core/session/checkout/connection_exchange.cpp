@@ -15,7 +15,7 @@ using runtime::task;
 namespace {
 
 /// Replays the session's state, and a transaction that has run only settings, on a new connection.
-task<bool> repeat_transaction(replay_parts session, server_link& link)
+task<bool> repeat_transaction(replay_access session, server_link& link)
 {
     auto& record = session.record();
     bool can_continue = co_await replay_settings(session, link);
@@ -36,7 +36,7 @@ task<bool> repeat_transaction(replay_parts session, server_link& link)
 
 }  // namespace
 
-task<server_link*> avoid_foreign_settings(connection_parts session, server_link& link)
+task<server_link*> avoid_foreign_settings(connection_access session, server_link& link)
 {
     auto& lease = session.lease();
     auto& client = session.client();
@@ -49,21 +49,21 @@ task<server_link*> avoid_foreign_settings(connection_parts session, server_link&
                   !may_have_state(session.record(), lease, session.pinning(), link);
     if (is_replaceable) {
         lease.log_foreign_settings();
-        drop_link(client, lease, session.work(), link);
+        drop_connection(client, lease, session.work(), link);
         co_return nullptr;
     }
-    if (!is_bare_transaction(session, link)) {
+    if (!has_run_only_settings(session, link)) {
         session.record().custom_names.add_all(link.custom_names);
         co_return &link;
     }
     lease.log_foreign_settings();
-    drop_link_at_checkout(session, link);
+    drop_at_checkout(session, link);
     session.transaction().change_connection();
     const auto outcome = co_await lease.obtain(node, false, false);
-    auto* const other = lease.link_to(node);
+    auto* const other = lease.connection_to(node);
     const bool is_open = outcome.what == opening::outcome::ready && other;
     if (is_open && co_await repeat_transaction(session, *other)) co_return other;
-    if (other) drop_link_at_checkout(session, *other);
+    if (other) drop_at_checkout(session, *other);
     co_return nullptr;
 }
 

@@ -28,17 +28,17 @@ using runtime::task;
 namespace {
 
 /// Waits for a primary, or for any standby if `is_read`. Returns false if there is none by `until`.
-task<bool> wait_for_server(route_parts session, clock::time_point until, bool is_read)
+task<bool> wait_for_server(routing_access session, clock::time_point until, bool is_read)
 {
-    std::function<bool()> or_else;
-    if (is_read) or_else = [&session] { return fallback_standby(session) >= 0; };
-    co_return co_await session.lease().wait_for_primary(until, std::move(or_else));
+    std::function<bool()> stop_condition;
+    if (is_read) stop_condition = [&session] { return fallback_standby(session) >= 0; };
+    co_return co_await session.lease().wait_for_primary(until, std::move(stop_condition));
 }
 
 /// Gets an idle or new connection to `node`. If a new connection to the primary would not have the
 /// session's default settings, waits briefly for an existing one.
-task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_unused,
-                          bool ignores_custom_settings)
+task<opening> obtain_connection(client& client, lease& lease, int node, bool must_be_unused,
+                                bool ignores_custom_settings)
 {
     auto& cluster = client.cluster();
     const auto& pool = *client.pool;
@@ -59,11 +59,11 @@ task<opening> obtain_link(client& client, lease& lease, int node, bool must_be_u
 }
 
 /// The requirements and the progress of a search for a server connection.
-struct link_search {
+struct connection_search {
     clock::time_point until;
     bool is_read;  ///< Any standby may be tried.
     bool must_be_unused = false;
-    bool is_only_begun = false;  ///< The lost server had not received BEGIN.
+    bool is_unstarted_transaction = false;  ///< The lost server had not received BEGIN.
     protocol::pg_error last_error{.sqlstate = "57P03", .message = "no primary server is available"};
 };
 
@@ -77,7 +77,8 @@ protocol::pg_error with_outage(protocol::pg_error error, const ha::outage& outag
 
 /// Waits for a server and sets the node of `route`. Returns false if there is none; the client has
 /// then received an error.
-task<bool> find_server(connection_parts session, unit_route& route, const link_search& search)
+task<bool> find_server(connection_access session, unit_route& route,
+                       const connection_search& search)
 {
     if (search.is_read && reroute_to_standby(session, route)) co_return true;
     // A switchover would wait for the session's pin, and the session for the switchover.
@@ -92,13 +93,13 @@ task<bool> find_server(connection_parts session, unit_route& route, const link_s
     route.node = session.lease().main_node();
     if (session.transaction().is_in_request()) session.transaction().move_request(route.node);
     // The server may have restarted during the wait. Find that out before the request is sent.
-    auto* const held = session.lease().main_link();
+    auto* const held = session.lease().main_connection();
     if (held && held->ledger.is_idle() && held->transport.is_readable())
         send_internal_sync(session.home(), *held);
     co_return true;
 }
 
-task<bool> begin_on_next_primary(connection_parts session)
+task<bool> begin_on_next_primary(connection_access session)
 {
     auto& client = session.client();
     const auto until = session.home().loop.now() + client.settings->failover_hold_timeout;
@@ -109,7 +110,7 @@ task<bool> begin_on_next_primary(connection_parts session)
         // The view may still show the lost server as the primary.
         const int node = link->node();
         const bool is_lost = link->is_broken() || !may_begin_on(session.cluster(), *link);
-        drop_link(client, session.lease(), session.work(), *link);
+        drop_connection(client, session.lease(), session.work(), *link);
         if (!is_lost || session.home().loop.now() >= until) break;
         (void)co_await is_gone(client, session.lease(), node);
     }
@@ -120,18 +121,19 @@ task<bool> begin_on_next_primary(connection_parts session)
 
 /// The transaction has lost its connection to the primary before the request was sent. Returns
 /// false if the client is gone or has received an error.
-task<bool> leave_lost_primary(connection_parts session, unit_route& route, link_search& search)
+task<bool> handle_lost_primary(connection_access session, unit_route& route,
+                               connection_search& search)
 {
     const bool is_unsent =
-        !session.transaction().is_in_request() || session.work().repair.is_retrying();
-    const bool is_begun = std::exchange(search.is_only_begun, false);
-    const bool may_move = is_begun || (is_unsent && may_move_transaction(session));
+        !session.transaction().is_in_request() || session.work().retry_buffer.is_retrying();
+    const bool is_unstarted = std::exchange(search.is_unstarted_transaction, false);
+    const bool may_move = is_unstarted || (is_unsent && may_move_transaction(session));
     if (!may_move || session.home().loop.now() >= search.until)
         co_return reroute(session, route, {});
     (void)co_await is_gone(session.client(), session.lease(),
                            route.node);  // waits for the view to show the failure
     bool is_moved = false;
-    if (is_begun) {
+    if (is_unstarted) {
         is_moved = co_await move_to_next_primary(session) != nullptr;
     } else {
         displace_transaction(session, route.node);
@@ -143,15 +145,15 @@ task<bool> leave_lost_primary(connection_parts session, unit_route& route, link_
 
 }  // namespace
 
-bool has_taken_slot(client& client, lease::slot_outcome outcome)
+bool has_taken_pool_slot(client& client, lease::pool_slot_outcome outcome)
 {
-    if (outcome == lease::slot_outcome::taken) return true;
+    if (outcome == lease::pool_slot_outcome::taken) return true;
     const auto& settings = *client.settings;
     client.send_error_or_cancel(
         {.sqlstate = "53300",
          .message = "sorry, too many clients already",
          .detail =
-             outcome == lease::slot_outcome::refused
+             outcome == lease::pool_slot_outcome::refused
                  ? fmt::format(
                        "The queue for server connections is full with {} (query_wait_queue_max).",
                        counted(settings.query_wait_queue_max, "client"))
@@ -160,43 +162,45 @@ bool has_taken_slot(client& client, lease::slot_outcome outcome)
     return false;
 }
 
-task<server_link*> make_link_ready(connection_parts session, unit_route& route)
+task<server_link*> prepare_connection(connection_access session, unit_route& route)
 {
     auto& lease = session.lease();
     auto& client = session.client();
     session.work().way.plain_read = nullptr;  // the view may change during the waits
-    if (!lease.has_slot_for(route.node) &&
-        !has_taken_slot(client, co_await take_slot(session, route)))
+    if (!lease.has_pool_slot_for(route.node) &&
+        !has_taken_pool_slot(client, co_await take_slot(session, route)))
         co_return nullptr;
     // The connection that came with the pool slot is usually ready.
     const bool has_node = route.node >= 0 && !client.is_over();
-    if (auto* const link = has_node ? ready_link(session, route.node) : nullptr) co_return link;
+    if (auto* const link = has_node ? ready_connection(session, route.node) : nullptr)
+        co_return link;
     expect_computed_names(session);
     const bool only_defines = only_defines_custom_settings(session);
-    link_search search{.until = session.home().loop.now() + client.settings->failover_hold_timeout,
-                       .is_read = is_read_for_any_standby(route.choice.reason)};
+    connection_search search{.until =
+                                 session.home().loop.now() + client.settings->failover_hold_timeout,
+                             .is_read = is_read_for_any_standby(route.choice.reason)};
     while (!client.is_over()) {
         if (route.node < 0 && !co_await find_server(session, route, search)) co_return nullptr;
-        if (!lease.has_slot_for(route.node)) {
-            if (!has_taken_slot(client, co_await take_slot(session, route))) co_return nullptr;
+        if (!lease.has_pool_slot_for(route.node)) {
+            if (!has_taken_pool_slot(client, co_await take_slot(session, route))) co_return nullptr;
             continue;
         }
-        auto* link = lease.link_to(route.node);
+        auto* link = lease.connection_to(route.node);
         const bool has_transaction =
             session.transaction().status() != 'I' && route.node == lease.main_node();
         if (!link && has_transaction) {
-            if (!co_await leave_lost_primary(session, route, search)) co_return nullptr;
+            if (!co_await handle_lost_primary(session, route, search)) co_return nullptr;
             continue;
         }
         // A listener's transaction is pinned, so it cannot later leave a connection that has other
         // sessions' custom settings.
         const bool is_final = must_reclaim_channels(session, route.node);
         if (!link) {
-            const auto outcome = co_await obtain_link(
+            const auto outcome = co_await obtain_connection(
                 client, lease, route.node, search.must_be_unused,
                 !is_final && (only_defines ||
                               cannot_see_custom_settings(session.transaction(), session.work())));
-            link = lease.link_to(route.node);
+            link = lease.connection_to(route.node);
             if (outcome.what != opening::outcome::ready) {
                 if (!outcome.error.sqlstate.empty())
                     search.last_error = outcome.error;
@@ -214,22 +218,23 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
             link = co_await avoid_foreign_settings(session, *link);
             if (!link) continue;
         }
-        const bool is_begun = is_only_begun(session.record(), session.transaction(), lease);
+        const bool is_unstarted =
+            is_unstarted_transaction(session.record(), session.transaction(), lease);
         const auto state = co_await replay_state(session, *link);
         if (state == connection_readiness::lost && has_transaction &&
             !has_unmovable_state(lease, session.pinning())) {
-            search.is_only_begun = is_begun;
-            drop_link_at_checkout(session, *link);
+            search.is_unstarted_transaction = is_unstarted;
+            drop_at_checkout(session, *link);
             continue;
         }
         if (link->residue.has(residue::late_cancel) && is_exchangeable(session, *link) &&
             !client.is_over()) {
-            drop_link(client, lease, session.work(), *link);
+            drop_connection(client, lease, session.work(), *link);
             continue;
         }
         if (state == connection_readiness::ready && must_reclaim_channels(session, route.node)) {
             if (co_await reclaim_channels(session, *link)) continue;
-            if (!leave_without_channels(session, route, *link, search.must_be_unused))
+            if (!handle_failed_reclaim(session, route, *link, search.must_be_unused))
                 co_return nullptr;
             continue;
         }
@@ -245,11 +250,11 @@ task<server_link*> make_link_ready(connection_parts session, unit_route& route)
     co_return nullptr;
 }
 
-task<server_link*> check_out_link(connection_parts session, unit_route& route)
+task<server_link*> check_out_connection(connection_access session, unit_route& route)
 {
     for (;;) {
-        auto* link = route.node >= 0 ? ready_link(session, route.node) : nullptr;
-        if (!link) link = co_await make_link_ready(session, route);
+        auto* link = route.node >= 0 ? ready_connection(session, route.node) : nullptr;
+        if (!link) link = co_await prepare_connection(session, route);
         if (!link || session.client().is_over() ||
             !is_route_outdated(session.client(), session.transaction(), session.lease(), route,
                                *link))
@@ -258,13 +263,13 @@ task<server_link*> check_out_link(connection_parts session, unit_route& route)
     }
 }
 
-task<server_link*> move_to_next_primary(connection_parts session)
+task<server_link*> move_to_next_primary(connection_access session)
 {
     auto& transaction = session.transaction();
     transaction.begin_move();
     session.record().tracker.suspend_transaction();
     auto route = resolve(session, {routing::target::primary, routing::reason::statement_kind});
-    auto* const link = co_await check_out_link(session, route);
+    auto* const link = co_await check_out_connection(session, route);
     session.record().tracker.resume_transaction();
     if (!link || session.client().is_over()) {
         lose_transaction(session);
@@ -284,7 +289,7 @@ task<server_link*> move_to_next_primary(connection_parts session)
     co_return link;
 }
 
-task<bool> move_transaction(connection_parts session)
+task<bool> move_transaction(connection_access session)
 {
     auto& work = session.work();
     auto& transaction = session.transaction();
@@ -292,7 +297,7 @@ task<bool> move_transaction(connection_parts session)
     auto needed = std::exchange(work.needed_statements, {});
     const bool is_moved = co_await begin_on_next_primary(session);
     work.needed_statements = std::move(needed);
-    if (!is_moved && sole_end(work)) transaction.end_lost();
+    if (!is_moved && transaction_end_of_request(work)) transaction.end_lost();
     co_return is_moved;
 }
 

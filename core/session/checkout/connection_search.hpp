@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
@@ -9,22 +9,22 @@ namespace pgtorii::core {
 
 /// Checks the result of a wait for a pool slot. Returns false if the session has no pool slot; the
 /// client has then received an error or is gone.
-bool has_taken_slot(client& client, lease::slot_outcome outcome);
+bool has_taken_pool_slot(client& client, lease::pool_slot_outcome outcome);
 /// Prepares a connection for `route`, and falls back from an unavailable standby to the primary.
 /// Returns null if the client has received an error or is gone.
-runtime::task<server_link*> make_link_ready(connection_parts session, unit_route& route);
+runtime::task<server_link*> prepare_connection(connection_access session, unit_route& route);
 /// Prepares a connection for `route`, and starts over if the primary changes meanwhile. Returns
 /// null if the client has received an error or is gone.
-runtime::task<server_link*> check_out_link(connection_parts session, unit_route& route);
+runtime::task<server_link*> check_out_connection(connection_access session, unit_route& route);
 
 /// Checks out the next primary for a transaction of which no server has run anything, as a retry of
 /// BEGIN would. Returns null if the client is gone or has received an error, which fails the
 /// transaction.
-runtime::task<server_link*> move_to_next_primary(connection_parts session);
+runtime::task<server_link*> move_to_next_primary(connection_access session);
 
 /// Restarts on the primary a read-only transaction that has lost its server, for the analyzed
 /// request. Returns false if the client is gone or has received an error, which fails the
 /// transaction.
-runtime::task<bool> move_transaction(connection_parts session);
+runtime::task<bool> move_transaction(connection_access session);
 
 }  // namespace pgtorii::core

@@ -17,7 +17,7 @@ using runtime::task;
 
 namespace {
 
-bool begins(const routing::query_facts_ptr& facts)
+bool contains_begin(const routing::query_facts_ptr& facts)
 {
     return facts && std::ranges::any_of(facts->statements, [](const auto& each) {
                return each.kind == routing::statement_kind::begin;
@@ -26,17 +26,17 @@ bool begins(const routing::query_facts_ptr& facts)
 
 /// Returns true if the request runs in a transaction block. Statements before a BEGIN in the same
 /// request belong to that block.
-bool is_in_transaction(const transaction& transaction, const unit_at_work& work)
+bool is_in_transaction(const transaction& transaction, const current_request& work)
 {
-    return transaction.status() != 'I' || begins(work.facts) ||
+    return transaction.status() != 'I' || contains_begin(work.facts) ||
            std::ranges::any_of(work.items, [](const request_message& item) {
-               return item.statement && begins(item.statement->facts);
+               return item.statement && contains_begin(item.statement->facts);
            });
 }
 
 /// Returns true if the request leaves a portal open, which cannot be moved to another connection.
 /// An unnamed portal that has run to completion does not count.
-bool leaves_portal(const unit_at_work& work)
+bool leaves_portal(const current_request& work)
 {
     bool is_open = false;
     for (const auto& item : work.items) {
@@ -51,7 +51,7 @@ bool leaves_portal(const unit_at_work& work)
 }
 
 /// Returns true if the request uses a portal that an earlier request has opened.
-bool uses_earlier_portal(const unit_at_work& work)
+bool uses_earlier_portal(const current_request& work)
 {
     const auto& items = work.items;
     const auto first = std::ranges::find_if(
@@ -62,7 +62,7 @@ bool uses_earlier_portal(const unit_at_work& work)
 /// Returns true if set_config() would pin the transaction to a connection that has custom settings
 /// of other sessions. A computed call pins it, and so does any call that the catalog cannot prove
 /// to be the built-in function.
-bool pins_to_foreign_names(inspect_parts session, const server_link& link)
+bool would_pin_to_foreign_settings(inspection_access session, const server_link& link)
 {
     const auto& work = session.work();
     const bool lacks_catalog = !session.client().catalog().is_relied_on() &&
@@ -87,13 +87,13 @@ bool pins_to_foreign_names(inspect_parts session, const server_link& link)
     return pins && !link.custom_names.is_subset_of(names);
 }
 
-void add_defined(replay_parts session, server_link& link, std::string_view name)
+void add_defined(replay_access session, server_link& link, std::string_view name)
 {
     session.record().custom_names.add(name, session.client().identity());
     link.custom_names.add(name, session.client().identity());
 }
 
-task<> confirm_names_on(replay_parts session, server_link& link)
+task<> confirm_names_on(replay_access session, server_link& link)
 {
     const auto candidates = std::exchange(link.unconfirmed_names, {});
     if (candidates.is_subset_of(link.custom_names) &&
@@ -120,15 +120,15 @@ task<> confirm_names_on(replay_parts session, server_link& link)
 
 }  // namespace
 
-bool cannot_see_custom_settings(const transaction& transaction, const unit_at_work& work)
+bool cannot_see_custom_settings(const transaction& transaction, const current_request& work)
 {
     const bool has_begun = is_in_transaction(transaction, work);
     // Without the catalog's facts, set_config() pins the transaction to its connection.
     if (has_begun && (work.question || leaves_portal(work))) return false;
-    const auto is_blind = [has_begun](const routing::query_facts_ptr& facts) {
+    const auto cannot_observe = [has_begun](const routing::query_facts_ptr& facts) {
         return facts && ignores_custom_names(*facts, has_begun);
     };
-    if (work.items.empty()) return is_blind(work.facts);
+    if (work.items.empty()) return cannot_observe(work.facts);
     // The unknown rest of the request goes to the same connection.
     if (!work.way.has_end) return false;
     return std::ranges::all_of(work.items, [&](const request_message& item) {
@@ -139,7 +139,7 @@ bool cannot_see_custom_settings(const transaction& transaction, const unit_at_wo
              item.statement->facts->first().only_defines_settings) &&
             (item.type == 'P' || item.type == 'D'))
             return true;
-        if (item.statement) return is_blind(item.bound_statement()->facts);
+        if (item.statement) return cannot_observe(item.bound_statement()->facts);
         return item.type != 'F' && (item.type != 'E' || !has_begun);  // an Execute may run a cursor
     });
 }
@@ -149,11 +149,11 @@ bool may_have_state(const session_record& record, const lease& lease, const pinn
 {
     if (pinning.has_state() || record.tracker.is_pinned() || !record.settings.is_certain())
         return true;
-    if (!lease.shares_links() && link.residue.has(residue::names_by_code)) return true;
+    if (!lease.shares_connections() && link.residue.has(residue::names_by_code)) return true;
     return pinning.is_pinned() && !pinning.is_pinned_by_standbys_only();
 }
 
-bool is_bare_transaction(inspect_parts session, const server_link& link)
+bool has_run_only_settings(inspection_access session, const server_link& link)
 {
     const auto& record = session.record();
     return session.transaction().status() != 'I' && link.node() == session.lease().main_node() &&
@@ -163,12 +163,12 @@ bool is_bare_transaction(inspect_parts session, const server_link& link)
            !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
 }
 
-bool needs_portal_on(const unit_at_work& work, int node)
+bool needs_portal_on(const current_request& work, int node)
 {
     return work.portals.has_named_on(node) || uses_earlier_portal(work);
 }
 
-bool only_defines_custom_settings(analysis_parts session)
+bool only_defines_custom_settings(analysis_access session)
 {
     const auto& work = session.work();
     if (!work.facts || work.facts->is_multi()) return false;
@@ -183,7 +183,7 @@ bool only_defines_custom_settings(analysis_parts session)
            !known->code_may_read_setting;
 }
 
-bool exposes_foreign_settings(inspect_parts session, const server_link& link, bool only_defines)
+bool exposes_foreign_settings(inspection_access session, const server_link& link, bool only_defines)
 {
     if (session.lease().is_exclusive || link.ledger.awaits_sync() ||
         session.client().settings->allow_empty_custom_settings ||
@@ -192,12 +192,13 @@ bool exposes_foreign_settings(inspect_parts session, const server_link& link, bo
     }
     // A request in a failed transaction may end it and continue, or pin the session to its
     // connection.
-    if (session.transaction().status() == 'E' && !is_bare_transaction(session, link)) return false;
+    if (session.transaction().status() == 'E' && !has_run_only_settings(session, link))
+        return false;
     return !(only_defines || cannot_see_custom_settings(session.transaction(), session.work())) ||
-           pins_to_foreign_names(session, link);
+           would_pin_to_foreign_settings(session, link);
 }
 
-bool has_suitable_custom_settings(inspect_parts session, const server_link& link)
+bool has_suitable_custom_settings(inspection_access session, const server_link& link)
 {
     if (link.custom_names == session.record().custom_names || session.lease().is_exclusive)
         return true;
@@ -206,7 +207,7 @@ bool has_suitable_custom_settings(inspect_parts session, const server_link& link
            link.custom_names.statement_for(session.record().custom_names).empty();
 }
 
-task<> define_custom_settings(replay_parts session, server_link& link)
+task<> define_custom_settings(replay_access session, server_link& link)
 {
     const auto sql = link.custom_names.statement_for(session.record().custom_names);
     if (sql.empty() || link.status != 'I') co_return;
@@ -214,7 +215,8 @@ task<> define_custom_settings(replay_parts session, server_link& link)
     link.custom_names.add_known(session.record().custom_names);
 }
 
-task<custom_settings::known_ptr> query_custom_settings(query_parts session, server_link& link)
+task<custom_settings::known_ptr> query_custom_settings(internal_query_access session,
+                                                       server_link& link)
 {
     auto& settings = session.client().catalog().settings;
     const auto began = clock::now();
@@ -228,13 +230,13 @@ task<custom_settings::known_ptr> query_custom_settings(query_parts session, serv
     co_return settings.add_scan_result(*rows, began);
 }
 
-bool may_hide_names(const custom_settings::known& names, const server_link& link)
+bool may_have_unlisted_settings(const custom_settings::known& names, const server_link& link)
 {
     return (names.are_too_many && !routing::is_unlikely(link.residue.doubt())) ||
            (names.has_computed_name && link.residue.doubt() >= routing::doubt::unseen_function);
 }
 
-task<bool> confirm_names(check_parts session)
+task<bool> confirm_names(state_check_access session)
 {
     session.effects().confirm_names();
     for (std::size_t i = 0; i < session.lease().links.size(); ++i)
@@ -243,14 +245,14 @@ task<bool> confirm_names(check_parts session)
     co_return true;
 }
 
-task<> discover_custom_settings(replay_parts session, server_link& link)
+task<> discover_custom_settings(replay_access session, server_link& link)
 {
     if (!link.unconfirmed_names.is_empty()) co_await confirm_names_on(session, link);
     const bool has_run_code = link.residue.remove(residue::names_by_code);
     if (!link.residue.remove(residue::names_by_triggers) && !has_run_code) co_return;
     const auto known = co_await query_custom_settings(session, link);
     const std::string query = known ? known->names_sql : "";
-    if (!known || known->are_too_many || may_hide_names(*known, link))
+    if (!known || known->are_too_many || may_have_unlisted_settings(*known, link))
         add_defined(session, link, {});
     if (query.empty() || !co_await run_state_query(session, link, query)) co_return;
     for (std::string_view rest = session.work().own.value; !rest.empty();) {
@@ -260,7 +262,7 @@ task<> discover_custom_settings(replay_parts session, server_link& link)
     }
 }
 
-void expect_computed_names(analysis_parts session)
+void expect_computed_names(analysis_access session)
 {
     const auto expect = [&session](const routing::query_facts_ptr& text) {
         if (!text || !text->runs_hidden_code) return;

@@ -13,23 +13,24 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-bool has_begin(const server_link& primary)
+bool has_sent_begin(const server_link& primary)
 {
     return primary.status != 'I' || !primary.ledger.is_idle();
 }
 
-bool is_only_begun(const session_record& record, const transaction& transaction, const lease& lease)
+bool is_unstarted_transaction(const session_record& record, const transaction& transaction,
+                              const lease& lease)
 {
     return transaction.is_deferred() && !transaction.has_read_elsewhere() &&
            !record.settings.has_uncommitted() &&
            std::ranges::none_of(lease.links, [&transaction](const auto& link) {
                return link->node() == transaction.node()
-                          ? has_begin(*link)
+                          ? has_sent_begin(*link)
                           : link->residue.has(residue::read_transaction);
            });
 }
 
-bool has_deferral_expired(client& client, const transaction& transaction, unit_at_work& work)
+bool has_deferral_expired(client& client, const transaction& transaction, current_request& work)
 {
     if (work.deferral_limit && !work.deferral_limit->has_passed()) return false;
     const bool is_for_standby =
@@ -40,20 +41,20 @@ bool has_deferral_expired(client& client, const transaction& transaction, unit_a
     return false;
 }
 
-void begin_during_read(connection_parts session)
+void begin_during_read(connection_access session)
 {
     if (!has_deferral_expired(session.client(), session.transaction(), session.work())) return;
-    auto* const primary = session.lease().main_link();
-    if (!primary || has_begin(*primary) || !may_begin_on(session.cluster(), *primary)) return;
+    auto* const primary = session.lease().main_connection();
+    if (!primary || has_sent_begin(*primary) || !may_begin_on(session.cluster(), *primary)) return;
     primary->transaction_settings = 0;
     send_internal_query(session.home(), *primary,
                         session.record().tracker.modes().begin_statement(false));
 }
 
-task<bool> begin_between_requests(connection_parts session)
+task<bool> begin_between_requests(connection_access session)
 {
     const int node = session.transaction().node();
-    auto* const link = session.lease().main_link();
+    auto* const link = session.lease().main_connection();
     if (link && co_await replay_transaction(session, *link)) co_return true;
     if (link)
         lose_idle_transaction(session, *link);

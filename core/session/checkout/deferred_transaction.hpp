@@ -4,26 +4,26 @@
 
 #include "core/links/server_link.hpp"
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
 /// Returns true if the transaction is deferred, and no server has run any part of it.
-bool is_only_begun(const session_record& record, const transaction& transaction,
-                   const lease& lease);
+bool is_unstarted_transaction(const session_record& record, const transaction& transaction,
+                              const lease& lease);
 
 /// Returns true if the BEGIN of a deferred transaction has already been sent to the primary.
-bool has_begin(const server_link& primary);
+bool has_sent_begin(const server_link& primary);
 
 /// Returns true once the transaction is too old to stay deferred; until then, keeps a timer armed.
 /// The limit bounds the delay of now() and of the server's timeouts.
-bool has_deferral_expired(client& client, const transaction& transaction, unit_at_work& work);
+bool has_deferral_expired(client& client, const transaction& transaction, current_request& work);
 
 /// Sends BEGIN without waiting if the deferral expires while a standby runs a request, so that
 /// idle_session_timeout does not apply. The transaction's settings follow after the request.
-void begin_during_read(connection_parts session);
+void begin_during_read(connection_access session);
 
 /// Sends the BEGIN of an expired deferral. Always returns true: the session continues.
-runtime::task<bool> begin_between_requests(connection_parts session);
+runtime::task<bool> begin_between_requests(connection_access session);
 
 }  // namespace pgtorii::core

@@ -25,7 +25,7 @@ constexpr std::string_view failing_statement =
 
 /// Returns true if the request commits and has further statements. It must then fail as a whole,
 /// because an error cannot be inserted between the server's replies.
-bool continues_after_commit(const unit_at_work& work)
+bool continues_after_commit(const current_request& work)
 {
     const auto commits = [](const routing::statement_facts& facts) {
         return ends_transaction(facts) && facts.kind != statement_kind::rollback;
@@ -45,13 +45,13 @@ bool continues_after_commit(const unit_at_work& work)
 
 }  // namespace
 
-task<bool> replace_lost_transaction(connection_parts session, unit& request)
+task<bool> replace_lost_transaction(connection_access session, unit& request)
 {
     auto& client = session.client();
     auto& transaction = session.transaction();
     (void)analyze_and_route(session, request);
     const bool is_query = request.type == unit::kind::query && request.is_whole;
-    const auto* const end = is_query ? plain_end(session.work()) : nullptr;
+    const auto* const end = is_query ? transaction_end_of_query(session.work()) : nullptr;
     const bool is_rollback = end && end->kind == statement_kind::rollback;
     // A COMMIT must get an error, or the client could assume that it has succeeded.
     const bool must_report = transaction.has_unreported_loss() &&
@@ -65,13 +65,13 @@ task<bool> replace_lost_transaction(connection_parts session, unit& request)
             session.home().replies.command_complete("ROLLBACK");
         if (end) transaction.end_lost();
         client.send_replies();
-        if (is_query) end_unnamed(session.record(), session.work());
+        if (is_query) drop_unnamed_objects(session.record(), session.work());
         skip_request(session, request);
         co_return false;
     }
     const auto unreported = transaction.begin_replacement();
     auto route = resolve(session, {routing::target::primary, routing::reason::transaction_failed});
-    auto* const link = co_await check_out_link(session, route);
+    auto* const link = co_await check_out_connection(session, route);
     bool is_replaced = false;
     if (link && !client.is_over()) {
         (void)co_await run_internal(session, *link,
@@ -87,17 +87,17 @@ task<bool> replace_lost_transaction(connection_parts session, unit& request)
     }
     transaction.end_replacement({}, {});
     if (link) {
-        drop_link(client, session.lease(), session.work(), *link);
+        drop_connection(client, session.lease(), session.work(), *link);
         client.send_error(rolled_back_error(route.node));
     }
     skip_request(session, request);
     co_return false;
 }
 
-task<bool> move_before_request(connection_parts session, unit& request)
+task<bool> move_before_request(connection_access session, unit& request)
 {
     (void)analyze_and_route(session, request);
-    const auto* const end = request.is_whole ? sole_end(session.work()) : nullptr;
+    const auto* const end = request.is_whole ? transaction_end_of_request(session.work()) : nullptr;
     if (end && end->kind == routing::statement_kind::rollback) {
         lose_transaction(session, session.work().reads.lost_node);
         co_return true;

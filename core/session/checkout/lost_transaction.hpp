@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
@@ -9,10 +9,10 @@ namespace pgtorii::core {
 
 /// Opens a failed transaction on the current primary, so that PostgreSQL gives the proper answers.
 /// Returns true if the request may go there, and false if it has been answered.
-runtime::task<bool> replace_lost_transaction(connection_parts session, unit& request);
+runtime::task<bool> replace_lost_transaction(connection_access session, unit& request);
 
 /// Moves a read-only transaction that has lost its server to the primary, before a request is
 /// routed. For a ROLLBACK, gives it up instead. Returns false if the request has been answered.
-runtime::task<bool> move_before_request(connection_parts session, unit& request);
+runtime::task<bool> move_before_request(connection_access session, unit& request);
 
 }  // namespace pgtorii::core

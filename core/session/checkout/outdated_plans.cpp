@@ -23,7 +23,7 @@ bool has_replayed_ddl(const client& client, server_link& link, clock::time_point
 
 }  // namespace
 
-bool must_discard_plans(const client& client, const lease& lease, const unit_at_work& work,
+bool must_discard_plans(const client& client, const lease& lease, const current_request& work,
                         server_link& link)
 {
     const auto hidden_at = client.catalog().name_hidden_at();
@@ -37,7 +37,7 @@ bool must_discard_plans(const client& client, const lease& lease, const unit_at_
                           has_replayed_ddl(client, link, hidden_at));
 }
 
-runtime::task<bool> discard_outdated_plans(query_parts session, server_link& link)
+runtime::task<bool> discard_outdated_plans(internal_query_access session, server_link& link)
 {
     const auto now = clock::now();
     const bool has_ddl =

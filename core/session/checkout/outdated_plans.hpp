@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
@@ -9,9 +9,9 @@ namespace pgtorii::core {
 // plan would use other objects than pgtorii's analysis assumes, and than a new session would.
 
 /// Returns true if the plans of an idle connection must be discarded before the current request.
-bool must_discard_plans(const client& client, const lease& lease, const unit_at_work& work,
+bool must_discard_plans(const client& client, const lease& lease, const current_request& work,
                         server_link& link);
 /// Returns false if the connection is lost.
-runtime::task<bool> discard_outdated_plans(query_parts session, server_link& link);
+runtime::task<bool> discard_outdated_plans(internal_query_access session, server_link& link);
 
 }  // namespace pgtorii::core

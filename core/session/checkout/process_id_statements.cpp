@@ -16,18 +16,18 @@ bool choose_own_id(const client& client, const lease& lease, const server_link& 
                    const routing::process_id_uses& uses)
 {
     const auto source = client.settings->backend_pid_source;
-    if (uses.own_ids.empty() || source == config::pid_source::server) return false;
+    if (uses.backend_pid_calls.empty() || source == config::pid_source::server) return false;
     if (source == config::pid_source::session) return true;
     // Another instance would send a standby's process ID to the primary, where it may be in use.
     if (!client.settings->peer_hosts.empty() && link.node() != client.cluster().view->primary &&
         uses.has_only_calls)
         return true;
-    const bool names_session = !lease.shares_links() &&
+    const bool names_session = !lease.shares_connections() &&
                                client.home.services.cancels.add_alias(link.backend_pid, client.pid);
     return !names_session && uses.has_only_calls;
 }
 
-rewrite_options rewrite_options_for(analysis_parts session, const server_link& link,
+rewrite_options rewrite_options_for(analysis_access session, const server_link& link,
                                     const routing::process_id_uses& uses, bool has_successor)
 {
     return {.own_id = session.client().pid,
@@ -46,7 +46,7 @@ bool is_last_statement(const std::vector<request_message>& items, const request_
 
 }  // namespace
 
-std::optional<std::string> rewrite_query(analysis_parts session, const server_link& link,
+std::optional<std::string> rewrite_query(analysis_access session, const server_link& link,
                                          std::string_view sql)
 {
     auto& work = session.work();
@@ -84,7 +84,7 @@ std::optional<std::string> rewrite_query(analysis_parts session, const server_li
     return result.append(sql.substr(copied));
 }
 
-std::optional<prepared_statement> rewrite_for_bind(analysis_parts session, const server_link& link,
+std::optional<prepared_statement> rewrite_for_bind(analysis_access session, const server_link& link,
                                                    const request_message& item)
 {
     auto& state = session.work().use_process_ids();
@@ -105,7 +105,7 @@ std::optional<prepared_statement> rewrite_for_bind(analysis_parts session, const
     return replacement;
 }
 
-void send_signal_checks(session_home& home, const unit_at_work& work, server_link& link,
+void send_signal_checks(session_home& home, const current_request& work, server_link& link,
                         const request_message& item)
 {
     if (!work.process_ids) return;

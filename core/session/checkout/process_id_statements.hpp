@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 #include <optional>
 #include <string>
@@ -11,14 +11,14 @@
 namespace pgtorii::core {
 
 /// Returns the text to send in place of a Query, or nullopt.
-std::optional<std::string> rewrite_query(analysis_parts session, const server_link& link,
+std::optional<std::string> rewrite_query(analysis_access session, const server_link& link,
                                          std::string_view sql);
 /// Returns the statement that replaces the client's on the server for one Bind, or nullopt.
-std::optional<prepared_statement> rewrite_for_bind(analysis_parts session, const server_link& link,
+std::optional<prepared_statement> rewrite_for_bind(analysis_access session, const server_link& link,
                                                    const request_message& item);
 /// Sends the privilege checks before an Execute. The portal's own success proves nothing, because
 /// SQL may have replaced it by a cursor of the same name.
-void send_signal_checks(session_home& home, const unit_at_work& work, server_link& link,
+void send_signal_checks(session_home& home, const current_request& work, server_link& link,
                         const request_message& item);
 
 }  // namespace pgtorii::core

@@ -41,7 +41,7 @@ bool is_reader_endpoint(const ha::cluster_view& view, int node)
 }
 
 /// Returns the best node that the session could move to, which may be its current one.
-int choose_destination(connection_parts session, int assigned)
+int choose_destination(connection_access session, int assigned)
 {
     auto& cluster = session.cluster();
     const auto& client = session.client();
@@ -87,19 +87,19 @@ task<bool> wait_until_caught_up(client& client, int to, int from, clock::duratio
     co_return false;
 }
 
-void move_session(connection_parts session, int to)
+void move_session(connection_access session, int to)
 {
     auto& lease = session.lease();
-    auto* const old = lease.link_to(std::exchange(lease.balanced_node, to));
+    auto* const old = lease.connection_to(std::exchange(lease.balanced_node, to));
     // A former primary may have state of the session, whose loss must be reported.
-    if (old && old != lease.main_link() && !lease.shares_links() &&
+    if (old && old != lease.main_connection() && !lease.shares_connections() &&
         old->node() != session.pinning().state_node())
-        drop_link(session.client(), lease, session.work(), *old);
+        drop_connection(session.client(), lease, session.work(), *old);
 }
 
 }  // namespace
 
-task<> review_balanced_node(connection_parts session)
+task<> review_balanced_node(connection_access session)
 {
     auto& client = session.client();
     auto& cluster = session.cluster();

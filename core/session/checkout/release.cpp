@@ -19,7 +19,7 @@ using runtime::task;
 namespace {
 
 /// The longest time for reset queries at the end of a session.
-constexpr std::chrono::seconds reset_limit{10};
+constexpr std::chrono::seconds reset_timeout{10};
 
 /// After the client has disconnected, this many reply bytes are discarded before its statement is
 /// canceled.
@@ -33,15 +33,16 @@ bool must_retire(const client& client, const lease& lease, const server_link& li
     if (client.cluster().links.is_outdated(link)) return true;
     if (link.is_too_old(client.settings->server_lifetime, client.home.loop.now())) return true;
     const auto limit = static_cast<std::uint64_t>(client.settings->child_max_connections);
-    return limit > 0 && (lease.shares_links() ? link.sharer_count : link.lease_count) >= limit;
+    return limit > 0 &&
+           (lease.shares_connections() ? link.sharer_count : link.lease_count) >= limit;
 }
 
 /// Returns true if all of the session's state is recorded, so that its connections can be released.
-bool may_share(inspect_parts session)
+bool may_share(inspection_access session)
 {
     auto& lease = session.lease();
     auto& record = session.record();
-    return lease.shares_links() && !lease.has_extra_slot() && !lease.links.empty() &&
+    return lease.shares_connections() && !lease.has_extra_slot() && !lease.links.empty() &&
            session.transaction().status() == 'I' && !session.transaction().is_in_request() &&
            !session.pinning().has_state() && !session.pinning().is_pinned() &&
            !record.tracker.is_pinned() && !session.stream().drops_until_sync() &&
@@ -56,7 +57,7 @@ bool is_quiet(const server_link& link)
 }
 
 /// Reads the outstanding replies on a connection whose client has left during a request.
-task<> drain(connection_parts session, server_link& link)
+task<> drain(connection_access session, server_link& link)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -98,14 +99,14 @@ task<> cancel_and_wait(client& client, lease& lease, server_link& link)
 }
 
 /// Runs the reset queries. Returns false if one fails or times out.
-task<bool> reset(replay_parts session, server_link& link)
+task<bool> reset(replay_access session, server_link& link)
 {
     auto& client = session.client();
-    const scoped_timeout timeout{client, reset_limit};
+    const scoped_timeout timeout{client, reset_timeout};
     auto statements = client.settings->reset_query_list.items;
     // Shared connections rely on their recorded state, so they must be clean whatever
     // reset_query_list contains.
-    if (session.lease().shares_links()) statements.emplace_back("DISCARD ALL");
+    if (session.lease().shares_connections()) statements.emplace_back("DISCARD ALL");
     bool is_clean = true;
     for (const auto& statement : statements) {
         const bool is_abort = statement == "ABORT" || statement == "abort";
@@ -130,10 +131,10 @@ task<bool> reset(replay_parts session, server_link& link)
 
 }  // namespace
 
-bool is_exchangeable(inspect_parts session, const server_link& link)
+bool is_exchangeable(inspection_access session, const server_link& link)
 {
     // In session pooling, no pin records the settings that user code may have changed.
-    if (!session.lease().shares_links() &&
+    if (!session.lease().shares_connections() &&
         (link.residue.has(residue::names_by_code) || session.record().tracker.is_pinned()))
         return false;
     return session.transaction().status() == 'I' && link.ledger.is_idle() &&
@@ -142,7 +143,7 @@ bool is_exchangeable(inspect_parts session, const server_link& link)
            (link.node() != session.lease().main_node() || session.record().settings.is_certain());
 }
 
-bool must_leave(inspect_parts session, const server_link& link)
+bool must_close_connection(inspection_access session, const server_link& link)
 {
     const bool is_closed = session.lease().rejects_connections(link.node()) &&
                            link.node() != session.lease().main_node();
@@ -157,23 +158,24 @@ bool must_leave(inspect_parts session, const server_link& link)
     return is_idle_standby || is_exchangeable(session, link);
 }
 
-bool has_link_to_leave(inspect_parts session)
+bool has_connection_to_close(inspection_access session)
 {
-    return std::ranges::any_of(session.lease().links,
-                               [&session](const auto& link) { return must_leave(session, *link); });
+    return std::ranges::any_of(session.lease().links, [&session](const auto& link) {
+        return must_close_connection(session, *link);
+    });
 }
 
-void release_links(connection_parts session)
+void release_idle_connections(connection_access session)
 {
     auto& lease = session.lease();
-    if (lease.links.empty() && lease.has_slot() && lease.shares_links() &&
+    if (lease.links.empty() && lease.has_slot() && lease.shares_connections() &&
         session.transaction().status() == 'I' && !session.transaction().is_in_request()) {
         // The session has no connection, so any state that it was pinned for is gone.
         session.pinning().unpin();
-        lease.release_slots();
+        lease.release_pool_slots();
         return;
     }
-    lease.return_unused_slots();
+    lease.release_unused_pool_slots();
     // A connection's prepared statements are deallocated when they exceed this number.
     constexpr std::size_t statement_count_max = 500;
     if (!may_share(session)) return;
@@ -181,8 +183,8 @@ void release_links(connection_parts session)
         const auto next = link->residue.after_transaction();
         if (next == disposal::keep || !is_quiet(*link)) return;
         if (next == disposal::close || must_retire(session.client(), lease, *link)) {
-            drop_link(session.client(), lease, session.work(), *link);
-            return release_links(session);
+            drop_connection(session.client(), lease, session.work(), *link);
+            return release_idle_connections(session);
         }
         if (link->statements.size() > statement_count_max) {
             send_internal_query(session.home(), *link, "DEALLOCATE ALL");
@@ -204,7 +206,7 @@ void release_links(connection_parts session)
     lease.release_connections();
 }
 
-task<> reset_and_release_links(connection_parts session)
+task<> reset_and_release_connections(connection_access session)
 {
     auto& lease = session.lease();
     auto& client = session.client();
@@ -218,12 +220,12 @@ task<> reset_and_release_links(connection_parts session)
             // The rows of a read are no longer needed. A write runs to completion, as on a direct
             // connection.
             lease.cancel(link);
-            timeout.start(reset_limit);
+            timeout.start(reset_timeout);
         }
         co_await drain(session, link);
         if (client.is_stopped && !lease.is_dead(link))
             co_await cancel_and_wait(client, lease, link);
-        if (!link.ledger.is_idle()) leave_writes(session, link);
+        if (!link.ledger.is_idle()) track_unfinished_writes(session, link);
         timeout.stop();
         const bool is_wanted =
             client.settings->connection_cache && !is_template_database(client.database());

@@ -26,7 +26,7 @@ bool is_statement_error(std::string_view sqlstate)
 
 /// Returns true if a healthy server has rejected the replay of the session's state.
 bool has_refused_state(const transaction& transaction, const pinning& pinning,
-                       const unit_at_work& work, const server_link& link)
+                       const current_request& work, const server_link& link)
 {
     return work.own.error && is_statement_error(work.own.error->sqlstate) &&
            transaction.status() == 'I' && !link.is_broken() && !pinning.is_pinned() &&
@@ -35,7 +35,7 @@ bool has_refused_state(const transaction& transaction, const pinning& pinning,
 
 /// Returns true if the request only resets these settings. An empty list stands for the role and
 /// the session authorization.
-bool resets(const unit_at_work& work, const std::vector<std::string>& names)
+bool only_resets_settings(const current_request& work, const std::vector<std::string>& names)
 {
     using routing::setting_change;
     const auto is_reset = [&names](const routing::query_facts_ptr& facts) {
@@ -58,13 +58,13 @@ bool resets(const unit_at_work& work, const std::vector<std::string>& names)
 /// Handles a setting that can no longer be replayed. Returns true if the request resets it anyway.
 /// Otherwise the client receives an error and continues without the setting, but never under
 /// another role than it has chosen.
-bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
+bool is_served_without_setting(client& client, session_record& record, const current_request& work)
 {
     auto error = *work.own.error;
     error.severity = "ERROR";
     if (!work.own.refused_setting.empty()) {
         const auto lost = record.settings.give_up(work.own.refused_setting);
-        if (resets(work, lost)) {
+        if (only_resets_settings(work, lost)) {
             if (lost.empty()) record.settings.forget_identity();
             return true;
         }
@@ -80,7 +80,7 @@ bool is_served_without_setting(client& client, session_record& record, const uni
 
 }  // namespace
 
-bool reroute(connection_parts session, unit_route& route, const opening& outcome)
+bool reroute(connection_access session, unit_route& route, const opening& outcome)
 {
     auto& lease = session.lease();
     auto& client = session.client();
@@ -130,7 +130,7 @@ bool reroute(connection_parts session, unit_route& route, const opening& outcome
     return false;
 }
 
-bool handle_unusable_connection(connection_parts session, unit_route& route, server_link& link,
+bool handle_unusable_connection(connection_access session, unit_route& route, server_link& link,
                                 connection_readiness state, bool& must_be_unused)
 {
     if (state == connection_readiness::not_shareable) {
@@ -144,7 +144,7 @@ bool handle_unusable_connection(connection_parts session, unit_route& route, ser
         has_refused_state(session.transaction(), session.pinning(), session.work(), link)) {
         // State left by earlier sessions may be the cause, as with temp_buffers.
         must_be_unused = !must_be_unused && link.lease_count > 1;
-        drop_link(session.client(), session.lease(), session.work(), link);
+        drop_connection(session.client(), session.lease(), session.work(), link);
         return must_be_unused ||
                is_served_without_setting(session.client(), session.record(), session.work());
     }
@@ -162,15 +162,15 @@ bool handle_unusable_connection(connection_parts session, unit_route& route, ser
         return false;
     }
     if (is_main && session.transaction().status() != 'I') {
-        drop_link_at_checkout(session, link);
+        drop_at_checkout(session, link);
         return true;  // the search moves the transaction, or fails it
     }
-    drop_link(session.client(), session.lease(), session.work(), link);
+    drop_connection(session.client(), session.lease(), session.work(), link);
     return reroute(session, route, failed);
 }
 
-bool leave_without_channels(connection_parts session, unit_route& route, server_link& link,
-                            bool& must_be_unused)
+bool handle_failed_reclaim(connection_access session, unit_route& route, server_link& link,
+                           bool& must_be_unused)
 {
     const auto error = std::move(session.work().own.error);
     const bool is_refused =
@@ -180,7 +180,7 @@ bool leave_without_channels(connection_parts session, unit_route& route, server_
     if (!is_refused)
         return handle_unusable_connection(session, route, link, connection_readiness::lost,
                                           must_be_unused);
-    drop_link(session.client(), session.lease(), session.work(), link);
+    drop_connection(session.client(), session.lease(), session.work(), link);
     session.client().send_error_or_cancel(*error);
     return false;
 }

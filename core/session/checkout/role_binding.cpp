@@ -6,10 +6,10 @@
 
 namespace pgtorii::core {
 
-runtime::task<> bind_roles(replay_parts session)
+runtime::task<> bind_roles(replay_access session)
 {
     auto& settings = session.record().settings;
-    auto* const link = session.lease().main_link();
+    auto* const link = session.lease().main_connection();
     // Unknown code may have set another role than the recorded one.
     if (!link || session.lease().is_exclusive || !settings.has_role_by_name() ||
         !settings.is_certain() || link->settings_version != settings.version() ||

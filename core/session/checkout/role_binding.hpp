@@ -1,12 +1,12 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
 /// Records the OIDs of the roles that the session has just set by name. A replay then finds the
 /// same roles after ALTER ROLE ... RENAME. Call it outside of transactions.
-runtime::task<> bind_roles(replay_parts session);
+runtime::task<> bind_roles(replay_access session);
 
 }  // namespace pgtorii::core

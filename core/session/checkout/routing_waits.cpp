@@ -24,9 +24,9 @@ namespace {
 /// Tests the connection to the primary after a failed catalog lookup, and closes it if it is lost,
 /// so that the checkout moves the transaction. After a statement with unknown effects was sent, the
 /// transaction could no longer move.
-task<> notice_lost_primary(connection_parts session, const unit_route& route)
+task<> detect_lost_primary(connection_access session, const unit_route& route)
 {
-    auto* const link = session.lease().main_link();
+    auto* const link = session.lease().main_connection();
     if (!link || link->node() != route.node || session.transaction().is_in_request() ||
         !may_move_transaction(session))
         co_return;
@@ -37,13 +37,13 @@ task<> notice_lost_primary(connection_parts session, const unit_route& route)
     const auto& server_error = session.work().own.error;
     if (server_error && !server_error->sqlstate.starts_with("57P0"))
         session.work().reads.note_effect();
-    drop_link_at_checkout(session, *link);
+    drop_at_checkout(session, *link);
 }
 
 /// Returns true if a state check has aborted the transaction, for example by statement_timeout.
-bool has_check_failed_transaction(inspect_parts session)
+bool has_check_failed_transaction(inspection_access session)
 {
-    const auto* const primary = session.lease().main_link();
+    const auto* const primary = session.lease().main_connection();
     return primary && primary->status == 'E' && session.transaction().status() == 'T' &&
            !session.transaction().is_in_request() && session.work().own.error;
 }
@@ -58,7 +58,7 @@ bool is_role_dropped(const client& client, const protocol::pg_error& error)
 
 }  // namespace
 
-task<unit_route> wait_to_route(connection_parts session, unit& request)
+task<unit_route> wait_to_route(connection_access session, unit& request)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -96,11 +96,11 @@ task<unit_route> wait_to_route(connection_parts session, unit& request)
     }
     work.way.has_waited = true;
     if (must_answer_locally(work, route)) route = analyze_and_route(session, request);
-    if (work.question && !client.is_over()) co_await notice_lost_primary(session, route);
+    if (work.question && !client.is_over()) co_await detect_lost_primary(session, route);
     co_return route;
 }
 
-task<request_outcome> refuse_after_routing_wait(connection_parts session, const unit& request)
+task<request_outcome> refuse_after_routing_wait(connection_access session, const unit& request)
 {
     if (session.client().is_over() || !has_check_failed_transaction(session))
         co_return co_await fail_if_canceled(session, request);

@@ -23,21 +23,21 @@ struct sequence_use {
     bool is_likely = false;    ///< The text or the catalog shows that a sequence is advanced.
 };
 
-sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_ptr& sent)
+sequence_use sequence_use_of(analysis_access session, const routing::query_facts_ptr& sent)
 {
     using routing::verdict;
-    const auto found = verdict_now(session, routing::content_of(sent));
+    const auto found = possible_effects(session, routing::content_of(sent));
     sequence_use use{.advances = found.leaves(verdict::sequence_values | verdict::anything),
                      .reads_values = found.leaves(verdict::reads_sequences)};
     use.is_likely = found.leaves(verdict::sequence_values);
     bool is_read = true;
     for (const auto& statement : sent->statements) {
-        for_each_part(session.record(), session.work(), statement,
-                      [&](const routing::statement_facts& each) {
-                          use.reads_values |= each.tells_numbers;
-                          use.is_likely |= use.advances && routing::inserts_rows(each);
-                          is_read = is_read && each.is_read;
-                      });
+        for_each_nested_statement(session.record(), session.work(), statement,
+                                  [&](const routing::statement_facts& each) {
+                                      use.reads_values |= each.tells_numbers;
+                                      use.is_likely |= use.advances && routing::inserts_rows(each);
+                                      is_read = is_read && each.is_read;
+                                  });
     }
     // The catalog facts of DDL may expire between Bind and Execute, and a discard at that point
     // would begin a pipeline.
@@ -55,7 +55,7 @@ sequence_use sequence_use_of(analysis_parts session, const routing::query_facts_
 /// obtains. They may then stay among those of other sessions, and are discarded with them before
 /// any currval(). This applies only to sessions that keep alternating with others on a connection,
 /// and so often lose their values anyway.
-bool are_values_unwanted(pin_parts session, const server_link& link)
+bool are_values_unwanted(pinning_access session, const server_link& link)
 {
     constexpr std::chrono::milliseconds recently{100};
     const auto& pool = *session.client().pool;
@@ -71,11 +71,11 @@ bool are_values_unwanted(pin_parts session, const server_link& link)
 
 }  // namespace
 
-bool must_discard_sequences(pin_parts session, server_link& link,
+bool must_discard_sequences(pinning_access session, server_link& link,
                             const routing::query_facts_ptr& sent)
 {
     auto& lease = session.lease();
-    if (!lease.shares_links() || link.node() != lease.main_node() ||
+    if (!lease.shares_connections() || link.node() != lease.main_node() ||
         session.transaction().status() == 'E')
         return false;
     const auto& first = sent->first();
@@ -99,7 +99,7 @@ bool must_discard_sequences(pin_parts session, server_link& link,
     return (use.advances || use.reads_values) && link.residue.remove(residue::foreign_sequences);
 }
 
-void discard_sequences_before(pin_parts session, server_link& link)
+void discard_sequences_before_request(pinning_access session, server_link& link)
 {
     if (session.work().way.is_single_statement && session.work().way.plain_read) return;
     const bool is_needed =
@@ -114,7 +114,7 @@ void discard_sequences_before(pin_parts session, server_link& link)
     send_internal_sync(session.home(), link);
 }
 
-void discard_sequences_within(session_home& home, server_link& link)
+void discard_sequences_in_request(session_home& home, server_link& link)
 {
     append_internal_statement(home, link, "DISCARD SEQUENCES", replay_tag);
     send_buffered(home, link);

@@ -85,7 +85,7 @@ task<> wait_for_subscription(client& client, const subscription& awaited, subscr
 }
 
 /// Returns the channels of `link`, or none if they cannot be shared.
-task<std::vector<std::string>> read_shareable_channels(query_parts session,
+task<std::vector<std::string>> read_shareable_channels(internal_query_access session,
                                                        listener_state& listener, server_link& link)
 {
     listener.rows.emplace();
@@ -100,7 +100,7 @@ task<std::vector<std::string>> read_shareable_channels(query_parts session,
 /// Runs `sql` and sends a marker, a NOTIFY that fixes the point of the handover, in one
 /// transaction. Returns false unless the marker has come back on `link`; otherwise it also waits
 /// for the marker on the listening connection.
-task<bool> send_marker(query_parts session, listener_state& listener, server_link& link,
+task<bool> send_marker(internal_query_access session, listener_state& listener, server_link& link,
                        std::string sql)
 {
     listener.transfer = std::make_unique<channel_transfer>(listener.subscribed->expect_marker());
@@ -113,7 +113,8 @@ task<bool> send_marker(query_parts session, listener_state& listener, server_lin
 }
 
 /// The client gets the notifications of `link` up to the marker, and the subscription's after it.
-task<bool> switch_to_subscription(check_parts session, listener_state& listener, server_link& link)
+task<bool> switch_to_subscription(state_check_access session, listener_state& listener,
+                                  server_link& link)
 {
     auto& client = session.client();
     const bool is_marked = co_await send_marker(session, listener, link, {});
@@ -125,13 +126,13 @@ task<bool> switch_to_subscription(check_parts session, listener_state& listener,
     if (!is_shared) send_notifications(client, received->after_marker());
     if (received->has_gap() || (!is_shared && !is_clean))
         terminate_listener(client, received->has_gap());
-    if (!is_clean) drop_link(client, session.lease(), session.work(), link);
+    if (!is_clean) drop_connection(client, session.lease(), session.work(), link);
     co_return is_shared;
 }
 
 }  // namespace
 
-task<bool> share_channels(check_parts session, server_link& link)
+task<bool> share_channels(state_check_access session, server_link& link)
 {
     auto& client = session.client();
     auto* const hub = session.cluster().notifications;
@@ -143,8 +144,8 @@ task<bool> share_channels(check_parts session, server_link& link)
         terminate_listener(client, false);
         co_return false;
     }
-    listener.is_check_owed = listener.delay.is_armed();
-    if (listener.is_check_owed) co_return false;
+    listener.is_check_pending = listener.delay.is_armed();
+    if (listener.is_check_pending) co_return false;
     listener.is_pin_brief = true;
     auto channels = co_await read_shareable_channels(session, listener, link);
     const bool is_shareable = !channels.empty();
@@ -162,12 +163,12 @@ task<bool> share_channels(check_parts session, server_link& link)
     listener.is_pin_brief = false;
     if (listener.is_shared) co_return true;
     replace_subscription(client, listener, nullptr);
-    listener.is_check_owed = is_shareable;
+    listener.is_check_pending = is_shareable;
     client.home.loop.arm(listener.delay, sharing_retry_time);
     co_return false;
 }
 
-bool may_use_channels(analysis_parts session)
+bool may_use_channels(analysis_access session)
 {
     const auto is_unrelated = [&session](const routing::query_facts_ptr& facts) {
         if (!facts || facts->is_multi()) return false;
@@ -188,7 +189,7 @@ bool may_use_channels(analysis_parts session)
 }
 
 /// The client gets the subscription's notifications up to the marker, and those of `link` after it.
-task<bool> reclaim_channels(check_parts session, server_link& link)
+task<bool> reclaim_channels(state_check_access session, server_link& link)
 {
     auto& client = session.client();
     auto& pins = session.pinning();
@@ -221,13 +222,13 @@ task<bool> reclaim_channels(check_parts session, server_link& link)
     send_notifications(client, *queued);
     send_notifications(client, received->after_marker());
     listener.is_shared = false;
-    listener.is_check_owed = listener.is_pin_brief = true;
+    listener.is_check_pending = listener.is_pin_brief = true;
     client.home.loop.arm(listener.delay, reclaimed_time);
     if (!was_pinned) pins.clear_check_request();
     co_return true;
 }
 
-void review_listener_pin(pin_parts session)
+void review_listener_pin(pinning_access session)
 {
     auto& listener = *session.lease().listener();
     auto& pins = session.pinning();
@@ -238,7 +239,7 @@ void review_listener_pin(pin_parts session)
         session.lease().has_waiting_clients() || cluster.paused || cluster.view->primary < 0;
     if (listener.is_pin_brief && is_wanted) listener.delay.disarm();
     if (listener.delay.is_armed()) return;
-    if (std::exchange(listener.is_check_owed, false)) pins.request_check();
+    if (std::exchange(listener.is_check_pending, false)) pins.request_check();
     if (!pins.is_check_due()) listener.is_pin_brief = false;
 }
 

@@ -5,19 +5,19 @@
 // that has them, so PostgreSQL itself applies its rules for transactions, names and ordering.
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
 /// Moves the channels to the listening connection. Requires that a state check has found no other
 /// state. Returns false if the session stays pinned. May close `link`.
-runtime::task<bool> share_channels(check_parts session, server_link& link);
+runtime::task<bool> share_channels(state_check_access session, server_link& link);
 
 /// Returns true unless the current request is known to have nothing to do with notifications.
-bool may_use_channels(analysis_parts session);
+bool may_use_channels(analysis_access session);
 /// Returns true if the LISTEN channels must move back to the session's own connection before the
 /// current request runs on this node.
-inline bool must_reclaim_channels(analysis_parts session, int node)
+inline bool must_reclaim_channels(analysis_access session, int node)
 {
     const auto* const listener = session.lease().listener();
     return listener && listener->is_shared && node == session.lease().main_node() &&
@@ -26,10 +26,10 @@ inline bool must_reclaim_channels(analysis_parts session, int node)
 
 /// Moves the channels to `link`, and pins the session. If it returns false, they are still shared
 /// or the session is over, and the caller must close `link`.
-runtime::task<bool> reclaim_channels(check_parts session, server_link& link);
+runtime::task<bool> reclaim_channels(state_check_access session, server_link& link);
 
 /// Makes a state check due if it is time to share the channels again. Requires a listener.
-void review_listener_pin(pin_parts session);
+void review_listener_pin(pinning_access session);
 
 /// Sends queued notifications between requests. Returns false if the session is over, because the
 /// listening connection was lost or the queue has overflowed. Requires a listener.

@@ -16,10 +16,10 @@ bool only_signals(const routing::query_facts_ptr& facts, std::string_view sql)
     if (!facts || facts->is_multi() || !facts->uses_process_ids) return false;
     const auto uses = routing::find_process_ids(sql);
     return uses.has_only_calls && uses.signals.size() == 1 && !uses.signals.front().timeout &&
-           uses.own_ids.empty();
+           uses.backend_pid_calls.empty();
 }
 
-bool is_signal_request(const client& client, const unit_at_work& work, const unit& request)
+bool is_signal_request(const client& client, const current_request& work, const unit& request)
 {
     if (!request.is_whole || !request.has_end) return false;
     if (request.type == unit::kind::query) {
@@ -36,7 +36,7 @@ bool is_signal_request(const client& client, const unit_at_work& work, const uni
 
 }  // namespace
 
-bool take_slot_for_signal(connection_parts session, const unit& request)
+bool take_slot_for_signal(connection_access session, const unit& request)
 {
     auto& lease = session.lease();
     if (lease.has_slot() || session.transaction().is_open() || lease.listener() ||
@@ -47,13 +47,13 @@ bool take_slot_for_signal(connection_parts session, const unit& request)
     return lease.has_primary_slot() || lease.has_extra_slot();
 }
 
-void release_signal_slot(connection_parts session)
+void release_signal_slot(connection_access session)
 {
     auto& lease = session.lease();
     while (!lease.links.empty())
-        drop_link(session.client(), lease, session.work(), *lease.links.back());
+        drop_connection(session.client(), lease, session.work(), *lease.links.back());
     session.pinning().unpin();
-    lease.release_slots();
+    lease.release_pool_slots();
 }
 
 }  // namespace pgtorii::core

@@ -13,7 +13,7 @@ using runtime::task;
 
 namespace {
 
-bool is_movable_read(route_parts session, const unit_route& route)
+bool is_movable_read(routing_access session, const unit_route& route)
 {
     // Only the chosen standby is known to accept the role of a SET LOCAL.
     const auto& facts = session.work().facts;
@@ -22,7 +22,7 @@ bool is_movable_read(route_parts session, const unit_route& route)
     return route.choice.target == routing::target::balanced && !is_setting;
 }
 
-void read_from_primary(route_parts session, unit_route& route)
+void read_from_primary(routing_access session, unit_route& route)
 {
     // Later reads of the transaction must neither wait again nor see older data.
     if (session.transaction().status() != 'I') session.record().tracker.keep_transaction();
@@ -30,7 +30,7 @@ void read_from_primary(route_parts session, unit_route& route)
 }
 
 /// Returns the other standbys that may serve the read, beginning at a random one.
-std::vector<int> overflow_nodes(route_parts session, const unit_route& route)
+std::vector<int> overflow_nodes(routing_access session, const unit_route& route)
 {
     std::vector<int> nodes;
     if (!is_movable_read(session, route)) return nodes;
@@ -53,7 +53,7 @@ bool is_at_node_limit(const client& client, int node)
 
 /// Takes an unused pool slot of the route's standby, or else of another. Otherwise returns false,
 /// and leaves the route at the standby to wait for.
-task<bool> take_unused_slot(route_parts session, unit_route& route, std::vector<int> nodes)
+task<bool> take_unused_slot(routing_access session, unit_route& route, std::vector<int> nodes)
 {
     auto& client = session.client();
     const int chosen = route.node;
@@ -62,11 +62,11 @@ task<bool> take_unused_slot(route_parts session, unit_route& route, std::vector<
     const auto move_to = [&](int node) {
         if (node == chosen) return true;
         if (!may_overflow_to(session, node)) return false;
-        route.node = session.work().way.reader_node = node;
+        route.node = session.work().way.read_node = node;
         return true;
     };
     for (const int node : nodes) {
-        bool has_slot = session.lease().has_slot_for(node);
+        bool has_slot = session.lease().has_pool_slot_for(node);
         if (!has_slot && !session.cluster().links.account_of(*client.pool, node).has_backlog())
             has_slot = co_await session.lease().try_standby_slot(node, {});
         if (has_slot && move_to(node)) co_return true;
@@ -77,27 +77,27 @@ task<bool> take_unused_slot(route_parts session, unit_route& route, std::vector<
     co_return false;
 }
 
-task<lease::slot_outcome> take_slot_for_standby(route_parts session, unit_route& route)
+task<lease::pool_slot_outcome> take_slot_for_standby(routing_access session, unit_route& route)
 {
-    using enum lease::slot_outcome;
+    using enum lease::pool_slot_outcome;
     auto& lease = session.lease();
     auto& client = session.client();
     // In session pooling the primary's pool slot admits the session, which then never queues again.
-    if (!lease.shares_links()) {
+    if (!lease.shares_connections()) {
         if (const auto outcome = co_await lease.take_primary_slot(true); outcome != taken)
             co_return outcome;
     }
     // Anything else may be a write whose primary was replaced while it waited.
     const bool is_read = route.choice.target == routing::target::balanced;
     while (lease.budget_of(route.node) != primary_budget) {
-        if (lease.has_slot_for(route.node)) co_return taken;
+        if (lease.has_pool_slot_for(route.node)) co_return taken;
         if (auto others = overflow_nodes(session, route); !others.empty()) {
             if (co_await take_unused_slot(session, route, std::move(others))) co_return taken;
         }
-        if (is_read) lease.return_unused_slots();
-        const bool may_wait = lease.shares_links() && !is_at_node_limit(client, route.node);
+        if (is_read) lease.release_unused_pool_slots();
+        const bool may_wait = lease.shares_connections() && !is_at_node_limit(client, route.node);
         if ((may_wait && !lease.has_slot()) || (is_read && !lease.can_use_primary())) {
-            const auto outcome = co_await lease.wait_for_slot(route.node, true);
+            const auto outcome = co_await lease.wait_for_pool_slot(route.node, true);
             if (outcome != withdrawn) co_return outcome;
             if (can_serve_reads(session.cluster(), lease, route.node)) continue;
         } else {
@@ -108,26 +108,26 @@ task<lease::slot_outcome> take_slot_for_standby(route_parts session, unit_route&
         if (client.is_over() || client.wants_cancel) co_return missed;
         read_from_primary(session, route);
     }
-    if (lease.has_slot_for(route.node)) co_return taken;
+    if (lease.has_pool_slot_for(route.node)) co_return taken;
     co_return co_await lease.take_primary_slot(true);
 }
 
 }  // namespace
 
-void avoid_congested_standby(route_parts session, unit_route& route)
+void avoid_congested_standby(routing_access session, unit_route& route)
 {
     const auto& view = *session.cluster().view;
-    if (!session.lease().shares_links() || !is_movable_read(session, route) ||
+    if (!session.lease().shares_connections() || !is_movable_read(session, route) ||
         !view.is_valid(route.node) || session.lease().main_node() != view.primary)
         return;
     const int node = choose_if_congested(session, route.node);
     if (node == view.primary)
         read_from_primary(session, route);
     else
-        route.node = session.work().way.reader_node = node;
+        route.node = session.work().way.read_node = node;
 }
 
-task<lease::slot_outcome> take_slot(route_parts session, unit_route& route)
+task<lease::pool_slot_outcome> take_slot(routing_access session, unit_route& route)
 {
     // Writes that wait for a primary may hold all of its pool slots.
     if (route.node < 0 && is_read_for_any_standby(route.choice.reason))

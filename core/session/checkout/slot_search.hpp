@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 // Gets the pool slot for a request, on another server if a standby has none.
 //
@@ -12,8 +12,8 @@ namespace pgtorii::core {
 
 /// May send the first read of a transaction block elsewhere. Such a transaction holds a pool slot
 /// of the primary, so those on one slow standby would soon leave none for writes.
-void avoid_congested_standby(route_parts session, unit_route& route);
+void avoid_congested_standby(routing_access session, unit_route& route);
 /// Waits until the session has a pool slot for the route's node. May change `route`.
-runtime::task<lease::slot_outcome> take_slot(route_parts session, unit_route& route);
+runtime::task<lease::pool_slot_outcome> take_slot(routing_access session, unit_route& route);
 
 }  // namespace pgtorii::core

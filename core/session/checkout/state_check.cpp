@@ -90,7 +90,7 @@ struct state_report {
     std::string statements;
 };
 
-state_report parts_of(const std::string& value)
+state_report parse_state_report(const std::string& value)
 {
     const auto first = value.find('\n');
     const auto last = value.rfind('\n');
@@ -139,7 +139,7 @@ void insert_settings(std::string& value, std::string_view list)
 /// Returns the state query's result for exactly the recorded settings. They are applied on top of
 /// the defaults, in a transaction that is rolled back. Returns nullopt if that fails.
 task<std::optional<std::string>>
-learn_expected_settings(query_parts session, server_link& link,
+learn_expected_settings(internal_query_access session, server_link& link,
                         const session_settings::link_settings_ptr& settings,
                         const std::string& query)
 {
@@ -157,7 +157,7 @@ learn_expected_settings(query_parts session, server_link& link,
     }
     std::optional<std::string> expected;
     if (can_continue && co_await run_internal(session, link, query))
-        expected = parts_of(session.work().own.value).settings;
+        expected = parse_state_report(session.work().own.value).settings;
     const auto* const end =
         is_nested ? "ROLLBACK TO pgtorii_audit; RELEASE pgtorii_audit" : "ROLLBACK";
     if (link.is_broken() || !co_await run_internal(session, link, end)) co_return std::nullopt;
@@ -176,7 +176,7 @@ bool has_visible_defaults(const client& client)
            });
 }
 
-task<std::optional<std::string>> expected_settings(replay_parts session, server_link& link,
+task<std::optional<std::string>> expected_settings(replay_access session, server_link& link,
                                                    const std::string& query, std::string_view found)
 {
     auto settings = session.record().settings.link_settings();
@@ -215,12 +215,12 @@ bool has_long_statement(const pinning& pinning, const session_record& record)
     return is_found;
 }
 
-bool has_lasting_tables(const pinning& pinning, const pending_effects& effects)
+bool is_pinned_by_temp_tables(const pinning& pinning, const pending_effects& effects)
 {
     return effects.may_have_temporary() && (pinning.state_kinds() & pinning::temporary_tables) != 0;
 }
 
-enum class finding : std::uint8_t {
+enum class check_result : std::uint8_t {
     nothing,
     channels,  ///< Only LISTEN, which the listening connection can take over.
     locks,     ///< Advisory locks or cursors. They pin the session, but allow reads elsewhere.
@@ -230,65 +230,66 @@ enum class finding : std::uint8_t {
 
 /// Checks a connection for all kinds of state, and clears residue::unknown_state if it can. The
 /// recorded settings must have been replayed there.
-task<finding> check_all_state(check_parts session, server_link& link)
+task<check_result> check_all_state(state_check_access session, server_link& link)
 {
     const auto custom = co_await query_custom_settings(session, link);
-    if (!custom) co_return finding::no_answer;
+    if (!custom) co_return check_result::no_answer;
     const bool is_standby = link.residue.has(residue::unknown_state)
                                 ? link.residue.has_unknown_standby_state()
                                 : link.node() != session.lease().main_node();
     // Code that is seen to call set_config() goes to the primary.
-    const bool may_hide_more = may_hide_names(*custom, link) && !is_standby;
+    const bool may_hide_more = may_have_unlisted_settings(*custom, link) && !is_standby;
     const auto query = full_state_query(session.record(), *custom);
-    if (!co_await run_state_query(session, link, query)) co_return finding::no_answer;
-    const auto answer = parts_of(session.work().own.value);
+    if (!co_await run_state_query(session, link, query)) co_return check_result::no_answer;
+    const auto answer = parse_state_report(session.work().own.value);
     const bool has_tables = answer.found.starts_with("temporary tables");
     if (!is_standby) session.effects().confirm_temporary(has_tables);
     const auto expected = co_await expected_settings(session, link, query, answer.settings);
     link.listed_settings.note_checked(answer.settings == expected);
-    if (!expected || answer.settings.empty()) co_return finding::no_answer;
-    if (!co_await check_sql_statements(session, link)) co_return finding::no_answer;
+    if (!expected || answer.settings.empty()) co_return check_result::no_answer;
+    if (!co_await check_sql_statements(session, link)) co_return check_result::no_answer;
     if (may_hide_more || has_tables || has_foreign_statements(link, answer.statements))
-        co_return finding::state;
+        co_return check_result::state;
     if (answer.settings != *expected) {
-        if (!is_standby || !link.residue.has(residue::unknown_state)) co_return finding::state;
+        if (!is_standby || !link.residue.has(residue::unknown_state)) co_return check_result::state;
         for (const auto& each : settings_between(*expected, answer.settings))
             session.record().settings.adopt(each);
         if (!session.record().settings.is_certain() || !co_await replay_settings(session, link))
-            co_return finding::no_answer;
+            co_return check_result::no_answer;
     }
     link.residue.remove(residue::unknown_state);
-    if (answer.found == "LISTEN") co_return finding::channels;
-    co_return answer.found.empty() ? finding::nothing : finding::locks;
+    if (answer.found == "LISTEN") co_return check_result::channels;
+    co_return answer.found.empty() ? check_result::nothing : check_result::locks;
 }
 
 /// Checks only for the kinds of state that the session was pinned for.
-task<finding> check_pin_causes(replay_parts session, server_link& link)
+task<check_result> check_pin_causes(replay_access session, server_link& link)
 {
     if (!co_await run_state_query(session, link, state_query(session.pinning().state_kinds(), {})))
-        co_return finding::no_answer;
-    const auto found = parts_of(session.work().own.value).found;
-    if (found == "LISTEN") co_return finding::channels;
-    co_return found.empty() ? finding::nothing : finding::state;
+        co_return check_result::no_answer;
+    const auto found = parse_state_report(session.work().own.value).found;
+    if (found == "LISTEN") co_return check_result::channels;
+    co_return found.empty() ? check_result::nothing : check_result::state;
 }
 
 /// If no connection has unknown state, the recorded settings determine name resolution again.
-void confirm_recorded_state(pin_parts session)
+void confirm_recorded_state(pinning_access session)
 {
     if (has_unknown_state(session.lease(), session.effects())) return;
     session.effects().confirm_state();
     if (session.transaction().status() == 'I') session.record().settings.observe_namespace({});
 }
 
-task<> check_standby(check_parts session, server_link& link)
+task<> check_standby(state_check_access session, server_link& link)
 {
-    auto found = finding::no_answer;
+    auto found = check_result::no_answer;
     // Try twice: a recovery conflict or a late cancel request may cancel the check.
-    for (int tries = 0; tries < 2 && found == finding::no_answer && !link.is_broken(); ++tries) {
+    for (int tries = 0; tries < 2 && found == check_result::no_answer && !link.is_broken();
+         ++tries) {
         if (co_await replay_state(session, link) == connection_readiness::lost) break;
         found = co_await check_all_state(session, link);
     }
-    if (found < finding::state) {
+    if (found < check_result::state) {
         co_await discover_custom_settings(session, link);
         co_return session.pinning().request_check();
     }
@@ -300,35 +301,35 @@ task<> check_standby(check_parts session, server_link& link)
              .detail = "A function that ran on that server may have changed settings."});
         session.client().is_ending = true;
     }
-    drop_link(session.client(), session.lease(), session.work(), link);
+    drop_connection(session.client(), session.lease(), session.work(), link);
 }
 
-task<> check_primary(check_parts session, server_link& link)
+task<> check_primary(state_check_access session, server_link& link)
 {
     // Only a checkout can handle the failure of a deferred BEGIN.
     if (session.transaction().is_deferred()) co_return;
-    auto found = finding::no_answer;
+    auto found = check_result::no_answer;
     if (co_await replay_state(session, link) == connection_readiness::ready)
         found = co_await check_all_state(session, link);
-    if (found >= finding::state) {
+    if (found >= check_result::state) {
         using cause = routing::session_tracker::pin_cause;
         co_return session.record().tracker.confirm_pin(
             session.effects().may_have_temporary() ? cause::temporary_tables : cause::code);
     }
     co_await discover_custom_settings(session, link);
-    if (session.lease().shares_links()) co_return;
+    if (session.lease().shares_connections()) co_return;
     session.record().tracker.unpin();
     // The end of a transaction that has written may still add state, or bring some back.
-    if (found == finding::nothing && !session.record().tracker.traits().transaction_written)
+    if (found == check_result::nothing && !session.record().tracker.traits().transaction_written)
         session.pinning().forget_state();
 }
 
 }  // namespace
 
-bool is_state_check_due(inspect_parts session)
+bool is_state_check_due(inspection_access session)
 {
     auto& lease = session.lease();
-    return session.pinning().is_check_due() && lease.shares_links() && !lease.links.empty() &&
+    return session.pinning().is_check_due() && lease.shares_connections() && !lease.links.empty() &&
            !session.transaction().is_open() && !session.stream().drops_until_sync() &&
            !has_long_statement(session.pinning(), session.record()) &&
            std::ranges::all_of(lease.links, [](const auto& link) {
@@ -336,19 +337,19 @@ bool is_state_check_due(inspect_parts session)
            });
 }
 
-state_prefetch due_state_queries(check_parts session, const server_link& link)
+state_prefetch due_state_queries(state_check_access session, const server_link& link)
 {
     auto& record = session.record();
     const auto& pinning = session.pinning();
     const bool is_wanted =
-        session.lease().shares_links()
+        session.lease().shares_connections()
             ? pinning.is_check_due() && !session.effects().ddl_series.is_under_way() &&
                   (pinning.state_kinds() & pinning::anything) != 0
             : link.residue.has(residue::unknown_state) && !record.tracker.is_pinned_for_certain();
-    const bool is_due = is_wanted && !has_lasting_tables(session.pinning(), session.effects()) &&
-                        record.settings.is_certain() &&
-                        link.settings_version == record.settings.version() &&
-                        !has_long_statement(session.pinning(), record);
+    const bool is_due =
+        is_wanted && !is_pinned_by_temp_tables(session.pinning(), session.effects()) &&
+        record.settings.is_certain() && link.settings_version == record.settings.version() &&
+        !has_long_statement(session.pinning(), record);
     const auto custom = is_due ? session.client().catalog().settings.find(clock::now()) : nullptr;
     if (!custom) return {};
     using enum listed_settings::source;
@@ -362,7 +363,7 @@ state_prefetch due_state_queries(check_parts session, const server_link& link)
     return due;
 }
 
-void keep_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
+void save_state_rows(current_request& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows)
 {
     using enum listed_settings::source;
@@ -386,7 +387,7 @@ void keep_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
     work.own.prefetched.emplace_back(std::move(sent.full_query), std::move(results.front()));
 }
 
-bool expects_more_ddl(client& client, unit_at_work& work)
+bool expects_more_ddl(client& client, current_request& work)
 {
     const auto pause = fixed_limits.ddl_pause;
     if (!work.deferral_limit)
@@ -394,7 +395,7 @@ bool expects_more_ddl(client& client, unit_at_work& work)
     return !work.deferral_limit->has_passed();
 }
 
-task<> check_session_state(check_parts session)
+task<> check_session_state(state_check_access session)
 {
     auto& lease = session.lease();
     auto& record = session.record();
@@ -402,19 +403,19 @@ task<> check_session_state(check_parts session)
     if (!record.settings.is_certain() || record.settings.has_uncommitted()) co_return;
     const bool checks_all = (session.pinning().state_kinds() & pinning::anything) != 0;
     // While temporary tables keep the session pinned, the full check is not worth its cost.
-    if (auto* const primary = lease.main_link();
+    if (auto* const primary = lease.main_connection();
         primary && checks_all && !session.effects().search_path_may_differ() &&
-        has_lasting_tables(session.pinning(), session.effects())) {
+        is_pinned_by_temp_tables(session.pinning(), session.effects())) {
         // The check for catalog changes has just found the temporary tables.
         if (!session.work().own.prefetched.empty()) co_return;
         if (!co_await run_state_query(session, *primary,
                                       state_query(pinning::temporary_tables, {})) ||
-            !parts_of(session.work().own.value).found.empty())
+            !parse_state_report(session.work().own.value).found.empty())
             co_return;
     }
-    auto worst = finding::nothing;
+    auto worst = check_result::nothing;
     server_link* with_channels = nullptr;
-    for (std::size_t i = 0; i < lease.links.size() && worst < finding::state; ++i) {
+    for (std::size_t i = 0; i < lease.links.size() && worst < check_result::state; ++i) {
         auto& link = *lease.links[i];
         if (link.settings_version != record.settings.version()) {
             // Replaying custom settings defines their names, which must be recorded for the
@@ -429,10 +430,10 @@ task<> check_session_state(check_parts session)
         if (is_untouched) continue;
         worst = std::max(worst, checks_all ? co_await check_all_state(session, link)
                                            : co_await check_pin_causes(session, link));
-        if (worst == finding::channels && !with_channels) with_channels = &link;
+        if (worst == check_result::channels && !with_channels) with_channels = &link;
     }
     confirm_recorded_state(session);
-    if (worst > finding::channels) co_return;
+    if (worst > check_result::channels) co_return;
     for (std::size_t i = 0; i < lease.links.size(); ++i)
         co_await discover_custom_settings(session, *lease.links[i]);
     if (with_channels) {
@@ -446,7 +447,7 @@ task<> check_session_state(check_parts session)
     record.tracker.unpin();
 }
 
-task<> check_standby_state(check_parts session)
+task<> check_standby_state(state_check_access session)
 {
     auto& lease = session.lease();
     for (auto i = lease.links.size(); i > 0 && !session.transaction().is_open(); --i) {
@@ -456,14 +457,15 @@ task<> check_standby_state(check_parts session)
     confirm_recorded_state(session);
 }
 
-task<> check_state_for_request(check_parts session, const unit_route& route)
+task<> check_state_for_request(state_check_access session, const unit_route& route)
 {
     auto& lease = session.lease();
     session.work().way.has_checked_state = true;
     co_await check_standby_state(session);
     if (session.client().is_over()) co_return;
-    if (wants_primary_checked(session, route)) co_await check_primary(session, *lease.main_link());
-    list_reads_pin(session.client(), session.record(), session.pinning());
+    if (wants_primary_checked(session, route))
+        co_await check_primary(session, *lease.main_connection());
+    show_read_pin(session.client(), session.record(), session.pinning());
     confirm_recorded_state(session);
 }
 

@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 #include <span>
 #include <string>
@@ -14,10 +14,10 @@ namespace pgtorii::core {
 // the query cache. If it finds nothing, the session is unpinned.
 
 /// Returns true if a state check should run now that the client pauses.
-bool is_state_check_due(inspect_parts session);
+bool is_state_check_due(inspection_access session);
 /// Returns true for a moment after each request of a restore or migration, which keeps its
 /// connections and so needs one state check for many statements. Arms a timer.
-bool expects_more_ddl(client& client, unit_at_work& work);
+bool expects_more_ddl(client& client, current_request& work);
 /// Queries that answer a session state check ahead of time, in the round trip of the check for
 /// catalog changes.
 struct state_prefetch {
@@ -27,17 +27,17 @@ struct state_prefetch {
     bool reads_names = false;  ///< One query lists the custom settings.
 };
 /// Returns no queries unless a session state check will run on `link` after the current request.
-state_prefetch due_state_queries(check_parts session, const server_link& link);
+state_prefetch due_state_queries(state_check_access session, const server_link& link);
 /// Saves the rows of the prefetched queries for the session state check.
-void keep_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
+void save_state_rows(current_request& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
-runtime::task<> check_session_state(check_parts session);
+runtime::task<> check_session_state(state_check_access session);
 /// Adds settings found on a standby to the record. Ends the session if the check fails, because it
 /// might otherwise go on as another tenant.
-runtime::task<> check_standby_state(check_parts session);
+runtime::task<> check_standby_state(state_check_access session);
 /// Checks the standbys, and the primary if the current request needs that. If the primary has
 /// unrecorded state, only the primary can answer reads.
-runtime::task<> check_state_for_request(check_parts session, const unit_route& route);
+runtime::task<> check_state_for_request(state_check_access session, const unit_route& route);
 
 }  // namespace pgtorii::core

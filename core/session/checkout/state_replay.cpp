@@ -34,7 +34,7 @@ bool is_left_in_transaction(const transaction& transaction, const lease& lease,
 /// SERIALIZABLE. With REPEATABLE READ, a transaction or request that continues elsewhere would see
 /// two snapshots.
 bool is_standby_ready(const session_record& record, const transaction& transaction,
-                      const unit_at_work& work, const server_link& link)
+                      const current_request& work, const server_link& link)
 {
     if (transaction.status() != 'I') {
         return link.residue.has(residue::read_transaction) &&
@@ -47,7 +47,7 @@ bool is_standby_ready(const session_record& record, const transaction& transacti
 /// Returns true if the primary must take a snapshot before the request changes the transaction's
 /// characteristics. PostgreSQL rejects that after the first query (25001), but the earlier queries
 /// ran elsewhere.
-bool must_take_snapshot(const transaction& transaction, const unit_at_work& work)
+bool must_take_snapshot(const transaction& transaction, const current_request& work)
 {
     if (transaction.status() != 'T' || transaction.has_snapshot() || !work.facts) return false;
     const auto& first = work.facts->first();
@@ -69,7 +69,7 @@ link_isolation isolation_named(std::string_view level)
 
 /// Queries a standby's default isolation level, once for each connection and set of settings.
 /// Returns false if the query fails.
-task<bool> learn_isolation(query_parts session, server_link& link)
+task<bool> learn_isolation(internal_query_access session, server_link& link)
 {
     if (link.isolation != link_isolation::unknown) co_return true;
     if (link.residue.has(residue::read_transaction)) co_return true;
@@ -93,8 +93,8 @@ bool lacks_application_name_after(const client& client, const server_link& link,
 
 /// Runs the statements and the rest of the session's setup in one round trip. Each is a Query of
 /// its own, because it may change how the server reads the next.
-task<bool> replay_together(replay_parts session, server_link& link,
-                           const std::vector<std::string>& statements)
+task<bool> replay_in_one_batch(replay_access session, server_link& link,
+                               const std::vector<std::string>& statements)
 {
     auto& home = session.home();
     const auto& names = session.record().custom_names;
@@ -117,7 +117,7 @@ task<bool> replay_together(replay_parts session, server_link& link,
 
 /// After a failure, starts from the defaults and awaits each statement, to find the one that the
 /// server refuses. There is none if the cause was a setting of the previous session.
-task<bool> replay_singly(replay_parts session, server_link& link, bool discards_all)
+task<bool> replay_one_by_one(replay_access session, server_link& link, bool discards_all)
 {
     auto& settings = session.record().settings;
     link.settings = session_settings::with_unknown(link.settings);
@@ -138,13 +138,13 @@ task<bool> replay_singly(replay_parts session, server_link& link, bool discards_
 
 /// Closes other sessions' prepared statements that the request could see. Returns false if the
 /// connection is lost.
-task<bool> close_foreign(replay_parts session, server_link& link)
+task<bool> close_foreign_statements(replay_access session, server_link& link)
 {
     if (!session.work().facts) co_return true;
     const auto names = foreign_statements(session.record(), session.lease(), session.work(), link,
                                           *session.work().facts);
     if (names.empty()) co_return true;
-    for (const auto& name : names) close_on_link(session.home(), link, name);
+    for (const auto& name : names) close_server_statement(session.home(), link, name);
     send_internal_sync(session.home(), link);
     co_return co_await finish_internal(session, link);
 }
@@ -156,11 +156,11 @@ std::string application_name_sql(const client& client)
     return "SET application_name TO " + quote_literal(client.application_name());
 }
 
-server_link* ready_link(connection_parts session, int node)
+server_link* ready_connection(connection_access session, int node)
 {
     auto& work = session.work();
     auto& lease = session.lease();
-    auto* const link = lease.link_to(node);
+    auto* const link = lease.connection_to(node);
     if (!link || !link->ledger.is_idle() || link->cancels_under_way > 0 ||
         link->residue.has(residue::late_cancel))
         return nullptr;
@@ -180,7 +180,7 @@ server_link* ready_link(connection_parts session, int node)
         return nullptr;
     const bool is_on_standby = link->node() != lease.main_node();
     if (is_on_standby ? !is_standby_ready(session.record(), session.transaction(), work, *link)
-                      : (session.transaction().is_deferred() && !work.way.carries_begin) ||
+                      : (session.transaction().is_deferred() && !work.way.sends_deferred_begin) ||
                             must_take_snapshot(session.transaction(), work))
         return nullptr;
     if (!work.needed_statements.empty()) {
@@ -192,7 +192,7 @@ server_link* ready_link(connection_parts session, int node)
     return link;
 }
 
-task<bool> replay_settings(replay_parts session, server_link& link)
+task<bool> replay_settings(replay_access session, server_link& link)
 {
     auto& record = session.record();
     const auto wanted = record.settings.version();
@@ -216,8 +216,8 @@ task<bool> replay_settings(replay_parts session, server_link& link)
     if (!needs_full_comparison ||
         !session_settings::have_same_characteristics(link.settings, settings))
         link.isolation = link_isolation::unknown;
-    bool is_replayed = co_await replay_together(session, link, statements);
-    if (!is_replayed) is_replayed = co_await replay_singly(session, link, discards_all);
+    bool is_replayed = co_await replay_in_one_batch(session, link, statements);
+    if (!is_replayed) is_replayed = co_await replay_one_by_one(session, link, discards_all);
     if (!is_replayed) co_return false;
     if (discards_all) link.statements.clear();
     if (discards_plans) link.note_plans_discarded();
@@ -226,7 +226,7 @@ task<bool> replay_settings(replay_parts session, server_link& link)
     co_return true;
 }
 
-task<connection_readiness> replay_state(replay_parts session, server_link& link)
+task<connection_readiness> replay_state(replay_access session, server_link& link)
 {
     auto& work = session.work();
     auto& lease = session.lease();
@@ -265,7 +265,7 @@ task<connection_readiness> replay_state(replay_parts session, server_link& link)
         !co_await run_internal(session, link, application_name_sql(session.client())))
         co_return connection_readiness::lost;
     if (!lease.is_exclusive) co_await define_custom_settings(session, link);
-    if (!co_await close_foreign(session, link)) co_return connection_readiness::lost;
+    if (!co_await close_foreign_statements(session, link)) co_return connection_readiness::lost;
     if (link.node() == lease.main_node()) {
         if (session.transaction().is_deferred() && !co_await replay_transaction(session, link))
             co_return connection_readiness::lost;

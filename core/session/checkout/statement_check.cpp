@@ -23,7 +23,7 @@ std::string is_unchanged_sql(const prepared_statement& statement)
 
 }  // namespace
 
-runtime::task<bool> check_sql_statements(check_parts session, server_link& link)
+runtime::task<bool> check_sql_statements(state_check_access session, server_link& link)
 {
     constexpr std::size_t checked_count_max = 100;  // PostgreSQL's limit on function arguments
     std::vector<std::string> names;

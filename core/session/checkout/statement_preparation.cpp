@@ -20,7 +20,7 @@ namespace {
 using statement_id_list = std::vector<std::uint64_t>;
 
 /// Returns true if the request also has a Describe for the statement of this Bind.
-bool is_described_in_request(const unit_at_work& work, const request_message& bind)
+bool is_described_in_request(const current_request& work, const request_message& bind)
 {
     return std::ranges::any_of(work.items, [&bind](const request_message& item) {
         return item.type == 'D' && item.statement && item.statement->name == bind.statement->name;
@@ -30,7 +30,7 @@ bool is_described_in_request(const unit_at_work& work, const request_message& bi
 /// Returns a statement of the request whose result type on `link` may differ from the description
 /// that the client received, or null. `renewed` lists the statements already prepared again for
 /// this request.
-const prepared_statement* find_changed_result_type(const unit_at_work& work,
+const prepared_statement* find_changed_result_type(const current_request& work,
                                                    const server_link& link,
                                                    const statement_id_list& renewed)
 {
@@ -51,7 +51,8 @@ const prepared_statement* find_changed_result_type(const unit_at_work& work,
 /// Returns a statement whose result type must be verified on `link`, or null. That includes a
 /// described statement that `link` lacks, because preparing it again may change its result type.
 const prepared_statement* find_unverified_result_type(session_record& record,
-                                                      const unit_at_work& work, server_link& link,
+                                                      const current_request& work,
+                                                      server_link& link,
                                                       const statement_id_list& renewed = {})
 {
     for (const auto& item : work.items) {
@@ -90,21 +91,22 @@ void prepare_by_name(session_home& home, session_record& record, const transacti
 
 /// Sends the client the error of a statement that could not be prepared again, and fails its
 /// transaction as a server's error would.
-task<> report_replay_failure(loss_parts session)
+task<> report_replay_failure(failure_access session)
 {
     if (auto& failure = session.work().own.error) {
         failure->severity = "ERROR";
         session.client().send_error(*failure);
     }
-    co_await fail_own_transaction(session);
+    co_await fail_after_local_error(session);
 }
 
 /// Sends an internal Parse and Describe for a statement.
-void prepare_and_describe(analysis_parts session, server_link& link,
+void prepare_and_describe(analysis_access session, server_link& link,
                           const prepared_statement& wanted)
 {
     const auto& name = wanted.link_name();
-    if (!name.empty() && link.statements.contains(name)) close_on_link(session.home(), link, name);
+    if (!name.empty() && link.statements.contains(name))
+        close_server_statement(session.home(), link, name);
     const auto switching =
         settings_switch_for(session.record(), session.transaction(), link, wanted);
     for (const auto& sql : switching.apply)
@@ -122,7 +124,7 @@ void prepare_and_describe(analysis_parts session, server_link& link,
 
 }  // namespace
 
-task<bool> replay_statements(loss_parts session, server_link& link)
+task<bool> replay_statements(failure_access session, server_link& link)
 {
     auto& client = session.client();
     const auto facts = session.work().facts;
@@ -134,7 +136,7 @@ task<bool> replay_statements(loss_parts session, server_link& link)
     const bool replays_all = must_replay_all(session.record(), link, needed, are_listed);
     for (const auto& each : needed) {
         if (!replays_all && !lacks_statement(session.record(), link, *each, each->name)) continue;
-        close_on_link(session.home(), link, each->name);
+        close_server_statement(session.home(), link, each->name);
         if (only_names) {
             // Only the name is needed, and the real statement may no longer be valid, so prepare a
             // placeholder.
@@ -166,7 +168,7 @@ task<bool> replay_statements(loss_parts session, server_link& link)
     co_return true;
 }
 
-task<bool> describe_sql_statements(check_parts session)
+task<bool> describe_sql_statements(state_check_access session)
 {
     const auto statements = session.record().prepared.take_undescribed();
     // The connection that ran PREPARE is still held, and has the types that it chose.
@@ -187,20 +189,20 @@ task<bool> describe_sql_statements(check_parts session)
     co_return true;
 }
 
-bool must_check_result_type(analysis_parts session, const unit& request, server_link& link)
+bool must_check_result_type(analysis_access session, const unit& request, server_link& link)
 {
     if (request.type != unit::kind::extended) return false;
     const auto is_from_elsewhere = [&link](const request_message& item) {
         return item.type == 'B' && item.statement && item.statement->shape != 0 &&
                item.statement->described_on != link.connected_at;
     };
-    return (session.lease().shares_links() ||
+    return (session.lease().shares_connections() ||
             std::ranges::any_of(session.work().items, is_from_elsewhere)) &&
            session.transaction().status() != 'E' &&
            find_unverified_result_type(session.record(), session.work(), link) != nullptr;
 }
 
-task<bool> replay_and_describe(loss_parts session, server_link& link)
+task<bool> replay_and_describe(failure_access session, server_link& link)
 {
     auto& client = session.client();
     statement_id_list renewed;
@@ -216,7 +218,7 @@ task<bool> replay_and_describe(loss_parts session, server_link& link)
                 {.sqlstate = "0A000",
                  .message = "cached plan must not change result type",
                  .others = protocol::source_fields("plancache.c", "722", "RevalidateCachedQuery")});
-            co_await fail_own_transaction(session);
+            co_await fail_after_local_error(session);
             co_return false;
         }
         prepare_and_describe(session, link, *wanted);

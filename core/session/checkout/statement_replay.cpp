@@ -34,17 +34,17 @@ bool may_need_own_request(const routing::statement_facts& facts)
 /// valid, and ROLLBACK can be prepared even in a failed transaction.
 prepared_statement placeholder_for(session_record& record, const prepared_statement& named)
 {
-    prepared_statement taken = named;
-    taken.text = "ROLLBACK";
-    taken.declared_types.clear();
-    taken.inferred = {};
-    taken.id = unknown_statement;
-    taken.content = 0;
-    taken.is_sql = false;
-    taken.text_settings = record.settings.text_settings_now();
-    taken.search_path = record.settings.search_path_now();
-    taken.shared_name.clear();
-    return taken;
+    prepared_statement placeholder = named;
+    placeholder.text = "ROLLBACK";
+    placeholder.declared_types.clear();
+    placeholder.inferred = {};
+    placeholder.id = unknown_statement;
+    placeholder.content = 0;
+    placeholder.is_sql = false;
+    placeholder.text_settings = record.settings.text_settings_now();
+    placeholder.search_path = record.settings.search_path_now();
+    placeholder.shared_name.clear();
+    return placeholder;
 }
 
 /// Prepares the missing statements that a message names in SQL. They are sent just before the
@@ -60,17 +60,17 @@ void replay_named(session_home& home, session_record& record, const transaction&
     const bool runs_them = item.statement->is_sql || !needs_only_name(*item.statement->facts);
     for (const auto& each : needed) {
         if (!replays_all && !lacks_statement(record, link, *each, each->name)) continue;
-        replay_within(home, record, transaction, link,
-                      runs_them ? *each : placeholder_for(record, *each));
+        replay_in_request(home, record, transaction, link,
+                          runs_them ? *each : placeholder_for(record, *each));
     }
 }
 
 bool needs_statement(session_record& record, server_link& link, const request_message& item)
 {
-    const auto* const wanted = item_statement(item);
+    const auto* const wanted = required_statement(item);
     if (!wanted || wanted->is_cut) return false;
     if (wanted->is_sql && item.type != 'P') return false;  // replay_named() has prepared it
-    return lacks_statement(record, link, *wanted, item_name(item));
+    return lacks_statement(record, link, *wanted, required_statement_name(item));
 }
 
 /// Returns a name that the message uses and that is free in the session, but still has an old
@@ -90,7 +90,7 @@ const std::string* stale_name(const server_link& link, const request_message& it
 
 /// Prepares a missing statement just before the message that needs it. The replies are discarded,
 /// but the client receives an error (such as a dropped table) as if its own Parse had failed.
-void replay_statement(analysis_parts session, server_link& link,
+void replay_statement(analysis_access session, server_link& link,
                       const prepared_statement& statement)
 {
     auto& out = session.home().replies;
@@ -114,7 +114,7 @@ void replay_statement(analysis_parts session, server_link& link,
 }
 
 /// Makes the statement or portal that the message names on `link` match the session's.
-void synchronize_object(analysis_parts session, server_link& link, const request_message& item)
+void synchronize_object(analysis_access session, server_link& link, const request_message& item)
 {
     auto& home = session.home();
     if (item.is_lost_portal) {
@@ -124,7 +124,7 @@ void synchronize_object(analysis_parts session, server_link& link, const request
         send_buffered(home, link);
         link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
     } else if (const auto* const name = stale_name(link, item)) {
-        close_on_link(home, link, *name);
+        close_server_statement(home, link, *name);
     } else if (item.extra().conflict) {
         replay_statement(session, link, placeholder_for(session.record(), *item.extra().conflict));
     } else {
@@ -176,7 +176,7 @@ bool lacks_statement(session_record& record, server_link& link, const prepared_s
     return false;
 }
 
-bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link)
+bool lacks_statements(session_record& record, const current_request& work, server_link& link)
 {
     return std::ranges::any_of(work.needed_statements, [&](const prepared_ptr& each) {
         return lacks_statement(record, link, *each, each->name);
@@ -208,10 +208,10 @@ settings_switch settings_switch_for(session_record& record, const transaction& t
             .restore = session_settings::statements_between(wanted.text_settings, current, until)};
 }
 
-void replay_within(session_home& home, session_record& record, const transaction& transaction,
-                   server_link& link, const prepared_statement& wanted)
+void replay_in_request(session_home& home, session_record& record, const transaction& transaction,
+                       server_link& link, const prepared_statement& wanted)
 {
-    close_on_link(home, link, wanted.name);
+    close_server_statement(home, link, wanted.name);
     const auto switching = settings_switch_for(record, transaction, link, wanted);
     for (const auto& each : switching.apply)
         append_internal_statement(home, link, each, replay_tag);
@@ -228,22 +228,22 @@ void replay_within(session_home& home, session_record& record, const transaction
     link.note_brought(wanted.name);
 }
 
-void close_stale_names(session_home& home, const session_record& record, const unit_at_work& work,
-                       server_link& link)
+void close_stale_names(session_home& home, const session_record& record,
+                       const current_request& work, server_link& link)
 {
     bool is_closed = false;
     for (const auto& each : work.facts->statements) {
         if (!names_prepared_statement(each.kind)) continue;
         if (record.prepared.find(each.name) || !link.statements.contains(each.name)) continue;
-        close_on_link(home, link, each.name);
+        close_server_statement(home, link, each.name);
         is_closed = true;
     }
     if (!is_closed) return;
     send_internal_sync(home, link);
 }
 
-void close_forgotten(session_home& home, const session_record& record, server_link& link,
-                     bool needs_sync)
+void close_dropped_statements(session_home& home, const session_record& record, server_link& link,
+                              bool needs_sync)
 {
     bool is_closed = false;
     for (const auto& name : std::exchange(link.names_to_close, {})) {
@@ -251,15 +251,15 @@ void close_forgotten(session_home& home, const session_record& record, server_li
         if (entry == link.statements.end()) continue;
         const auto current = record.prepared.find(name);
         if (current && current->id == entry->second.id) continue;
-        close_on_link(home, link, name);
+        close_server_statement(home, link, name);
         is_closed = true;
     }
     if (!is_closed || !needs_sync) return;
     send_internal_sync(home, link);
 }
 
-bool prepare_item(pin_parts session, server_link& link, const request_message& item,
-                  std::span<const std::byte> before)
+bool prepare_for_message(pinning_access session, server_link& link, const request_message& item,
+                         std::span<const std::byte> before)
 {
     bool is_written = false;
     const auto write_before = [&] {
@@ -275,7 +275,7 @@ bool prepare_item(pin_parts session, server_link& link, const request_message& i
             for (const auto& name : foreign_statements(session.record(), session.lease(),
                                                        session.work(), link, *facts)) {
                 write_before();
-                close_on_link(session.home(), link, name);
+                close_server_statement(session.home(), link, name);
             }
         }
         if (names_statements(item)) {
@@ -305,7 +305,7 @@ bool prepare_item(pin_parts session, server_link& link, const request_message& i
     if (needs_checks && item.type == 'E' &&
         must_discard_sequences(session, link, item.statement->facts)) {
         write_before();
-        discard_sequences_within(session.home(), link);
+        discard_sequences_in_request(session.home(), link);
     }
     return is_written;
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
@@ -22,7 +22,7 @@ inline bool needs_only_name(const routing::query_facts& facts)
 bool lacks_statement(session_record& record, server_link& link, const prepared_statement& wanted,
                      const std::string& name);
 /// Returns true if `link` lacks a statement that the current request names.
-bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link);
+bool lacks_statements(session_record& record, const current_request& work, server_link& link);
 /// Returns true if the request reads pg_prepared_statements and a statement is missing. All are
 /// then prepared again, so that they appear in the order of their creation.
 bool must_replay_all(session_record& record, server_link& link,
@@ -32,18 +32,18 @@ bool must_replay_all(session_record& record, server_link& link,
 settings_switch settings_switch_for(session_record& record, const transaction& transaction,
                                     const server_link& link, const prepared_statement& wanted);
 /// Prepares a statement on `link` in the middle of a request.
-void replay_within(session_home& home, session_record& record, const transaction& transaction,
-                   server_link& link, const prepared_statement& wanted);
+void replay_in_request(session_home& home, session_record& record, const transaction& transaction,
+                       server_link& link, const prepared_statement& wanted);
 /// Closes the statements on `link` whose names a Query uses but the session does not know.
-void close_stale_names(session_home& home, const session_record& record, const unit_at_work& work,
-                       server_link& link);
+void close_stale_names(session_home& home, const session_record& record,
+                       const current_request& work, server_link& link);
 /// Closes the statements that the session has dropped, before a request. The Close messages join an
 /// extended request; before a Query they need their own Sync.
-void close_forgotten(session_home& home, const session_record& record, server_link& link,
-                     bool needs_sync);
+void close_dropped_statements(session_home& home, const session_record& record, server_link& link,
+                              bool needs_sync);
 /// Prepares `link` so that the message behaves as on a dedicated connection. If that takes any
 /// internal message, first sends `before`, the client's preceding bytes, and returns true.
-bool prepare_item(pin_parts session, server_link& link, const request_message& item,
-                  std::span<const std::byte> before);
+bool prepare_for_message(pinning_access session, server_link& link, const request_message& item,
+                         std::span<const std::byte> before);
 
 }  // namespace pgtorii::core

@@ -18,11 +18,11 @@ bool needs_keepalive(const session_home& home, const server_link& link)
 }
 
 /// Returns null unless the primary has begun the transaction and can take a message.
-server_link* waiting_primary(connection_parts session)
+server_link* waiting_primary(connection_access session)
 {
     if (session.transaction().status() == 'I' || session.transaction().is_lost()) return nullptr;
-    auto* const link = session.lease().main_link();
-    return link && has_begin(*link) && !link->residue.has(residue::lost) &&
+    auto* const link = session.lease().main_connection();
+    return link && has_sent_begin(*link) && !link->residue.has(residue::lost) &&
                    link->residue.accepts_messages()
                ? link
                : nullptr;
@@ -30,7 +30,7 @@ server_link* waiting_primary(connection_parts session)
 
 }  // namespace
 
-void suspend_idle_timeout(connection_parts session)
+void suspend_idle_timeout(connection_access session)
 {
     auto& work = session.work();
     auto& home = session.home();
@@ -54,11 +54,11 @@ void suspend_session_timeout(session_home& home, server_link& primary)
     send_buffered(home, primary);
 }
 
-void restart_idle_timeout(connection_parts session)
+void restart_idle_timeout(connection_access session)
 {
     if (session.transaction().is_in_request()) return;
     auto& home = session.home();
-    auto* const primary = session.lease().main_link();
+    auto* const primary = session.lease().main_connection();
     const bool was_suspended = std::exchange(session.work().is_timeout_suspended, false);
     if (!primary || (!was_suspended && !needs_keepalive(home, *primary))) return;
     const bool is_idle = session.transaction().status() == 'I' && primary->is_at_rest();

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
@@ -9,12 +9,12 @@ namespace pgtorii::core {
 // again at ReadyForQuery.
 
 /// Stops the primary's timeout with a Flush if a standby's request takes long. Arms a timer.
-void suspend_idle_timeout(connection_parts session);
+void suspend_idle_timeout(connection_access session);
 
 /// Stops the timeout for a deferred BEGIN, because it may be about to expire on an idle connection.
 void suspend_session_timeout(session_home& home, server_link& primary);
 
 /// Restarts the timeout with a Sync, at a bounded rate, after a request that was served elsewhere.
-void restart_idle_timeout(connection_parts session);
+void restart_idle_timeout(connection_access session);
 
 }  // namespace pgtorii::core

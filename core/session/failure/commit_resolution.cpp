@@ -34,7 +34,7 @@ task<> pause_resolving(client& client)
 
 /// Runs an internal query. Returns false if it fails, and also at the time limit and at a cancel
 /// request.
-task<bool> ask_primary(query_parts session, server_link& link, std::string sql)
+task<bool> query_primary(internal_query_access session, server_link& link, std::string sql)
 {
     session.work().own = {};
     send_internal_query(session.home(), link, sql);
@@ -49,7 +49,8 @@ task<bool> ask_primary(query_parts session, server_link& link, std::string sql)
 
 /// Queries one primary for the commit's outcome. The result `in_progress` means that the caller
 /// should retry.
-task<commit_finding> inquire(query_parts session, server_link& link, primary_run& before)
+task<commit_finding> query_commit_outcome(internal_query_access session, server_link& link,
+                                          primary_run& before)
 {
     const auto& work = session.work();
     const auto failure = [&link](std::string_view reason) {
@@ -57,11 +58,11 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
             link.is_broken() ? commit_outcome::in_progress : commit_outcome::unknown, reason};
     };
     constexpr std::string_view unanswered = "The primary did not report the transaction's status.";
-    if (!co_await ask_primary(session, link, primary_run::sql())) co_return failure(unanswered);
+    if (!co_await query_primary(session, link, primary_run::sql())) co_return failure(unanswered);
     const auto current_run = read_primary_run(session, link);
     // The report takes a transaction ID, and must not wait for standbys.
     auto sql = "BEGIN; " + xid_report::sql(work.commit.mark().xid) + "; ROLLBACK";
-    if (!current_run || !co_await ask_primary(session, link, std::move(sql)))
+    if (!current_run || !co_await query_primary(session, link, std::move(sql)))
         co_return failure(unanswered);
     const auto report = xid_report::read(work.own.value);
     const auto found =
@@ -76,7 +77,7 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
                       "SET LOCAL client_min_messages = warning; "
                       "SELECT pg_catalog.pg_logical_emit_message(true, 'pgtorii', ''); COMMIT",
                       report.waits_for_apply ? "remote_apply" : "on");
-    if (co_await ask_primary(session, link, std::move(sql)) && !work.own.was_wait_canceled)
+    if (co_await query_primary(session, link, std::move(sql)) && !work.own.was_wait_canceled)
         co_return found;
     co_return failure("The transaction is committed on the primary, but no synchronous standby "
                       "has confirmed it.");
@@ -84,7 +85,7 @@ task<commit_finding> inquire(query_parts session, server_link& link, primary_run
 
 /// Adds the ParameterStatus messages that follow the commit. To learn the values, the settings of
 /// the session and of its transaction are replayed. Returns false if that fails.
-task<bool> add_parameters(replay_parts session, server_link& link, protocol::message_buffer& out)
+task<bool> add_parameters(replay_access session, server_link& link, protocol::message_buffer& out)
 {
     auto& settings = session.record().settings;
     auto statements = session_settings::statements_between(link.settings, settings.link_settings());
@@ -92,24 +93,24 @@ task<bool> add_parameters(replay_parts session, server_link& link, protocol::mes
     std::ranges::move(settings.transaction_statements(0), std::back_inserter(statements));
     statements.emplace_back("COMMIT");
     for (const auto& each : statements) {
-        if (!co_await ask_primary(session, link, each)) co_return false;
+        if (!co_await query_primary(session, link, each)) co_return false;
     }
     for (const auto& [name, at_login] : link.parameters) {
         if (name == "application_name" || !std::ranges::all_of(name, routing::is_word_part))
             continue;
-        if (!co_await ask_primary(session, link, "SHOW " + name)) co_return false;
+        if (!co_await query_primary(session, link, "SHOW " + name)) co_return false;
         out.parameter_status(name, session.work().own.value);
     }
     co_return true;
 }
 
 /// Adds the next reply that a COMMIT or a Sync would have got.
-void add_owed_reply(protocol::message_buffer& out, const protocol::reply_ledger& owed)
+void add_pending_reply(protocol::message_buffer& out, const protocol::reply_ledger& pending_replies)
 {
     using enum protocol::expected_kind;
     constexpr std::array<std::byte, 2> no_parameters{};
-    const auto kind = owed.front().kind;
-    const bool is_begun = owed.is_front_begun();
+    const auto kind = pending_replies.front().kind;
+    const bool is_begun = pending_replies.is_front_begun();
     if (kind == parse)
         out.parse_complete();
     else if (kind == bind)
@@ -129,33 +130,33 @@ void add_owed_reply(protocol::message_buffer& out, const protocol::reply_ledger&
 /// Substitutes `link` for the lost connection, so that the commit has its usual effects on the
 /// session. The recorded state of `link` is invalid afterwards. Returns false if the session cannot
 /// continue.
-task<bool> complete_request(connection_parts session, server_link& link,
-                            protocol::reply_ledger owed)
+task<bool> complete_request(connection_access session, server_link& link,
+                            protocol::reply_ledger pending_replies)
 {
     protocol::message_buffer parameters;
     const bool has_parameters = !session.work().commit.has_reported_parameter ||
                                 co_await add_parameters(session, link, parameters);
     link.skip_bytes = 0;
-    link.ledger = std::move(owed);
+    link.ledger = std::move(pending_replies);
     session.transaction().set_node(link.node());
     session.transaction().note_write();
     while (link.ledger.size() > 0) {
         protocol::message_buffer reply;
         if (link.ledger.size() == 1) reply.raw(parameters.take());
-        add_owed_reply(reply, link.ledger);
+        add_pending_reply(reply, link.ledger);
         if (!apply_replies(session, link, reply.bytes())) co_return false;
     }
     if (session.work().now.awaits_catalog_check()) {
         session.work().now.begin_catalog_check();
-        session.cluster().suspect_catalog(session.client().catalog());
+        session.cluster().note_possible_ddl(session.client().catalog());
         session.home().replies.ready_for_query('I');
         session.client().send_replies();
     }
     co_return has_parameters;
 }
 
-task<commit_finding> resolve_on_primary(connection_parts session, primary_run before,
-                                        protocol::reply_ledger owed)
+task<commit_finding> resolve_on_primary(connection_access session, primary_run before,
+                                        protocol::reply_ledger pending_replies)
 {
     auto& client = session.client();
     auto& lease = session.lease();
@@ -166,23 +167,24 @@ task<commit_finding> resolve_on_primary(connection_parts session, primary_run be
            co_await lease.wait_for_primary(clock::time_point::max())) {
         // A new connection has no role or setting of any session.
         const int node = session.cluster().view->primary;
-        if (auto* const old = lease.link_to(node)) drop_link(client, lease, session.work(), *old);
+        if (auto* const old = lease.connection_to(node))
+            drop_connection(client, lease, session.work(), *old);
         (void)co_await lease.obtain(node, true, true);
-        auto* const link = lease.link_to(node);
+        auto* const link = lease.connection_to(node);
         if (!link) {
             lease.avoid(node);
             continue;
         }
         while (found.outcome == commit_outcome::in_progress && !link->is_broken() &&
                !stops_resolving(client)) {
-            found = co_await inquire(session, *link, before);
+            found = co_await query_commit_outcome(session, *link, before);
             if (found.outcome == commit_outcome::in_progress) co_await pause_resolving(client);
         }
         if (found.outcome == commit_outcome::committed &&
-            !co_await complete_request(session, *link, owed))
+            !co_await complete_request(session, *link, pending_replies))
             client.is_gone = true;
         lease.cancel(*link);  // a wait for standbys would continue after the close
-        drop_link(client, lease, session.work(), *link);
+        drop_connection(client, lease, session.work(), *link);
     }
     client.wants_cancel = false;
     if (found.outcome == commit_outcome::in_progress) found.outcome = commit_outcome::unknown;
@@ -193,36 +195,39 @@ task<commit_finding> resolve_on_primary(connection_parts session, primary_run be
 
 lost_commit::lost_commit(const server_link& link, clock::time_point lost_at)
     : node(link.node()),
-      owed(link.ledger)
+      pending_replies(link.ledger)
 {
     if (!link.run) return;
     run = *link.run;
     run->seen_at += std::chrono::duration_cast<primary_run::time>(lost_at - link.run_seen_at);
 }
 
-task<commit_finding> resolve_commit(connection_parts session, lost_commit lost)
+task<commit_finding> resolve_commit(connection_access session, lost_commit lost)
 {
     const auto& work = session.work();
     const bool has_completed = work.now.has_ended_transaction;
     commit_finding found{.reason = "resolve_commits was not available on this connection."};
     if (lost.run) {
-        if (const auto known = work.commit.judge_loss(lost.owed.awaits_sync()))
+        if (const auto known = work.commit.judge_loss(lost.pending_replies.awaits_sync()))
             found = *known;
         else
-            found = co_await resolve_on_primary(session, *lost.run, std::move(lost.owed));
+            found =
+                co_await resolve_on_primary(session, *lost.run, std::move(lost.pending_replies));
     }
     if (has_completed && found.outcome == commit_outcome::rolled_back)
         found = {.reason = "The lost server had confirmed the commit, but the primary lacks it."};
 
-    constexpr std::array words{"was committed", "was rolled back", "has an unknown outcome"};
+    constexpr std::array outcome_texts{"was committed", "was rolled back",
+                                       "has an unknown outcome"};
     const auto index = static_cast<std::size_t>(found.outcome);
     const auto xid = work.commit.mark().xid;
     session.home().figures.interrupted_commits.at(index).add();
     session.client().write_log(
         config::message_level::log,
-        {.message = fmt::format(
-             "connection to server {} was lost during a commit: {} {}", lost.node,
-             xid == 0 ? "the transaction" : fmt::format("transaction {}", xid), words.at(index)),
+        {.message =
+             fmt::format("connection to server {} was lost during a commit: {} {}", lost.node,
+                         xid == 0 ? "the transaction" : fmt::format("transaction {}", xid),
+                         outcome_texts.at(index)),
          .detail = std::string{found.reason}});
     co_return found;
 }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 #include <optional>
 
@@ -11,12 +11,12 @@ struct lost_commit {
     lost_commit(const server_link& link, clock::time_point lost_at);
 
     int node;
-    protocol::reply_ledger owed;
+    protocol::reply_ledger pending_replies;
     std::optional<primary_run> run;  ///< With the time of the loss as `seen_at`.
 };
 
 /// Finds the outcome of the current request's commit, within failover_hold_timeout. If it was
 /// committed, the request is completed as the lost server would have completed it.
-runtime::task<commit_finding> resolve_commit(connection_parts session, lost_commit lost);
+runtime::task<commit_finding> resolve_commit(connection_access session, lost_commit lost);
 
 }  // namespace pgtorii::core

@@ -23,7 +23,7 @@ using runtime::task;
 namespace {
 
 /// Clears all state of a transaction that no longer exists on the primary.
-void forget_transaction(loss_parts session)
+void forget_transaction(failure_access session)
 {
     session.record().tracker.lost_transaction();
     session.record().settings.rolled_back();
@@ -34,15 +34,15 @@ void forget_transaction(loss_parts session)
     }
     session.transaction().forget();
     end_writes(session.client(), session.effects(), session.caching());
-    if (!session.pinning().is_lasting()) session.pinning().unpin();
+    if (!session.pinning().is_permanent()) session.pinning().unpin();
 }
 
 /// Aborts the transaction on the primary after it has failed on a standby. The primary then rejects
 /// further statements and answers COMMIT with ROLLBACK, so a transaction that the client saw fail
 /// cannot commit.
-task<bool> fail_transaction(replay_parts session)
+task<bool> fail_transaction(replay_access session)
 {
-    auto* const primary = session.lease().main_link();
+    auto* const primary = session.lease().main_connection();
     if (!primary) co_return true;
     if (session.work().now.take_failure_on_main() && session.transaction().status() == 'I') {
         // The error was already provoked before the Sync. ReadyForQuery shows whether the request
@@ -64,7 +64,7 @@ task<bool> fail_transaction(replay_parts session)
 /// Returns true if the client has received all replies and expects none, so that an error would be
 /// unsolicited.
 bool is_answered_already(const client& client, const client_stream& stream,
-                         const unit_at_work& work, const server_link& link)
+                         const current_request& work, const server_link& link)
 {
     return work.now.is_open_ended() && stream.streaming_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.ledger.is_settled() &&
@@ -72,23 +72,23 @@ bool is_answered_already(const client& client, const client_stream& stream,
 }
 
 /// Sends the client the result of a request whose connection is lost, without ReadyForQuery.
-void end_lost_request(refusal_parts session, const loss_situation& situation,
+void end_lost_request(refusal_access session, const loss_situation& situation,
                       const protocol::pg_error& error)
 {
     auto& work = session.work();
     const bool may_be_done = work.now.is_query() && loss_of(situation) == loss::rolled_back;
-    const auto* const end = may_be_done ? plain_end(work) : nullptr;
+    const auto* const end = may_be_done ? transaction_end_of_query(work) : nullptr;
     if (end && end->kind == statement_kind::rollback)
         session.home().replies.command_complete("ROLLBACK");
     else if (!work.now.has_failed())
         session.client().add_error(error);
     session.client().send_replies();
     work.now.fail();
-    drop_unended_parts(session);
+    roll_back_open_segments(session);
 }
 
 /// Discards the input that remains of the request, and ends the request.
-void drop_lost_rest(read_parts session)
+void discard_rest_of_request(input_access session)
 {
     auto& work = session.work();
     session.stream().drop_rest();
@@ -103,7 +103,7 @@ void drop_lost_rest(read_parts session)
 task<bool> is_gone(client& client, lease& lease, int node)
 {
     auto& home = client.home;
-    client.cluster().report_trouble(node);
+    client.cluster().request_health_check(node);
     const auto is_down = [&, node] {
         const auto& view = *client.cluster().view;
         return !view.is_valid(node) || lease.rejects_connections(node) ||
@@ -128,42 +128,42 @@ protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, 
                                                        pinning.state_description())};
 }
 
-void lose_transaction(loss_parts session, std::optional<int> unreported)
+void lose_transaction(failure_access session, std::optional<int> unreported)
 {
     session.transaction().lose(unreported);
     forget_transaction(session);
 }
 
-void lose_idle_transaction(connection_parts session, server_link& link)
+void lose_idle_transaction(connection_access session, server_link& link)
 {
     const int node = link.node();
     const bool moves = may_move_transaction(session) && !link.ledger.is_skipping() &&
                        !session.record().tracker.unit_is_at_work();
-    drop_link(session.client(), session.lease(), session.work(), link);
+    drop_connection(session.client(), session.lease(), session.work(), link);
     if (moves)
         displace_transaction(session, node);
     else
         lose_transaction(session, node);
 }
 
-task<bool> ensure_transaction_failed(loss_parts session)
+task<bool> ensure_transaction_failed(failure_access session)
 {
     if (co_await fail_transaction(session)) co_return true;
-    auto* const primary = session.lease().main_link();
+    auto* const primary = session.lease().main_connection();
     if (session.client().is_over() || session.transaction().status() == 'I' ||
         has_unmovable_state(session.lease(), session.pinning()) || !primary ||
         !primary->is_broken())
         co_return false;
-    drop_link(session.client(), session.lease(), session.work(), *primary);
+    drop_connection(session.client(), session.lease(), session.work(), *primary);
     lose_transaction(session);
     co_return true;
 }
 
-task<> fail_own_transaction(loss_parts session)
+task<> fail_after_local_error(failure_access session)
 {
     if (session.transaction().status() != 'T' || session.transaction().is_lost()) co_return;
     // The transaction must not move to the next primary as if nothing had failed.
-    if (!session.lease().main_link()) co_return lose_transaction(session);
+    if (!session.lease().main_connection()) co_return lose_transaction(session);
     if (co_await ensure_transaction_failed(session)) {
         if (!session.transaction().is_lost()) session.record().tracker.ready('E');
     } else {
@@ -171,7 +171,7 @@ task<> fail_own_transaction(loss_parts session)
     }
 }
 
-const routing::statement_facts* plain_end(const unit_at_work& work)
+const routing::statement_facts* transaction_end_of_query(const current_request& work)
 {
     const auto& facts = work.facts;
     if (!facts || !facts->is_parsed || facts->is_multi()) return nullptr;
@@ -179,7 +179,7 @@ const routing::statement_facts* plain_end(const unit_at_work& work)
     return ends_transaction(first) && !first.chain ? &first : nullptr;
 }
 
-task<bool> lose_link(connection_parts session, server_link& link)
+task<bool> handle_connection_loss(connection_access session, server_link& link)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -198,10 +198,10 @@ task<bool> lose_link(connection_parts session, server_link& link)
         classify_standby_error(server_error->sqlstate) == standby_error::conflict;
     if (is_conflict) remember_interrupted_fetch(client, session.record(), work);
     const auto lost_at = session.home().loop.now();
-    leave_writes(session, link);
+    track_unfinished_writes(session, link);
     bool is_terminated_by_admin = false;
     if (!server_error) {
-        session.cluster().report_trouble(node);
+        session.cluster().request_health_check(node);
     } else if (is_main) {
         is_terminated_by_admin = !co_await is_gone(client, session.lease(), node);
         if (client.is_over()) co_return false;
@@ -228,11 +228,11 @@ task<bool> lose_link(connection_parts session, server_link& link)
         // has been rolled back, which must be reported before anything else runs.
         if (is_open || !tracker.unit_is_at_work()) {
             work.now.stop_sending();
-            work.now.is_marked = false;
+            work.now.has_commit_mark = false;
             if (is_open) {
                 lose_idle_transaction(session, link);
             } else {
-                drop_link(client, session.lease(), work, link);
+                drop_connection(client, session.lease(), work, link);
                 forget_transaction(session);
             }
             co_return true;
@@ -242,7 +242,7 @@ task<bool> lose_link(connection_parts session, server_link& link)
         if (client.is_over()) co_return false;
     }
     lost_commit lost{link, lost_at};
-    drop_link(client, session.lease(), work, link);
+    drop_connection(client, session.lease(), work, link);
     if (is_cut) co_return false;  // an error cannot follow a partly forwarded message
     if (is_main && tracker.unit_may_commit() && work.commit.is_enabled() &&
         !work.now.has_failed()) {
@@ -279,13 +279,13 @@ task<bool> lose_link(connection_parts session, server_link& link)
         lose_transaction(session);
     else if (is_main)
         forget_transaction(session);
-    drop_lost_rest(session);
+    discard_rest_of_request(session);
     co_return true;
 }
 
-const routing::statement_facts* sole_end(const unit_at_work& work)
+const routing::statement_facts* transaction_end_of_request(const current_request& work)
 {
-    if (work.items.empty()) return plain_end(work);
+    if (work.items.empty()) return transaction_end_of_query(work);
     if (std::ranges::count(work.items, 'E', &request_message::type) != 1) return nullptr;
     const auto& run = std::ranges::find(work.items, 'E', &request_message::type)->statement;
     const auto* const facts = run && run->facts ? &run->facts->first() : nullptr;

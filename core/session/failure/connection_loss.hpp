@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 #include <chrono>
 #include <optional>
@@ -25,22 +25,22 @@ runtime::task<bool> is_gone(client& client, lease& lease, int node);
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
 /// Records that the transaction was lost with its server. `unreported` is that node, if the client
 /// has not yet received an error.
-void lose_transaction(loss_parts session, std::optional<int> unreported = {});
+void lose_transaction(failure_access session, std::optional<int> unreported = {});
 /// Closes the lost connection of a transaction whose client waits for no answer. The transaction
 /// moves or fails with the next request.
-void lose_idle_transaction(connection_parts session, server_link& link);
+void lose_idle_transaction(connection_access session, server_link& link);
 /// Fails the transaction after the client has received an error; a lost one has failed already.
 /// Returns false if the outcome is unknown.
-runtime::task<bool> ensure_transaction_failed(loss_parts session);
+runtime::task<bool> ensure_transaction_failed(failure_access session);
 /// Fails the transaction after an error from pgtorii, as an error from a server would.
-runtime::task<> fail_own_transaction(loss_parts session);
+runtime::task<> fail_after_local_error(failure_access session);
 /// Returns the current statement if it is alone in its text and only ends a transaction, or null.
-const routing::statement_facts* plain_end(const unit_at_work& work);
+const routing::statement_facts* transaction_end_of_query(const current_request& work);
 /// Returns the request's only statement, in either protocol, if it ends a transaction without AND
 /// CHAIN. Otherwise returns null.
-const routing::statement_facts* sole_end(const unit_at_work& work);
+const routing::statement_facts* transaction_end_of_request(const current_request& work);
 /// Reports the loss of the request's connection to the client. Returns false if the session is
 /// over.
-runtime::task<bool> lose_link(connection_parts session, server_link& link);
+runtime::task<bool> handle_connection_loss(connection_access session, server_link& link);
 
 }  // namespace pgtorii::core

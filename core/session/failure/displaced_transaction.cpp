@@ -6,7 +6,7 @@
 
 namespace pgtorii::core {
 
-bool may_move_transaction(inspect_parts session)
+bool may_move_transaction(inspection_access session)
 {
     const auto& work = session.work();
     const auto& tracker = session.record().tracker;
@@ -26,14 +26,14 @@ bool may_move_transaction(inspect_parts session)
            session.record().settings.is_certain();
 }
 
-void drop_link_at_checkout(connection_parts session, server_link& link)
+void drop_at_checkout(connection_access session, server_link& link)
 {
     if (session.transaction().status() != 'I' && !may_move_transaction(session))
         session.work().reads.note_effect();
-    drop_link(session.client(), session.lease(), session.work(), link);
+    drop_connection(session.client(), session.lease(), session.work(), link);
 }
 
-void displace_transaction(loss_parts session, int node)
+void displace_transaction(failure_access session, int node)
 {
     // One of the standbys may be the next primary.
     for (const auto& each : session.lease().links) {

@@ -21,14 +21,14 @@ const protocol::pg_error shutting_down_in_doubt{
 
 /// After pg_terminate_backend(), PostgreSQL always sends 57P01. resolve_commits still promises
 /// 08007 for an unknown outcome.
-bool is_terminated_by_sql(const unit_at_work& work)
+bool is_terminated_by_sql(const current_request& work)
 {
     return work.process_ids && work.process_ids->is_terminated && !work.commit.is_enabled();
 }
 
 }  // namespace
 
-void skip_request(refusal_parts session, const unit& request)
+void skip_request(refusal_access session, const unit& request)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -50,13 +50,13 @@ void skip_request(refusal_parts session, const unit& request)
     client.send_replies();
 }
 
-void end_request_elsewhere(read_parts session, const server_link* at)
+void end_request_elsewhere(input_access session, const server_link* at)
 {
     auto& home = session.home();
     for (const auto& each : session.lease().links) {
         if (each.get() == at || !each->ledger.awaits_sync()) continue;
         if (session.work().now.has_failed() && !each->ledger.is_skipping()) {
-            if (at && each.get() == session.lease().main_link() &&
+            if (at && each.get() == session.lease().main_connection() &&
                 session.transaction().status() == 'I')
                 session.work().now.fail_on_main();
             home.replies.parse({}, "pgtorii: another part of this request has failed");
@@ -69,7 +69,7 @@ void end_request_elsewhere(read_parts session, const server_link* at)
     }
 }
 
-void drop_unended_parts(refusal_parts session)
+void roll_back_open_segments(refusal_access session)
 {
     if (session.transaction().status() != 'I') {
         end_request_elsewhere(session, nullptr);
@@ -82,13 +82,13 @@ void drop_unended_parts(refusal_parts session)
     session.work().portals.close_all();
 }
 
-void abandon_request(refusal_parts session)
+void abandon_request(refusal_access session)
 {
     auto& work = session.work();
     work.now.fail();
-    drop_unended_parts(session);
+    roll_back_open_segments(session);
     work.now.stop_sending();
-    work.now.is_marked = false;
+    work.now.has_commit_mark = false;
     session.stream().drop_until_sync();
 }
 
@@ -108,7 +108,7 @@ bool refuses_statements(client& client, const session_record& record)
     return true;
 }
 
-void report_shutdown(refusal_parts session)
+void report_shutdown(refusal_access session)
 {
     if (session.lease().has_partial_reply()) return;
     const bool has_queued_writes =
@@ -118,7 +118,7 @@ void report_shutdown(refusal_parts session)
     session.client().send_fatal(is_in_doubt ? shutting_down_in_doubt : shutting_down);
 }
 
-request_outcome refuse_request(refusal_parts session, const unit& request)
+request_outcome refuse_request(refusal_access session, const unit& request)
 {
     auto& client = session.client();
     const bool is_idle = session.transaction().status() == 'I';
@@ -130,7 +130,7 @@ request_outcome refuse_request(refusal_parts session, const unit& request)
         return request_outcome::session_ended;
     }
     skip_request(session, request);
-    return unless_over(session, request_outcome::refused);
+    return unless_session_ended(session, request_outcome::refused);
 }
 
 }  // namespace pgtorii::core

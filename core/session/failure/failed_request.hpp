@@ -1,42 +1,42 @@
 #pragma once
 
 #include "core/session/parts/request_result.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
 // Ends requests that cannot be served completely.
 
 /// Drops an unsent request. The client has received the error.
-void skip_request(refusal_parts session, const unit& request);
+void skip_request(refusal_access session, const unit& request);
 /// Sends a Sync to the other connections that have served parts of the request. If a part has
 /// failed, first provokes an error there, so that all servers roll back.
-void end_request_elsewhere(read_parts session, const server_link* at);
+void end_request_elsewhere(input_access session, const server_link* at);
 /// Undoes the other servers' parts of a request that has failed before its Sync. Inside a
 /// transaction an error does that; outside, only closing the connection is certain.
-void drop_unended_parts(refusal_parts session);
+void roll_back_open_segments(refusal_access session);
 /// Undoes a partly sent request, and drops the rest up to the Sync. The client has the error.
-void abandon_request(refusal_parts session);
+void abandon_request(refusal_access session);
 
 /// Enforces prepared_statement_size_max. PostgreSQL has no such limit, but here one client could
 /// exhaust the memory of all. Returns true if the client has received a FATAL error.
 bool refuses_statements(client& client, const session_record& record);
 /// Sends the FATAL error of a shutdown, unless a message to the client is incomplete.
-void report_shutdown(refusal_parts session);
+void report_shutdown(refusal_access session);
 /// Returns whether the session is over. A client that pgtorii disconnects receives the reason.
-inline bool is_session_over(refusal_parts session)
+inline bool is_session_over(refusal_access session)
 {
     if (session.client().is_ending) [[unlikely]]
         report_shutdown(session);
     return session.client().is_over();
 }
 /// Returns `outcome`, or session_ended if the session is over.
-inline request_outcome unless_over(refusal_parts session, request_outcome outcome)
+inline request_outcome unless_session_ended(refusal_access session, request_outcome outcome)
 {
     return is_session_over(session) ? request_outcome::session_ended : outcome;
 }
 /// Ends a request that got no server connection. The client has received the error. A transaction
 /// block must have failed already; see refused_statement.hpp.
-request_outcome refuse_request(refusal_parts session, const unit& request);
+request_outcome refuse_request(refusal_access session, const unit& request);
 
 }  // namespace pgtorii::core

@@ -8,18 +8,18 @@
 
 namespace pgtorii::core {
 
-void take_back_queued(client& client, unit_at_work& work, server_link& link)
+void return_queued_to_input(client& client, current_request& work, server_link& link)
 {
     if (has_queued(work)) {
         link.residue.add(residue::lost);
         link.residue.add(residue::broken);
-        const auto messages = work.pipeline->take_repeatable();
+        const auto messages = work.pipeline->take_retryable();
         client.input.prepend(std::as_bytes(std::span{messages}));
     }
     if (!has_queued(work)) work.pipeline.reset();
 }
 
-void fail_queued(connection_parts session)
+void fail_queued(connection_access session)
 {
     using enum request_effect;
     auto& client = session.client();
@@ -28,7 +28,7 @@ void fail_queued(connection_parts session)
     std::string messages;  // skip_request() takes them from the input
     for (const auto& each : lost->queued()) messages += each.messages;
     client.input.prepend(std::as_bytes(std::span{messages}));
-    client.gather_output();
+    client.batch_output();
     while (!lost->queued().empty()) {
         const bool commits_block = lost->commits_block();
         const auto& request = lost->advance();
@@ -44,8 +44,8 @@ void fail_queued(connection_parts session)
         if (is_in_block && (request.effect == commit || request.effect == rollback))
             transaction.end_lost();
         client.send_error(error_of_loss(situation, lost->node()));
-        skip_request(session, request.as_unit());
-        if (replaces_unnamed(request.items)) end_unnamed(session.record(), session.work());
+        skip_request(session, request.framing());
+        if (replaces_unnamed(request.items)) drop_unnamed_objects(session.record(), session.work());
     }
 }
 

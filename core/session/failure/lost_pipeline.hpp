@@ -1,14 +1,14 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
 /// Gives up the pipeline's connection, and returns the queued requests that may run again to the
 /// client's input. On a standby that is all of them. The pipeline ends unless others remain.
-void take_back_queued(client& client, unit_at_work& work, server_link& link);
+void return_queued_to_input(client& client, current_request& work, server_link& link);
 
 /// Answers each remaining request of a lost connection with an error, and ends the pipeline.
-void fail_queued(connection_parts session);
+void fail_queued(connection_access session);
 
 }  // namespace pgtorii::core

@@ -7,13 +7,13 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<request_outcome> fail_request(connection_parts session, const unit& request)
+task<request_outcome> fail_request(connection_access session, const unit& request)
 {
-    if (!session.client().is_over()) co_await fail_own_transaction(session);
+    if (!session.client().is_over()) co_await fail_after_local_error(session);
     co_return refuse_request(session, request);
 }
 
-task<request_outcome> fail_if_canceled(connection_parts session, const unit& request)
+task<request_outcome> fail_if_canceled(connection_access session, const unit& request)
 {
     auto& client = session.client();
     if (!client.is_over()) {
@@ -24,14 +24,14 @@ task<request_outcome> fail_if_canceled(connection_parts session, const unit& req
     co_return co_await fail_request(session, request);
 }
 
-task<> fail_segment(connection_parts session)
+task<> fail_segment(connection_access session)
 {
     // The connection that has this request's BEGIN is closed.
     const bool has_begun =
         session.transaction().status() == 'I' && session.record().tracker.unit_is_open();
     abandon_request(session);
     if (has_begun) lose_transaction(session);
-    co_await fail_own_transaction(session);
+    co_await fail_after_local_error(session);
 }
 
 }  // namespace pgtorii::core

@@ -2,7 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/request_result.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 // Ends requests that fail in pgtorii, possibly inside a transaction block. The block fails with
 // them, as in PostgreSQL: a COMMIT would otherwise commit it without the failed statement.
@@ -10,10 +10,10 @@
 namespace pgtorii::core {
 
 /// Ends an unsent request. The client has received the error.
-runtime::task<request_outcome> fail_request(connection_parts session, const unit& request);
+runtime::task<request_outcome> fail_request(connection_access session, const unit& request);
 /// Answers a request that the client has canceled while it waited. Returns `pending` if it has not.
-runtime::task<request_outcome> fail_if_canceled(connection_parts session, const unit& request);
+runtime::task<request_outcome> fail_if_canceled(connection_access session, const unit& request);
 /// Ends a request whose next segment cannot be sent. The client has received the error.
-runtime::task<> fail_segment(connection_parts session);
+runtime::task<> fail_segment(connection_access session);
 
 }  // namespace pgtorii::core

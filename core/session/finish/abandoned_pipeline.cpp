@@ -11,7 +11,7 @@ namespace pgtorii::core {
 
 namespace {
 
-bool has_unanswered_writes(connection_parts session, const server_link& link)
+bool has_unanswered_writes(connection_access session, const server_link& link)
 {
     return session.work().pipeline->has_writes() ||
            (!link.ledger.is_idle() && !session.record().tracker.unit_is_read());
@@ -19,30 +19,30 @@ bool has_unanswered_writes(connection_parts session, const server_link& link)
 
 /// Keeps the server from starting the requests that it has received. A cancel request ends only
 /// one, and after an orderly close the server could still send its reply and go on with the next.
-runtime::task<> abort_queued(connection_parts session, server_link& link)
+runtime::task<> abort_queued(connection_access session, server_link& link)
 {
     auto& client = session.client();
     const bool cancels = client.is_stopped || !has_unanswered_writes(session, link);
     note_unanswered(session, link);
-    leave_writes(session, link);
+    track_unfinished_writes(session, link);
     link.residue.add(residue::broken);
     constexpr linger reset{.l_onoff = 1, .l_linger = 0};
     (void)::setsockopt(link.transport.fd(), SOL_SOCKET, SO_LINGER, &reset, sizeof reset);
     link.transport.close();
     if (cancels && !session.lease().is_dead(link)) session.lease().cancel_now(link);
     while (link.cancels_under_way > 0) client.note(co_await client.wait());
-    drop_link(client, session.lease(), session.work(), link);
+    drop_connection(client, session.lease(), session.work(), link);
 }
 
 }  // namespace
 
-runtime::task<> abandon_pipeline(connection_parts session)
+runtime::task<> abandon_pipeline(connection_access session)
 {
     constexpr std::size_t discarded_bytes_max = 256 * 1024;
     auto& client = session.client();
     auto& work = session.work();
     auto& transaction = session.transaction();
-    auto* const link = session.lease().link_to(work.pipeline->node());
+    auto* const link = session.lease().connection_to(work.pipeline->node());
     if (!link) co_return;
     if (!transaction.is_in_request()) transaction.enter_request(work.pipeline->main_node());
     while (has_queued(work) && has_unanswered_writes(session, *link) && !client.is_ending &&
@@ -55,8 +55,8 @@ runtime::task<> abandon_pipeline(connection_parts session)
         transaction.exit_request();
         work.timer.discard();
         (void)resume_queued(session, *link);
-        work.repair.forget();
-        apply_kept_replies(session, *link);
+        work.retry_buffer.forget();
+        apply_saved_replies(session, *link);
     }
     if (has_queued(work)) co_await abort_queued(session, *link);
     transaction.exit_request();

@@ -18,7 +18,7 @@ using runtime::task;
 
 namespace {
 
-task<bool> run_checks(loss_parts session, server_link& link,
+task<bool> run_checks(failure_access session, server_link& link,
                       std::span<const std::string> state_queries)
 {
     auto& refuses_limit = session.client().catalog().refuses_set_config;
@@ -46,7 +46,7 @@ task<bool> run_checks(loss_parts session, server_link& link,
 
 /// Asks the server whether the catalog or name resolution has changed. The session state check that
 /// would follow shares its round trip.
-task<std::optional<routing::effect_check>> check_effects(loss_parts session, server_link& link)
+task<std::optional<routing::effect_check>> check_effects(failure_access session, server_link& link)
 {
     auto& own = session.work().own;
     auto state = due_state_queries(session, link);
@@ -57,7 +57,7 @@ task<std::optional<routing::effect_check>> check_effects(loss_parts session, ser
         !routing::read_row(std::as_bytes(std::span{rows[1]}), value))
         co_return std::nullopt;
     own.prefetched.emplace_back(routing::queries::effect_check, value[0]);
-    keep_state_rows(session.work(), link, std::move(state), std::span{rows}.subspan(2));
+    save_state_rows(session.work(), link, std::move(state), std::span{rows}.subspan(2));
     co_return link.catalog_counters.take(value[0], session.home().loop.now());
 }
 
@@ -67,14 +67,14 @@ bool report_changes(const client& client, const std::optional<routing::effect_ch
     auto& cluster = client.cluster();
     const auto scope = check ? client.catalog().changes_in(*check) : routing::ddl_scope::cluster;
     if (scope == routing::ddl_scope::none) return false;
-    cluster.suspect_catalog(client.catalog(), scope);
+    cluster.note_possible_ddl(client.catalog(), scope);
     if (check) client.catalog().keep_counters(check->shared);
     return true;
 }
 
 }  // namespace
 
-task<> check_catalog(loss_parts session, server_link* link)
+task<> check_catalog(failure_access session, server_link* link)
 {
     auto& effects = session.effects();
     session.work().now.begin_catalog_check();
@@ -83,7 +83,7 @@ task<> check_catalog(loss_parts session, server_link* link)
     if (check && effects.confirm_search_path()) note_namespace(session, *check);
     if (check) effects.confirm_temporary(check->has_temporary);
     auto& catalog = session.client().catalog();
-    // Only reread the catalog: suspect_catalog() would look like concurrent DDL to further
+    // Only reread the catalog: note_possible_ddl() would look like concurrent DDL to further
     // transactions, and so on without end.
     if (effects.catalog.take_concurrent_ddl())
         catalog.reread(check ? catalog.changes_in(*check) : routing::ddl_scope::database);

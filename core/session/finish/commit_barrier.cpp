@@ -13,9 +13,9 @@ using runtime::task;
 
 namespace {
 
-constexpr std::chrono::seconds barrier_limit{1};
+constexpr std::chrono::seconds barrier_timeout{1};
 /// Without any sign of a cancel request, the standbys may just be slow.
-constexpr std::chrono::seconds slow_barrier_limit{10};
+constexpr std::chrono::seconds slow_barrier_timeout{10};
 
 /// A transaction whose confirmation by the standbys also confirms all earlier commits. It must
 /// write WAL, or it would not wait for them.
@@ -35,7 +35,7 @@ std::string as_transaction(std::string_view sql, const server_link& link)
     return std::string{sql} + (link.status == 'I' ? "" : "; COMMIT AND CHAIN");
 }
 
-task<bool> run_barrier(loss_parts session, server_link& link, std::chrono::seconds limit)
+task<bool> run_barrier(failure_access session, server_link& link, std::chrono::seconds limit)
 {
     auto& client = session.client();
     auto& own = session.work().own;
@@ -49,7 +49,7 @@ task<bool> run_barrier(loss_parts session, server_link& link, std::chrono::secon
         // Closing the connection would leave the server process waiting.
         if (std::exchange(client.wants_cancel, false) || pause.has_passed()) {
             if (link.cancels_under_way == 0) session.lease().cancel(link);
-            client.home.loop.arm(pause, barrier_limit);
+            client.home.loop.arm(pause, barrier_timeout);
         }
         client.note(co_await client.wait());
     }
@@ -57,27 +57,28 @@ task<bool> run_barrier(loss_parts session, server_link& link, std::chrono::secon
     co_return false;
 }
 
-task<bool> is_commit_confirmed(loss_parts session, server_link* link)
+task<bool> is_commit_confirmed(failure_access session, server_link* link)
 {
     auto& work = session.work();
     const bool is_only_slow = work.now.commit_wait.strongest() == commit_wait::sign::slow;
     if (!link || session.client().is_over()) co_return is_only_slow;
-    if (!is_only_slow) co_return co_await run_barrier(session, *link, barrier_limit);
+    if (!is_only_slow) co_return co_await run_barrier(session, *link, barrier_timeout);
     const auto sql = as_transaction(hides_warning_sql, *link);
     if (!co_await run_internal(session, *link, sql, query_purpose::state_check) ||
         work.own.value != "t")
         co_return true;
-    co_return co_await run_barrier(session, *link, slow_barrier_limit);
+    co_return co_await run_barrier(session, *link, slow_barrier_timeout);
 }
 
 }  // namespace
 
-task<> confirm_commit(loss_parts session, server_link* link)
+task<> confirm_commit(failure_access session, server_link* link)
 {
     auto& work = session.work();
     auto& client = session.client();
     if (client.has_sent_fatal && client.is_over()) co_return;
-    if (link && (link != session.lease().main_link() || !link->ledger.is_idle())) link = nullptr;
+    if (link && (link != session.lease().main_connection() || !link->ledger.is_idle()))
+        link = nullptr;
     const char status = link ? link->status : 'I';
     const bool is_confirmed = co_await is_commit_confirmed(session, link);
     // The loss is handled later, like that of an idle connection.

@@ -31,13 +31,13 @@ bool refuses_transaction(client& client, const transaction& transaction)
 
 /// Aborts the transaction on the primary and ends the request, after the client has received a
 /// standby's error. Returns false if the session is over.
-task<bool> abort_on_primary(connection_parts session)
+task<bool> abort_on_primary(connection_access session)
 {
     auto& transaction = session.transaction();
     session.work().now.begin_abort();
     // Disconnect if the state of the transaction on the primary is unknown.
     if (!co_await ensure_transaction_failed(session) || session.client().is_over()) co_return false;
-    const auto* const primary = session.lease().main_link();
+    const auto* const primary = session.lease().main_connection();
     if (!primary && !transaction.is_lost()) co_return false;
     if (primary) {
         if (transaction.status() == 'I') transaction.set_node(primary->node());
@@ -52,16 +52,16 @@ task<bool> abort_on_primary(connection_parts session)
 }
 
 /// Ends the current request. Returns false if the session is over.
-bool leave_request(session_state& session)
+bool end_current_request(session_state& session)
 {
     session.idle_time.end();
     session.transaction.exit_request();
     if (refuses_transaction(session.client, session.transaction) ||
         refuses_statements(session.client, session.record))
         return false;
-    if (session.work->repair.was_rejected_as_write())
+    if (session.work->retry_buffer.was_rejected_as_write())
         remember_refusal(session.client, session.record, *session.work);
-    session.work->repair.forget();
+    session.work->retry_buffer.forget();
     return !is_session_over(session) && !session.client.has_sent_fatal;
 }
 
@@ -72,7 +72,7 @@ std::uint64_t microseconds_of(clock::duration length)
 }
 
 /// Counts for SHOW STATS and the metrics of databases.
-void count_query(const client& client, const transaction& transaction, unit_at_work& work,
+void count_query(const client& client, const transaction& transaction, current_request& work,
                  clock::time_point began, bool was_in_transaction)
 {
     auto& figures = *client.figures;
@@ -94,10 +94,10 @@ constexpr auto result_level = config::message_level::debug3;
                                   clock::time_point now)
 {
     std::string detail = fmt::format("outcome: {}", name_of(result.outcome));
-    if (result.watch) {
+    if (result.stopwatch) {
         detail += fmt::format(", node: {}, route: {}, duration: {} us", result.route.node,
                               routing::name_of(result.route.choice.reason),
-                              microseconds_of(now - result.watch->began()));
+                              microseconds_of(now - result.stopwatch->began()));
     }
     if (!client.last_sqlstate().empty())
         detail += fmt::format(", SQLSTATE: {}", client.last_sqlstate());
@@ -106,7 +106,7 @@ constexpr auto result_level = config::message_level::debug3;
 
 }  // namespace
 
-task<request_outcome> settle_request(session_state& session, relay_state relayed)
+task<request_outcome> wait_and_close_request(session_state& session, relay_state relayed)
 {
     using enum request_outcome;
     if (relayed.now == relay_state::status::timed_out) co_return session_ended;
@@ -129,13 +129,13 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
     auto outcome = connection_lost;
     if (!is_lost)
         outcome = close_request(session, link);
-    else if (!leave_request(session) || !co_await lose_link(session, *link))
+    else if (!end_current_request(session) || !co_await handle_connection_loss(session, *link))
         outcome = session_ended;
     if (outcome == connection_lost && has_queued(*session.work)) fail_queued(session);
     // Only the primary answers in a failed transaction.
     if (outcome == answered && progress.awaits_abort() && has_queued(*session.work)) {
-        take_back_queued(session.client, *session.work, *link);
-        drop_link(session.client, session.lease, *session.work, *link);
+        return_queued_to_input(session.client, *session.work, *link);
+        drop_connection(session.client, session.lease, *session.work, *link);
     }
     if (outcome != session_ended && progress.awaits_abort() && !co_await abort_on_primary(session))
         outcome = session_ended;
@@ -144,11 +144,11 @@ task<request_outcome> settle_request(session_state& session, relay_state relayed
 
 request_outcome close_request(session_state& session, server_link* link)
 {
-    if (!leave_request(session)) return request_outcome::session_ended;
+    if (!end_current_request(session)) return request_outcome::session_ended;
     if (!link) return request_outcome::answered;
     if (session.caching.recorded)
-        keep_recorded(session.client, session.caching, *session.work, *link);
-    if (!session.lease.shares_links() || session.transaction.status() != 'I' ||
+        store_recorded_result(session.client, session.caching, *session.work, *link);
+    if (!session.lease.shares_connections() || session.transaction.status() != 'I' ||
         session.pinning.is_pinned())
         link->last_statement = session.work->running_statement();
     else
@@ -156,15 +156,16 @@ request_outcome close_request(session_state& session, server_link* link)
     return request_outcome::answered;
 }
 
-bool finish_request(client& client, const transaction& transaction, unit_at_work& work,
+bool finish_request(client& client, const transaction& transaction, current_request& work,
                     request_result& result)
 {
     using enum request_outcome;
     always_assert(!result.is_pending());
     const auto now = client.home.loop.now();
     if (result.outcome == answered) {
-        result.watch->finish(now);
-        count_query(client, transaction, work, result.watch->began(), result.was_in_transaction);
+        result.stopwatch->finish(now);
+        count_query(client, transaction, work, result.stopwatch->began(),
+                    result.was_in_transaction);
     } else if (result.outcome == answered_locally || result.outcome == cache_hit) {
         count_query(client, transaction, work, now, result.was_in_transaction);
     }

@@ -17,7 +17,7 @@ constexpr std::chrono::milliseconds signal_poll_interval{2};
 
 /// Ends a server process of a terminated session, which no other session can get any more. The
 /// session itself can only send a cancel request, which a function may catch.
-task<> terminate_process(query_parts session, server_link& link, std::uint32_t pid,
+task<> terminate_process(internal_query_access session, server_link& link, std::uint32_t pid,
                          std::chrono::milliseconds timeout)
 {
     const auto sql = fmt::format(
@@ -26,8 +26,8 @@ task<> terminate_process(query_parts session, server_link& link, std::uint32_t p
     (void)co_await run_internal(session, link, sql);
 }
 
-task<> wait_for_signal(query_parts session, server_link* link, process_id_state::sent_signal sent,
-                       const runtime::deadline& limit)
+task<> wait_for_signal(internal_query_access session, server_link* link,
+                       process_id_state::sent_signal sent, const runtime::deadline& limit)
 {
     auto& client = session.client();
     const auto& signal = sent.signal;
@@ -53,7 +53,7 @@ task<> wait_for_signal(query_parts session, server_link* link, process_id_state:
 
 }  // namespace
 
-task<> wait_for_signals(loss_parts session, server_link* link)
+task<> wait_for_signals(failure_access session, server_link* link)
 {
     auto& work = session.work();
     work.now.begin_signal_wait();

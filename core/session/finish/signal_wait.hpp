@@ -1,12 +1,12 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
 /// Waits until the signals of the request have reached their servers, so that the client's next
 /// action cannot overtake them. Then releases ReadyForQuery. `link` is null if it was lost.
-runtime::task<> wait_for_signals(loss_parts session, server_link* link);
+runtime::task<> wait_for_signals(failure_access session, server_link* link);
 
 }  // namespace pgtorii::core

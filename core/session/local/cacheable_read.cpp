@@ -25,7 +25,8 @@ namespace {
 
 /// Returns the read of an extended request, or nullopt unless the request runs exactly one
 /// statement without a row limit.
-std::optional<cacheable_read> read_of_items(const client& client, const unit_at_work& work)
+std::optional<cacheable_read> read_of_extended_request(const client& client,
+                                                       const current_request& work)
 {
     cacheable_read found;
     found.wants_description = false;
@@ -82,11 +83,11 @@ std::optional<cacheable_read> read_of_items(const client& client, const unit_at_
 }
 
 /// Returns the only statement of a complete request, or nullopt.
-std::optional<cacheable_read> read_of(const client& client, const unit_at_work& work,
+std::optional<cacheable_read> read_of(const client& client, const current_request& work,
                                       const unit& request)
 {
     if (!request.is_whole || !request.has_end) return std::nullopt;
-    if (request.type == unit::kind::extended) return read_of_items(client, work);
+    if (request.type == unit::kind::extended) return read_of_extended_request(client, work);
     if (request.type != unit::kind::query) return std::nullopt;
     const auto bytes = client.unread().first(request.bytes);
     const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, request.bytes - 5};
@@ -133,14 +134,14 @@ void note_cached_types(const client& client, const lease& lease, const cacheable
     while (const auto message = protocol::whole_message(rest)) {
         if (message->type == 't') learn_parameter_types(client, statement, message->body);
         if (message->type == 'T' && read.wants_description && !statement.name.empty() &&
-            lease.shares_links())
+            lease.shares_connections())
             statement.shape = protocol::shape_of_row(message->body);
         rest = rest.subspan(message->whole.size());
     }
 }
 
 /// Leaves the portals as a server would have them after the read.
-void settle_portals(local_parts session, const cacheable_read& read)
+void update_portals(local_answer_access session, const cacheable_read& read)
 {
     auto& work = session.work();
     work.portals.rewind();  // no server gets the Bind
@@ -154,7 +155,7 @@ void settle_portals(local_parts session, const cacheable_read& read)
 }
 
 /// Appends the replies that a server would have sent.
-void add_answer(session_home& home, session_record& record, const unit_at_work& work,
+void add_answer(session_home& home, session_record& record, const current_request& work,
                 const cacheable_read& read, const cached_result& cached)
 {
     auto& out = home.replies;
@@ -185,7 +186,7 @@ void add_answer(session_home& home, session_record& record, const unit_at_work& 
 
 }  // namespace
 
-std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
+std::optional<cacheable_read> cacheable_read_of(const client& client, const current_request& work,
                                                 const unit& request)
 {
     auto read = read_of(client, work, request);
@@ -194,7 +195,7 @@ std::optional<cacheable_read> cacheable_read_of(const client& client, const unit
     return is_read ? read : std::nullopt;
 }
 
-cache_refusal check_session_cacheable(local_parts session, const cacheable_read& read)
+cache_refusal check_session_cacheable(local_answer_access session, const cacheable_read& read)
 {
     auto& record = session.record();
     if (const auto& transaction = session.transaction(); transaction.is_open()) {
@@ -214,7 +215,7 @@ cache_refusal check_session_cacheable(local_parts session, const cacheable_read&
         session.effects().catalog.has_ddl() || session.effects().facts_may_be_stale() ||
         has_unknown_state(session.lease(), session.effects()))
         return cache_refusal::session_state;
-    if (!is_catalog_confirmed(session) && !routing::is_nameless(**read.facts))
+    if (!is_catalog_confirmed(session) && !routing::has_no_catalog_names(**read.facts))
         return cache_refusal::catalog_unknown;
     if (!read.statement) return cache_refusal::none;
     // The statement's literals were parsed under the settings at the time of its Parse.
@@ -225,7 +226,7 @@ cache_refusal check_session_cacheable(local_parts session, const cacheable_read&
                                                         : cache_refusal::session_state;
 }
 
-std::string_view key_of(analysis_parts session, const cacheable_read& read)
+std::string_view cache_key_of(analysis_access session, const cacheable_read& read)
 {
     const auto& client = session.client();
     auto& record = session.record();
@@ -257,7 +258,7 @@ std::string_view key_of(analysis_parts session, const cacheable_read& read)
     return key.add(is_known ? pool.cache_version.load() : 0).text();
 }
 
-void add_parameter_types(const unit_at_work& work, cached_result& result)
+void add_parameter_types(const current_request& work, cached_result& result)
 {
     if (work.items.empty() || result.description.starts_with('t')) return;
     const auto& first = work.items.front();
@@ -267,7 +268,7 @@ void add_parameter_types(const unit_at_work& work, cached_result& result)
     result.description.insert(0, protocol::as_text(message.bytes()));
 }
 
-bool build_cached_reply(local_parts session, const cacheable_read& read,
+bool build_cached_reply(local_answer_access session, const cacheable_read& read,
                         const cached_result& cached)
 {
     if (read.wants_description && description_for(read, cached).empty()) return false;
@@ -278,16 +279,16 @@ bool build_cached_reply(local_parts session, const cacheable_read& read,
     session.cluster().cache->count_hit(home.loop.index());
     record_without_server(session.client(), session.record(), session.work(), read.sql,
                           execution_kind::cache, rows_in(cached.rows));
-    if (!read.statement) end_unnamed(session.record(), session.work());
+    if (!read.statement) drop_unnamed_objects(session.record(), session.work());
     if (read.statement && (read.wants_description || read.needs_types))
         note_cached_types(session.client(), session.lease(), read, cached.description);
-    settle_portals(session, read);
+    update_portals(session, read);
     if (!session.transaction().is_in_request())
         home.replies.ready_for_query(session.transaction().status());
     return true;
 }
 
-void send_cached_reply(local_parts session, const unit& request, const cacheable_read& read)
+void send_cached_reply(local_answer_access session, const unit& request, const cacheable_read& read)
 {
     auto& client = session.client();
     client.send_replies();

@@ -24,13 +24,13 @@ constexpr std::size_t other_reply_bytes = 64;
 std::optional<std::vector<table_dependency>>
 read_table_versions(const client& client, const routing::catalog_facts& catalog)
 {
-    std::vector<table_dependency> seen;
+    std::vector<table_dependency> current_versions;
     auto& tables = client.cluster().cache->tables;
     const auto& database = client.database();
     const auto add = [&](std::string_view where, std::string_view name) {
         auto version = tables.of(where, name);
         const auto state = version->now();
-        seen.push_back({std::move(version), state});
+        current_versions.push_back({std::move(version), state});
         return table_version::is_quiet(state);
     };
     if (!add({}, {}) || !add(database, {})) return std::nullopt;
@@ -39,18 +39,18 @@ read_table_versions(const client& client, const routing::catalog_facts& catalog)
             if (!add(database, each)) return std::nullopt;
         }
     }
-    return seen;
+    return current_versions;
 }
 
-std::uint64_t last_write_of(const std::vector<table_dependency>& seen)
+std::uint64_t last_write_of(const std::vector<table_dependency>& current_versions)
 {
     std::uint64_t last = 0;
-    for (const auto& each : seen) last = std::max(last, each.version->ticket());
+    for (const auto& each : current_versions) last = std::max(last, each.version->ticket());
     return last;
 }
 
 /// Returns the newest causal ticket such that the current read will see all earlier commits.
-std::uint64_t ticket_of_result(local_parts session, int node)
+std::uint64_t ticket_of_result(local_answer_access session, int node)
 {
     const auto& cluster = session.cluster();
     if (node == cluster.view->primary) return cluster.causal.last_ticket();
@@ -72,13 +72,13 @@ bool may_wait_for(const client& client, int node)
 // replaced function until its next transaction. The result of a Bind in an open transaction is
 // therefore cached only if the server had all DDL before that transaction began.
 
-void note_definitions(local_parts session)
+void note_catalog_versions(local_answer_access session)
 {
     auto& work = session.work();
     auto& cluster = session.cluster();
     const auto all = cluster.cache->tables.of({}, {});
     work.versions_at_begin = {session.client().catalog().altered_at(), all->now()};
-    const int node = work.way.reader_node;
+    const int node = work.way.read_node;
     auto& replayed = cluster.cache->replayed_ticket(session.home().loop.index(), node);
     const auto ticket = all->ticket();
     const bool stays_open =
@@ -97,7 +97,7 @@ void note_definitions(local_parts session)
     work.replayed_at_begin = {node, replayed};
 }
 
-bool had_definitions(const client& client, const unit_at_work& work, int node)
+bool had_all_ddl_at_begin(const client& client, const current_request& work, int node)
 {
     const auto all = client.cluster().cache->tables.of({}, {});
     if (work.versions_at_begin != std::pair{client.catalog().altered_at(), all->now()})
@@ -135,7 +135,7 @@ runtime::task<> wait_for_primary_sample(client& client, std::uint64_t ticket)
     }
 }
 
-bool send_if_cached(local_parts session, const unit& request, const cacheable_read& read,
+bool send_if_cached(local_answer_access session, const unit& request, const cacheable_read& read,
                     std::string_view key, std::uint64_t hash)
 {
     auto& loop = session.home().loop;
@@ -157,19 +157,19 @@ bool executes_select(const request_message& item)
 
 }  // namespace
 
-std::optional<cacheable_read> begin_lookup(local_parts session, const unit& request)
+std::optional<cacheable_read> begin_lookup(local_answer_access session, const unit& request)
 {
     auto& work = session.work();
     session.caching().recorded = nullptr;
     auto read = cacheable_read_of(session.client(), work, request);
     if (read) return read;
-    if (!session.transaction().is_open()) note_definitions(session);
+    if (!session.transaction().is_open()) note_catalog_versions(session);
     if (std::ranges::any_of(work.items, executes_select))
         session.cluster().cache->count_miss(session.home().loop.index(), cache_refusal::partial);
     return std::nullopt;
 }
 
-cacheability check_read_cacheable(analysis_parts session, const cacheable_read& read)
+cacheability check_read_cacheable(analysis_access session, const cacheable_read& read)
 {
     const auto& settings = *session.client().settings;
     const auto content = routing::content_of(*read.facts);
@@ -184,7 +184,7 @@ cacheability check_read_cacheable(analysis_parts session, const cacheable_read& 
     return {refusal, catalog};
 }
 
-cache_refusal begin_recording(local_parts session, const cacheable_read& read,
+cache_refusal begin_recording(local_answer_access session, const cacheable_read& read,
                               expected_result key_and_node, const routing::catalog_facts& catalog)
 {
     const auto& client = session.client();
@@ -192,7 +192,7 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read,
     const auto& settings = *client.settings;
     if (session.transaction().is_open() && !read.is_parsed_now &&
         (session.causal().is_cluster_wide() ||
-         !had_definitions(client, session.work(), key_and_node.node)))
+         !had_all_ddl_at_begin(client, session.work(), key_and_node.node)))
         return cache_refusal::in_transaction;
     if (key_and_node.key.empty()) return cache_refusal::catalog_unknown;
     std::optional<std::uint64_t> awaited;
@@ -207,14 +207,14 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read,
     result.ticket = ticket_of_result(session, key_and_node.node);
     result.made_at = client.home.loop.now();
     if (settings.memqcache_auto_cache_invalidation) {
-        auto seen = read_table_versions(client, catalog);
-        if (!seen) return cache_refusal::being_written;
-        const auto last = last_write_of(*seen);
+        auto current_versions = read_table_versions(client, catalog);
+        if (!current_versions) return cache_refusal::being_written;
+        const auto last = last_write_of(*current_versions);
         if (!client.cluster().has_replayed(key_and_node.node, last)) {
             if (!may_wait_for(client, key_and_node.node)) return cache_refusal::not_replayed;
             awaited = last;
         }
-        result.dependencies = std::move(*seen);
+        result.dependencies = std::move(*current_versions);
     }
     caching.recorded = std::make_unique<recording>(
         std::move(key_and_node.key), key_and_node.node, std::move(result),
@@ -223,7 +223,7 @@ cache_refusal begin_recording(local_parts session, const cacheable_read& read,
     return cache_refusal::none;
 }
 
-runtime::task<> wait_for_snapshot(local_parts session, const unit& request)
+runtime::task<> wait_for_snapshot(local_answer_access session, const unit& request)
 {
     if (session.causal().sample().snapshot != 0) co_return;
     const auto read = cacheable_read_of(session.client(), session.work(), request);
@@ -237,7 +237,7 @@ bool awaits_replay(const cache_state& caching)
     return caching.recorded && caching.recorded->awaited_ticket;
 }
 
-runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_work& work)
+runtime::task<> wait_for_replay(client& client, cache_state& caching, current_request& work)
 {
     auto& cluster = client.cluster();
     auto& loop = client.home.loop;
@@ -261,16 +261,16 @@ runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_wo
         caching.recorded = std::move(recorded);
 }
 
-bool answer_from_cache(local_parts session, const unit& request, const unit_route& route)
+bool answer_from_cache(local_answer_access session, const unit& request, const unit_route& route)
 {
     const auto read = begin_lookup(session, request);
     if (!read) return false;
     auto& home = session.home();
     auto& cache = *session.cluster().cache;
-    const auto key = key_of(session, *read);
+    const auto key = cache_key_of(session, *read);
     const auto hash = cache.results.hash_of(key);
     // Under load most queries run only once, and caching them all would cost more than it saves.
-    const bool is_admitted = cache.note_seen(home.loop.index(), hash) ||
+    const bool is_admitted = cache.note_key_seen(home.loop.index(), hash) ||
                              routing::cache_hint_of(read->sql) == routing::cache_hint::force ||
                              cache.admission(home.loop.index()).admit_first_run(home.loop.now());
     if (!is_admitted && !cache.results.may_have(hash)) {
@@ -284,11 +284,11 @@ bool answer_from_cache(local_parts session, const unit& request, const unit_rout
     if (refusal == cache_refusal::none) {
         if (send_if_cached(session, request, *read, key, hash)) return true;
         if (is_admitted) {
-            const auto judged = check_read_cacheable(session, *read);
-            refusal = judged.why;
+            const auto eligibility = check_read_cacheable(session, *read);
+            refusal = eligibility.why;
             if (refusal == cache_refusal::none) {
                 refusal = begin_recording(session, *read, {std::string{key}, route.node},
-                                          *judged.catalog);
+                                          *eligibility.catalog);
             }
         }
     }
@@ -296,7 +296,7 @@ bool answer_from_cache(local_parts session, const unit& request, const unit_rout
     return false;
 }
 
-std::string explain_caching(local_parts session, const routing::query_facts_ptr& facts,
+std::string explain_caching(local_answer_access session, const routing::query_facts_ptr& facts,
                             std::string_view sql)
 {
     auto* const cache = session.cluster().cache;
@@ -305,7 +305,7 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
     auto refusal = check_session_cacheable(session, read);
     if (refusal == cache_refusal::none) {
         const bool is_known = cache->results.find(
-            static_cast<std::size_t>(session.home().loop.index()), key_of(session, read),
+            static_cast<std::size_t>(session.home().loop.index()), cache_key_of(session, read),
             session.home().loop.now(), [](const cached_result&) { return true; });
         if (is_known && session.causal().is_cluster_wide())
             return "its result is in the cache, and is used unless a transaction has ended since "
@@ -316,8 +316,8 @@ std::string explain_caching(local_parts session, const routing::query_facts_ptr&
     return std::string{routing::text_of(refusal)};
 }
 
-void keep_recorded(const client& client, cache_state& caching, const unit_at_work& work,
-                   const server_link& link)
+void store_recorded_result(const client& client, cache_state& caching, const current_request& work,
+                           const server_link& link)
 {
     const auto recorded = std::exchange(caching.recorded, nullptr);
     const bool is_storable = recorded && recorded->node() == link.node() &&
@@ -339,7 +339,7 @@ void keep_recorded(const client& client, cache_state& caching, const unit_at_wor
     if (version == 0 || !cache_key::ends_with(key, version)) return;
     if (is_standby && client.pool->has_new_configuration() && link.cache_version != version) return;
     if (!cache.shared) return cache.results.add(std::move(key), std::move(*result));
-    const auto item = short_name(key);
+    const auto item = hashed_name(key);
     if (result->snapshot != 0) recorded->versions.push_back(std::to_string(result->snapshot));
     cache.shared->keep(item, seal(item, key, recorded->versions, *result, cache.shared->secret()));
 }

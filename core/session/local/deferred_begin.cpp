@@ -33,7 +33,7 @@ struct sole_statement {
 };
 
 /// Accepts a Query, or [Parse] Bind [Describe] Execute Sync with the unnamed portal.
-std::optional<sole_statement> sole_statement_of(const client& client, const unit_at_work& work,
+std::optional<sole_statement> sole_statement_of(const client& client, const current_request& work,
                                                 const unit& request)
 {
     constexpr auto header_bytes = protocol::frame_header::size;
@@ -85,8 +85,8 @@ bool has_several_requests(std::span<const std::byte> input)
 }
 
 /// Sends what the server would have sent for a transaction control statement.
-void answer_control(reply_parts session, server_link& primary, const unit& request,
-                    const sole_statement& statement, std::string_view tag)
+void answer_transaction_control(reply_access session, server_link& primary, const unit& request,
+                                const sole_statement& statement, std::string_view tag)
 {
     auto& client = session.client();
     auto& work = session.work();
@@ -99,7 +99,7 @@ void answer_control(reply_parts session, server_link& primary, const unit& reque
     complete_without_server(session, primary, statement.facts->first(), tag, status);
 
     auto& out = session.home().replies;
-    if (work.items.empty()) end_unnamed(session.record(), work);
+    if (work.items.empty()) drop_unnamed_objects(session.record(), work);
     for (const auto& item : work.items) {
         if (item.type == 'P') {
             session.record().prepared.add(item.statement);
@@ -118,8 +118,8 @@ void answer_control(reply_parts session, server_link& primary, const unit& reque
 }
 
 /// Returns true if the standby accepts the setting whenever the primary would, despite any lag.
-bool may_set_on_standby(route_parts session, routing::setting_change change, std::string_view name,
-                        std::string_view sql)
+bool may_set_on_standby(routing_access session, routing::setting_change change,
+                        std::string_view name, std::string_view sql)
 {
     if (change != routing::setting_change::set_local || !session.record().settings.can_record(sql))
         return false;
@@ -128,16 +128,16 @@ bool may_set_on_standby(route_parts session, routing::setting_change change, std
         if (session.causal().is_cluster_wide()) return false;
         const auto& client = session.client();
         return session.cluster().roles.contains(
-            {session.work().way.reader_node, client.user(), client.catalog().generation, sql});
+            {session.work().way.read_node, client.user(), client.catalog().generation, sql});
     }
     return name.find('.') != std::string_view::npos || name == "search_path" ||
            name == "statement_timeout" || name == "lock_timeout" || name == "work_mem";
 }
 
-void route_setting_to_standby(route_parts session, const unit& request, unit_route& route)
+void route_setting_to_standby(routing_access session, const unit& request, unit_route& route)
 {
     auto& lease = session.lease();
-    const int node = session.work().way.reader_node;
+    const int node = session.work().way.read_node;
     if (route.choice.target != routing::target::primary || node == lease.main_node() ||
         !can_serve_reads(session.cluster(), lease, node) ||
         !session.record().tracker.traits().transaction_shareable) {
@@ -155,15 +155,15 @@ void route_setting_to_standby(route_parts session, const unit& request, unit_rou
     const bool may_set = statement->assignments.empty()
                              ? may_set_on_standby(session, first.change, first.name, statement->sql)
                              : std::ranges::all_of(statement->assignments, may_assign);
-    if (may_set &&
-        verdict_now(session, statement->facts, false).state == routing::verdict::recorded_settings)
+    if (may_set && possible_effects(session, statement->facts, false).state ==
+                       routing::verdict::recorded_settings)
         route = {.node = node,
                  .choice = {routing::target::balanced, routing::reason::read_balanced}};
 }
 
 }  // namespace
 
-bool defer_begin(reply_parts session, server_link& link, const unit& request)
+bool defer_begin(reply_access session, server_link& link, const unit& request)
 {
     auto& client = session.client();
     const auto& facts = session.work().facts;
@@ -191,18 +191,19 @@ bool defer_begin(reply_parts session, server_link& link, const unit& request)
     const bool is_start = equals_ignoring_case(routing::lexer{statement->sql}.next().text, "start");
     session.transaction().forget_ended_reads();
     suspend_session_timeout(session.home(), link);
-    answer_control(session, link, request, *statement, is_start ? "START TRANSACTION" : "BEGIN");
+    answer_transaction_control(session, link, request, *statement,
+                               is_start ? "START TRANSACTION" : "BEGIN");
     session.transaction().defer();
     return true;
 }
 
-bool end_deferred(reply_parts session, const unit& request)
+bool end_deferred(reply_access session, const unit& request)
 {
     const auto& facts = session.work().facts;
     const auto kind = facts ? facts->first().kind : statement_kind::unparsed;
     if (kind != statement_kind::commit && kind != statement_kind::rollback) return false;
-    auto* const primary = session.lease().main_link();
-    if (!primary || has_begin(*primary) || facts->first().chain ||
+    auto* const primary = session.lease().main_connection();
+    if (!primary || has_sent_begin(*primary) || facts->first().chain ||
         session.transaction().status() != 'T' || session.transaction().needs_primary() ||
         session.effects().need_review()) {
         return false;
@@ -211,12 +212,12 @@ bool end_deferred(reply_parts session, const unit& request)
     if (!statement || !is_certain_to_succeed(*statement)) return false;
     session.transaction().end_deferral();
     session.work().deferral_limit.reset();
-    answer_control(session, *primary, request, *statement,
-                   kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");
+    answer_transaction_control(session, *primary, request, *statement,
+                               kind == statement_kind::commit ? "COMMIT" : "ROLLBACK");
     return true;
 }
 
-void route_deferred(route_parts session, const unit& request, unit_route& route)
+void route_deferred(routing_access session, const unit& request, unit_route& route)
 {
     auto& work = session.work();
     if (session.transaction().expects_standby_only())
@@ -224,11 +225,11 @@ void route_deferred(route_parts session, const unit& request, unit_route& route)
     const bool is_single = request.type == unit::kind::query ? work.facts->is_self_contained
                                                              : work.way.is_single_statement;
     // It must be possible to repeat the request if the primary turns out to be down.
-    work.way.carries_begin =
+    work.way.sends_deferred_begin =
         is_single && !routing::begins_or_ends(work.facts->first()) &&
         route.node == session.cluster().view->primary &&
         std::cmp_less_equal(request.bytes, session.client().settings->repair_bytes_max) &&
-        is_only_begun(session.record(), session.transaction(), session.lease());
+        is_unstarted_transaction(session.record(), session.transaction(), session.lease());
 }
 
 }  // namespace pgtorii::core

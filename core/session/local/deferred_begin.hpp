@@ -6,18 +6,18 @@
 // pauses; otherwise its end is answered here, too.
 
 #include "core/links/server_link.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
 /// Returns true if the request is a BEGIN that has been answered without sending it to `link`.
-bool defer_begin(reply_parts session, server_link& link, const unit& request);
+bool defer_begin(reply_access session, server_link& link, const unit& request);
 
 /// Returns true if the request ends the deferred transaction, and has been answered.
-bool end_deferred(reply_parts session, const unit& request);
+bool end_deferred(reply_access session, const unit& request);
 
 /// Decides whether a request for the primary carries the deferred BEGIN there, or is a local
 /// setting that goes to the standby which will serve the reads.
-void route_deferred(route_parts session, const unit& request, unit_route& route);
+void route_deferred(routing_access session, const unit& request, unit_route& route);
 
 }  // namespace pgtorii::core

@@ -47,7 +47,7 @@ bool has_second_statement(std::string_view sql)
     return false;
 }
 
-command_error parse_command(local_parts session, const request_message& item)
+command_error parse_command(local_answer_access session, const request_message& item)
 {
     const auto& statement = item.statement;
     if (item.extra().conflict) {
@@ -62,7 +62,7 @@ command_error parse_command(local_parts session, const request_message& item)
     return std::nullopt;
 }
 
-command_error bind_command(local_parts session, const request_message& item)
+command_error bind_command(local_answer_access session, const request_message& item)
 {
     auto& portals = session.work().portals;
     if (!item.name.empty() && portals.find(item.name))
@@ -93,7 +93,7 @@ command_error bind_command(local_parts session, const request_message& item)
     return std::nullopt;
 }
 
-command_error describe_command_item(local_parts session, const request_message& item)
+command_error answer_command_describe(local_answer_access session, const request_message& item)
 {
     auto& out = session.home().replies;
     if (item.names_portal) {
@@ -111,7 +111,7 @@ command_error describe_command_item(local_parts session, const request_message& 
 
 /// Waits for the catalog facts of the statement in EXPLAIN (ROUTE). A simple Query does this while
 /// it is routed.
-task<> look_up_explained(local_parts session)
+task<> look_up_explained(local_answer_access session)
 {
     auto& work = session.work();
     const auto& command = work.facts->first();
@@ -123,7 +123,7 @@ task<> look_up_explained(local_parts session)
     }
 }
 
-task<command_error> execute_command(local_parts session, const request_message& item)
+task<command_error> execute_command(local_answer_access session, const request_message& item)
 {
     auto& client = session.client();
     const auto opened = session.work().portals.find(item.name)->command;
@@ -142,7 +142,7 @@ task<command_error> execute_command(local_parts session, const request_message& 
     co_return std::nullopt;
 }
 
-task<command_error> answer_command_item(local_parts session, const request_message& item)
+task<command_error> answer_command_message(local_answer_access session, const request_message& item)
 {
     auto& work = session.work();
     if (item.type == 'H') co_return std::nullopt;
@@ -167,27 +167,27 @@ task<command_error> answer_command_item(local_parts session, const request_messa
     switch (item.type) {
     case 'P': co_return parse_command(session, item);
     case 'B': co_return bind_command(session, item);
-    case 'D': co_return describe_command_item(session, item);
+    case 'D': co_return answer_command_describe(session, item);
     default: co_return co_await execute_command(session, item);
     }
 }
 
 }  // namespace
 
-task<bool> answer_command_messages(local_parts session, const unit& request)
+task<bool> answer_command_messages(local_answer_access session, const unit& request)
 {
     auto& client = session.client();
     bool must_pause = false;
     for (auto left = request.bytes; left > 0;) {
         request_message item;
-        read_item(session, *protocol::peek_header(client.input.bytes()), 0, item);
+        decode_message(session, *protocol::peek_header(client.input.bytes()), 0, item);
         const bool needs_no_server =
             item.type == 'H' || is_for_command(session.work(), item) ||
             (item.type == 'C' && !item.is_broken && !session.transaction().is_open());
         // The callers wait until the client has taken its replies, which bounds the output.
         if (!needs_no_server || (must_pause && item.type != 'H' && item.type != 'C')) break;
         client.log_received(client.input.bytes().first(item.total));
-        const auto error = co_await answer_command_item(session, item);
+        const auto error = co_await answer_command_message(session, item);
         client.send_replies();
         client.input.consume(item.total);
         left -= item.total;
@@ -201,13 +201,13 @@ task<bool> answer_command_messages(local_parts session, const unit& request)
     co_return true;
 }
 
-task<request_outcome> answer_leading_command(connection_parts session, const unit& request)
+task<request_outcome> answer_leading_command(connection_access session, const unit& request)
 {
     auto& client = session.client();
     if (!co_await answer_command_messages(session, request)) {
-        if (!client.is_over()) co_await fail_own_transaction(session);
+        if (!client.is_over()) co_await fail_after_local_error(session);
         session.stream().drop_until_sync();
-        co_return unless_over(session, request_outcome::refused);
+        co_return unless_session_ended(session, request_outcome::refused);
     }
     const auto next = protocol::peek_header(client.input.bytes());
     if (!next || next->type != 'S' || next->total() != protocol::frame_header::size)

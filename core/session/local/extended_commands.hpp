@@ -2,7 +2,7 @@
 
 #include "core/runtime/loop/task.hpp"
 #include "core/session/parts/request_result.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 // Answers SHOW POOL_*, PGPOOL ... and EXPLAIN (ROUTE) in the extended protocol. Their statements
 // and portals have names in the session like any others, but no server has them.
@@ -11,11 +11,11 @@ namespace pgtorii::core {
 
 /// Answers the leading messages of `request` that belong to commands, at most up to one Execute. No
 /// server may owe the client a reply. Returns false if the client has received an error or is gone.
-runtime::task<bool> answer_command_messages(local_parts session, const unit& request);
+runtime::task<bool> answer_command_messages(local_answer_access session, const unit& request);
 /// Answers the messages of pgtorii commands at the start of a request, and also its Sync if that
 /// comes next. Returns `pending` if the request continues; its rest is then served like a new
 /// request.
-runtime::task<request_outcome> answer_leading_command(connection_parts session,
+runtime::task<request_outcome> answer_leading_command(connection_access session,
                                                       const unit& request);
 
 }  // namespace pgtorii::core

@@ -14,17 +14,17 @@ using runtime::task;
 
 namespace {
 
-request_outcome end_cache_wait(local_parts session, const unit& request)
+request_outcome end_cache_wait(local_answer_access session, const unit& request)
 {
     if (!session.client().wants_cancel || session.transaction().status() != 'I')
-        return unless_over(session, request_outcome::pending);
+        return unless_session_ended(session, request_outcome::pending);
     session.client().send_error_or_cancel({});
     return refuse_request(session, request);
 }
 
 }  // namespace
 
-task<request_outcome> answer_command(connection_parts session, const unit& request)
+task<request_outcome> answer_command(connection_access session, const unit& request)
 {
     census snapshot;
     if (request.type == unit::kind::query && session.transaction().status() != 'E') {
@@ -36,26 +36,26 @@ task<request_outcome> answer_command(connection_parts session, const unit& reque
         }
     }
     answer_locally(session, request, snapshot);
-    co_return unless_over(session, request_outcome::answered_locally);
+    co_return unless_session_ended(session, request_outcome::answered_locally);
 }
 
-task<request_outcome> answer_with_memcached(local_parts session, const unit& request,
+task<request_outcome> answer_with_memcached(local_answer_access session, const unit& request,
                                             const unit_route& route)
 {
     if (co_await answer_from_memcached(session, request, route))
-        co_return unless_over(session, request_outcome::cache_hit);
+        co_return unless_session_ended(session, request_outcome::cache_hit);
     co_await announce_writes(session, request, route.choice.target == routing::target::primary);
     if (awaits_replay(session.caching())) co_return co_await wait_to_record(session, request);
-    co_return unless_over(session, request_outcome::pending);
+    co_return unless_session_ended(session, request_outcome::pending);
 }
 
-task<request_outcome> wait_to_record(local_parts session, const unit& request)
+task<request_outcome> wait_to_record(local_answer_access session, const unit& request)
 {
     co_await wait_for_replay(session.client(), session.caching(), session.work());
     co_return end_cache_wait(session, request);
 }
 
-task<request_outcome> answer_after_snapshot(local_parts session, const unit& request,
+task<request_outcome> answer_after_snapshot(local_answer_access session, const unit& request,
                                             const unit_route& route)
 {
     co_await wait_for_snapshot(session, request);
@@ -68,8 +68,8 @@ task<request_outcome> answer_after_snapshot(local_parts session, const unit& req
     co_return request_outcome::pending;
 }
 
-task<bool> answer_after_describe(local_parts session, const unit& request, const unit_route& route,
-                                 const server_link& link)
+task<bool> answer_after_describe(local_answer_access session, const unit& request,
+                                 const unit_route& route, const server_link& link)
 {
     const bool is_shared = session.cluster().cache->shared != nullptr;
     // A cached reply must not overtake the description.

@@ -18,9 +18,10 @@ namespace {
 
 /// Runs a command in the admin module. PGPOOL SET takes effect from the next statement on, even if
 /// the transaction is rolled back.
-std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
-                                            const unit_at_work& work, protocol::message_buffer& out,
-                                            const census* snapshot)
+std::optional<protocol::pg_error> run_admin_command(client& client, const lease& lease,
+                                                    const current_request& work,
+                                                    protocol::message_buffer& out,
+                                                    const census* snapshot)
 {
     auto& home = client.home;
     const auto& statement = work.facts->first();
@@ -49,7 +50,7 @@ std::optional<protocol::pg_error> ask_admin(client& client, const lease& lease,
     } else if (!refused) {
         client.changed->refresh(home.settings, true);
     }
-    client.take_settings();  // new idle limits apply at once
+    client.refresh_settings();  // new idle limits apply at once
     return refused;
 }
 
@@ -59,7 +60,7 @@ task<> wait_for_node_status(client& client, lease& lease)
 {
     auto& home = client.home;
     for (const auto& node : client.cluster().view->nodes) {
-        if (node.is_doubtful) client.cluster().report_trouble(node.id);
+        if (node.is_doubtful) client.cluster().request_health_check(node.id);
     }
     runtime::deadline pause{client.events, event_pause};
     home.loop.arm(pause, node_status_wait);
@@ -80,7 +81,7 @@ task<> yield_to_other_sessions(client& client)
     client.events.raise(events & ~interrupts);  // for the session's next wait
 }
 
-task<command_error> collect_for_command(local_parts session, census& snapshot)
+task<command_error> collect_for_command(local_answer_access session, census& snapshot)
 {
     auto& client = session.client();
     auto& home = session.home();
@@ -91,8 +92,9 @@ task<command_error> collect_for_command(local_parts session, census& snapshot)
     const auto scope = services.commands.census_for(command);
     if (scope == census_scope::none) co_return std::nullopt;
 
-    const auto wake = [&services, asker = home.loop.index(), id = client.id] {
-        services.run_on(asker, [id](session_home& back) { back.wake(id, event_session_list); });
+    const auto wake = [&services, requester = home.loop.index(), id = client.id] {
+        services.run_on(requester,
+                        [id](session_home& worker) { worker.wake(id, event_session_list); });
     };
     const auto collector = start_census(services, wake, scope);
     const scoped_timeout timeout{client, census_wait_limit};
@@ -112,16 +114,16 @@ task<command_error> collect_for_command(local_parts session, census& snapshot)
     co_return std::nullopt;
 }
 
-command_error describe_command(local_parts session, protocol::message_buffer& out)
+command_error describe_command(local_answer_access session, protocol::message_buffer& out)
 {
     const auto kind = session.work().facts->first().kind;
     if (kind == statement_kind::explain_route) out.row_description({"QUERY PLAN"});
     if (kind != statement_kind::pool_show && kind != statement_kind::pgpool_show)
         return std::nullopt;
-    return ask_admin(session.client(), session.lease(), session.work(), out, nullptr);
+    return run_admin_command(session.client(), session.lease(), session.work(), out, nullptr);
 }
 
-command_error run_local_command(local_parts session, const census& snapshot,
+command_error run_local_command(local_answer_access session, const census& snapshot,
                                 protocol::message_buffer& out)
 {
     const auto& command = session.work().facts->first();
@@ -130,7 +132,7 @@ command_error run_local_command(local_parts session, const census& snapshot,
         // session.
         if (session.lease().balanced_node < 0)
             (void)resolve(session, {target::balanced, routing::reason::read_balanced});
-        return ask_admin(session.client(), session.lease(), session.work(), out, &snapshot);
+        return run_admin_command(session.client(), session.lease(), session.work(), out, &snapshot);
     }
     (void)describe_command(session, out);
     auto lines = explain_route(session);
@@ -141,7 +143,7 @@ command_error run_local_command(local_parts session, const census& snapshot,
     return std::nullopt;
 }
 
-void close_locally(local_parts session, const request_message& item)
+void close_locally(local_answer_access session, const request_message& item)
 {
     if (item.names_portal) {
         session.work().portals.close(item.name);
@@ -153,12 +155,12 @@ void close_locally(local_parts session, const request_message& item)
     session.home().replies.close_complete();
 }
 
-void answer_locally(local_parts session, const unit& request, const census& snapshot)
+void answer_locally(local_answer_access session, const unit& request, const census& snapshot)
 {
     auto& work = session.work();
     auto& out = session.home().replies;
     if (request.type == unit::kind::query) {
-        end_unnamed(session.record(), work);
+        drop_unnamed_objects(session.record(), work);
         if (session.transaction().status() == 'E') {
             session.client().add_error(failed_transaction_error());
         } else if (work.facts->first().kind == statement_kind::deallocate) {

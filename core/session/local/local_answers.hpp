@@ -1,13 +1,13 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 #include <optional>
 
 namespace pgtorii::core {
 
-// Answers requests that need no server. The command is in unit_at_work::facts: SHOW POOL_*,
+// Answers requests that need no server. The command is in current_request::facts: SHOW POOL_*,
 // PGPOOL ... or EXPLAIN (ROUTE).
 
 using command_error = std::optional<protocol::pg_error>;
@@ -16,16 +16,16 @@ using command_error = std::optional<protocol::pg_error>;
 runtime::task<> yield_to_other_sessions(client& client);
 /// Waits for what the command reports: the status of the nodes, and the sessions of all workers.
 /// Returns an error if the wait was canceled or has timed out.
-runtime::task<command_error> collect_for_command(local_parts session, census& snapshot);
+runtime::task<command_error> collect_for_command(local_answer_access session, census& snapshot);
 /// Runs the command, and appends its replies as for a Query, without ReadyForQuery.
-command_error run_local_command(local_parts session, const census& snapshot,
+command_error run_local_command(local_answer_access session, const census& snapshot,
                                 protocol::message_buffer& out);
 /// Appends replies that begin with the command's RowDescription, or nothing if it returns no rows.
 /// The command takes no effect.
-command_error describe_command(local_parts session, protocol::message_buffer& out);
+command_error describe_command(local_answer_access session, protocol::message_buffer& out);
 /// Applies a Close, and appends CloseComplete to the messages being built for the client.
-void close_locally(local_parts session, const request_message& item);
+void close_locally(local_answer_access session, const request_message& item);
 /// Answers a Query that is a command or DEALLOCATE, or a request of only Close and Sync.
-void answer_locally(local_parts session, const unit& request, const census& snapshot);
+void answer_locally(local_answer_access session, const unit& request, const census& snapshot);
 
 }  // namespace pgtorii::core

@@ -19,7 +19,7 @@ namespace {
 
 /// Fetches the cached result and the versions of its tables from memcached.
 task<shared_results::lookup_result>
-fetch_result(cache_parts session, const routing::catalog_facts& catalog, std::string item)
+fetch_result(cache_access session, const routing::catalog_facts& catalog, std::string item)
 {
     auto& cache = *session.cluster().cache;
     const auto& database = session.client().database();
@@ -41,23 +41,23 @@ fetch_result(cache_parts session, const routing::catalog_facts& catalog, std::st
 }
 
 /// Returns `none` if the read has been answered from the cache, or its result is being recorded.
-task<cache_refusal> answer(local_parts session, const unit& request, const unit_route& route,
-                           bool& is_hit)
+task<cache_refusal> answer(local_answer_access session, const unit& request,
+                           const unit_route& route, bool& is_hit)
 {
     auto& cache = *session.cluster().cache;
     auto read = *cacheable_read_of(session.client(), session.work(), request);
-    const auto judged = check_read_cacheable(session, read);
-    if (judged.why != cache_refusal::none) co_return judged.why;
+    const auto eligibility = check_read_cacheable(session, read);
+    if (eligibility.why != cache_refusal::none) co_return eligibility.why;
     if (!cache.shared->is_reachable()) co_return cache_refusal::unreachable;
-    const auto catalog = *judged.catalog;  // a copy: the entry may be evicted during the wait
+    const auto catalog = *eligibility.catalog;  // a copy: the entry may be evicted during the wait
 
-    std::string key{key_of(session, read)};
-    const auto item = short_name(key);
-    auto seen = co_await fetch_result(session, catalog, item);
+    std::string key{cache_key_of(session, read)};
+    const auto item = hashed_name(key);
+    auto lookup = co_await fetch_result(session, catalog, item);
     if (session.client().is_over()) co_return cache_refusal::none;
-    if (seen.what == shared_results::lookup_result::kind::unreachable)
+    if (lookup.what == shared_results::lookup_result::kind::unreachable)
         co_return cache_refusal::unreachable;
-    if (seen.what == shared_results::lookup_result::kind::being_written)
+    if (lookup.what == shared_results::lookup_result::kind::being_written)
         co_return cache_refusal::being_written;
     // The client's input may have moved, and memcached may have revealed DDL.
     read = *cacheable_read_of(session.client(), session.work(), request);
@@ -66,22 +66,25 @@ task<cache_refusal> answer(local_parts session, const unit& request, const unit_
         co_return cache_refusal::catalog_unknown;
     // The snapshot is authenticated like one more table version. No result has snapshot zero.
     const bool has_snapshot = session.causal().is_cluster_wide();
-    if (has_snapshot) seen.versions.push_back(std::to_string(session.causal().sample().snapshot));
-    const auto known = open_sealed(item, key, seen.versions, seen.result, cache.shared->secret());
-    if (has_snapshot) seen.versions.pop_back();
+    if (has_snapshot) lookup.versions.push_back(std::to_string(session.causal().sample().snapshot));
+    const auto known =
+        open_sealed(item, key, lookup.versions, lookup.result, cache.shared->secret());
+    if (has_snapshot) lookup.versions.pop_back();
     is_hit = known && build_cached_reply(session, read, *known);
     if (is_hit) {
         send_cached_reply(session, request, read);
         co_return cache_refusal::none;
     }
     const auto refusal = begin_recording(session, read, {std::move(key), route.node}, catalog);
-    if (session.caching().recorded) session.caching().recorded->versions = std::move(seen.versions);
+    if (session.caching().recorded)
+        session.caching().recorded->versions = std::move(lookup.versions);
     co_return refusal;
 }
 
 }  // namespace
 
-task<bool> answer_from_memcached(local_parts session, const unit& request, const unit_route& route)
+task<bool> answer_from_memcached(local_answer_access session, const unit& request,
+                                 const unit_route& route)
 {
     const auto read = begin_lookup(session, request);
     if (!read) co_return false;

@@ -14,17 +14,17 @@ class catalog_changes {
 public:
     /// Identifies the cached catalog facts used to analyze the transaction's writes and function
     /// calls.
-    struct reliance {
+    struct dependency {
         std::uint64_t revision = 0;  ///< The oldest catalog revision used, or zero.
         routing::name_mask names = 0;
     };
-    bool has_reliance() const { return reliance_.revision != 0; }
-    void rely_on_names(routing::name_mask names) { reliance_.names |= names; }
+    bool has_dependency() const { return dependency_.revision != 0; }
+    void rely_on_names(routing::name_mask names) { dependency_.names |= names; }
     void rely_on_revision(std::uint64_t revision)
     {
-        if (!has_reliance()) reliance_.revision = revision;
+        if (!has_dependency()) dependency_.revision = revision;
     }
-    reliance take_reliance() { return std::exchange(reliance_, {}); }
+    dependency take_dependency() { return std::exchange(dependency_, {}); }
 
     void add_ddl(routing::ddl_scope scope, routing::name_mask names)
     {
@@ -61,11 +61,11 @@ public:
 
     bool needs_review() const
     {
-        return has_unknown_change_ || has_reliance() || has_setting_names_;
+        return has_unknown_change_ || has_dependency() || has_setting_names_;
     }
 
 private:
-    reliance reliance_;
+    dependency dependency_;
     routing::name_mask changed_names_ = 0;
     routing::ddl_scope scope_ = routing::ddl_scope::none;
     bool has_unknown_change_ = false;

@@ -79,7 +79,7 @@ void client::note_parameter(std::string_view name, std::string_view value)
     }
 }
 
-void client::take_settings()
+void client::refresh_settings()
 {
     if (!changed) {
         if (settings != home.settings) settings = home.settings;
@@ -162,7 +162,7 @@ bool client::write_output()
 void client::send(std::span<const std::byte> bytes)
 {
     if (is_gone || bytes.empty()) return;
-    if (!output.is_empty() || is_gathering_) {
+    if (!output.is_empty() || is_batching_) {
         output.append(bytes);
         return;
     }

@@ -84,7 +84,7 @@ public:
 
     // Identity.
     /// True from the registration of the client's cancel key until the client is disconnected.
-    bool has_key = false;
+    bool has_cancel_key = false;
     client_slot slot = client_slot::none;
     bool is_logged_in = false;
     bool is_superuser = false;
@@ -123,10 +123,13 @@ public:
         return login ? login->application : startup_application_name();
     }
     /// Return application_name as the client knows it now, and as it was at login.
-    std::string_view application_name() const { return names_ ? names_->now : pool_name(); }
+    std::string_view application_name() const
+    {
+        return names_ ? names_->now : pool_application_name();
+    }
     std::string_view startup_application_name() const
     {
-        return names_ ? names_->at_start : pool_name();
+        return names_ ? names_->at_start : pool_application_name();
     }
     void set_application_name(std::string_view value);
     /// Applies a ParameterStatus. Some settings change how SQL is parsed.
@@ -141,7 +144,7 @@ public:
     void join(std::shared_ptr<core::pool> new_pool, std::string_view startup_application_name);
     const rules_ptr& rules() const;
     /// Adopts the current configuration, with the client's PGPOOL SET changes on top.
-    void take_settings();
+    void refresh_settings();
     /// Returns true if the client asks for the admin console, a database that no server has.
     bool wants_console() const
     {
@@ -178,11 +181,11 @@ public:
     /// Sends pending output. Returns false if the client is gone.
     bool flush()
     {
-        is_gathering_ = false;
+        is_batching_ = false;
         return !is_gone && (output.is_empty() || write_output());
     }
     /// Keeps all that is sent in `output` until the next flush(), to save system calls.
-    void gather_output() { is_gathering_ = true; }
+    void batch_output() { is_batching_ = true; }
     void send(std::span<const std::byte> bytes);
     /// Sends the messages that were built in the worker's scratch buffer, `home.replies`, and
     /// clears it.
@@ -205,7 +208,7 @@ public:
         wants_cancel = false;  // ignore a late cancel request for the previous statement
         sqlstate_.front() = 0;
         state_since = home.loop.now();
-        take_settings();  // a reload takes effect between requests
+        refresh_settings();  // a reload takes effect between requests
     }
     /// Sends a FATAL error, after which the session ends.
     void send_fatal(const protocol::pg_error& error);
@@ -258,7 +261,7 @@ private:
         std::string now;
     };
 
-    std::string_view pool_name() const
+    std::string_view pool_application_name() const
     {
         return pool ? std::string_view{pool->application_name} : "";
     }
@@ -274,7 +277,7 @@ private:
 
     session_activity activity_ = session_activity::logging_in;  // as counted in the statistics
     std::array<char, 5> sqlstate_{};
-    bool is_gathering_ = false;
+    bool is_batching_ = false;
     cluster_context* cluster_ = nullptr;           // null before the startup message
     std::unique_ptr<application_names> names_;     // null if both equal the pool's application_name
     std::unique_ptr<std::string> held_notices_;    // null if no notice is waiting

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 #include "core/session/request/standby_error.hpp"
 
 // Holds helpers that combine a session's server connections with its other parts.
@@ -15,7 +15,7 @@ inline bool has_unmovable_state(const lease& lease, const pinning& pinning)
 }
 
 /// Closes a server connection of the session, whose portals are then lost.
-inline void drop_link(client& client, lease& lease, unit_at_work& work, server_link& link)
+inline void drop_connection(client& client, lease& lease, current_request& work, server_link& link)
 {
     portal_loss loss{.node = link.node()};
     if (const auto server_error = std::move(work.lost_error)) {

@@ -95,7 +95,7 @@ void replay_portal(session_home& home, server_link& link, const prepared_stateme
     send_buffered(home, link);
 }
 
-void close_on_link(session_home& home, server_link& link, const std::string& name)
+void close_server_statement(session_home& home, server_link& link, const std::string& name)
 {
     home.replies.close_statement(name);
     send_buffered(home, link);
@@ -103,7 +103,7 @@ void close_on_link(session_home& home, server_link& link, const std::string& nam
     link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
 }
 
-void send_flush(session_home& home, unit_at_work& work, server_link& link)
+void send_flush(session_home& home, current_request& work, server_link& link)
 {
     if (!work.now.take_flush()) return;
     home.replies.flush();

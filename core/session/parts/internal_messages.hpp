@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 #include <cstdint>
 #include <string>
@@ -47,9 +47,9 @@ void append_internal_parse(session_home& home, server_link& link, std::string_vi
 void replay_portal(session_home& home, server_link& link, const prepared_statement& statement,
                    std::string_view arguments);
 /// Closes a prepared statement, as part of an extended request.
-void close_on_link(session_home& home, server_link& link, const std::string& name);
+void close_server_statement(session_home& home, server_link& link, const std::string& name);
 /// Sends a Flush, so that the server sends the replies that it has buffered.
-void send_flush(session_home& home, unit_at_work& work, server_link& link);
+void send_flush(session_home& home, current_request& work, server_link& link);
 /// Rolls back a standby's part of a transaction that has ended on the primary, without waiting.
 /// Settings that the transaction has committed are replayed there later.
 void roll_back_on_standby(session_home& home, server_link& link);

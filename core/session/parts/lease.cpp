@@ -15,7 +15,7 @@ using runtime::task;
 namespace {
 
 /// Limits the time from the established connection to the server's first ReadyForQuery.
-constexpr std::chrono::seconds link_login_limit{60};
+constexpr std::chrono::seconds server_login_timeout{60};
 
 const ha::node_view* node_of(const ha::cluster_view& view, int id)
 {
@@ -29,13 +29,13 @@ lease::~lease()
 {
     if (waiting_) leave_queue();
     close();
-    release_slots();
+    release_pool_slots();
 }
 
 void lease::drop(server_link& link)
 {
     // Keep the pool slot, so that the session need not queue again to replace the connection.
-    if (link.slot && unused_slot_ < 0 && shares_links()) {
+    if (link.slot && unused_slot_node_ < 0 && shares_connections()) {
         link.slot = {};
         note_slot(link.node());
     }
@@ -48,7 +48,7 @@ void lease::close()
     links.clear();
 }
 
-bool lease::has_dead_link() const
+bool lease::has_dead_connection() const
 {
     return std::ranges::any_of(links, [this](const auto& link) { return is_dead(*link); });
 }
@@ -72,7 +72,7 @@ void lease::note_role(int node, std::string_view parameter, std::string_view val
 {
     if (parameter != "in_hot_standby" || value != "off") return;
     const auto* const server = node_of(*cluster_->view, node);
-    if (server && server->pg_role == ha::node_role::standby) cluster_->report_trouble(node);
+    if (server && server->pg_role == ha::node_role::standby) cluster_->request_health_check(node);
 }
 
 void lease::log_foreign_settings() const
@@ -93,19 +93,19 @@ void lease::log_foreign_settings() const
              "If the application accepts an empty string, enable allow_empty_custom_settings."});
 }
 
-task<std::unique_ptr<server_link>> lease::make_link(int node)
+task<std::unique_ptr<server_link>> lease::make_connection(int node)
 {
     const auto limit = client_.settings->query_wait_timeout;
     const auto until = limit.count() > 0 ? cluster_->loop.now() + limit : clock::time_point::max();
     runtime::deadline pause{client_.events, event_pause};
     for (;;) {
-        auto new_link = cluster_->links.make(client_.pool, node);
+        auto new_connection = cluster_->links.make(client_.pool, node);
         const bool has_fallback =
             has_extra_slot_ ||
             (client_.is_logged_in && budget_of(node) != primary_budget && can_use_primary());
-        if (new_link || has_fallback || client_.is_over() || client_.wants_cancel ||
+        if (new_connection || has_fallback || client_.is_over() || client_.wants_cancel ||
             client_.is_timed_out() || cluster_->loop.now() >= until)
-            co_return new_link;
+            co_return new_connection;
         cluster_->recall_idle();
         cluster_->loop.arm(pause, std::chrono::milliseconds{10});
         while (!pause.has_passed()) client_.note(co_await client_.wait());
@@ -114,28 +114,30 @@ task<std::unique_ptr<server_link>> lease::make_link(int node)
 
 task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_settings)
 {
-    always_assert(!link_to(node));
+    always_assert(!connection_to(node));
     opening outcome;
-    std::unique_ptr<server_link> idle_link;
+    std::unique_ptr<server_link> idle_connection;
     if (!must_be_unused) {
         bool was_skipped = false;
-        idle_link = cluster_->links.take(*client_.pool, node, &record_.custom_names, &was_skipped);
-        if (!idle_link &&
+        idle_connection =
+            cluster_->links.take(*client_.pool, node, &record_.custom_names, &was_skipped);
+        if (!idle_connection &&
             (ignores_custom_settings || client_.settings->allow_empty_custom_settings))
-            idle_link = cluster_->links.take(*client_.pool, node);
-        if (was_skipped && !idle_link) log_foreign_settings();
+            idle_connection = cluster_->links.take(*client_.pool, node);
+        if (was_skipped && !idle_connection) log_foreign_settings();
     }
     // The pool mode has changed since the connection was last used.
-    if (idle_link && !shares_links() && !idle_link->is_fresh()) idle_link.reset();
-    if (idle_link && !cluster_->view->is_current(node, idle_link->node_generation))
-        idle_link.reset();
-    if (idle_link) {
-        auto& link = add_link(std::move(idle_link));
-        if (!link.transport.resume(cluster_->loop.source(), client_.events, event_link_in,
-                                   event_link_out)) {
+    if (idle_connection && !shares_connections() && !idle_connection->is_fresh())
+        idle_connection.reset();
+    if (idle_connection && !cluster_->view->is_current(node, idle_connection->node_generation))
+        idle_connection.reset();
+    if (idle_connection) {
+        auto& link = add_connection(std::move(idle_connection));
+        if (!link.transport.resume(cluster_->loop.source(), client_.events, event_server_in,
+                                   event_server_out)) {
             outcome.what = opening::outcome::ready;
         }
-        note_taken_over(link);
+        note_checked_out(link);
         co_return outcome;
     }
     if (rejects_connections(node)) {
@@ -145,13 +147,13 @@ task<opening> lease::obtain(int node, bool must_be_unused, bool ignores_custom_s
         co_return outcome;
     }
     const bool is_main = node == cluster_->view->primary;  // may change during the wait
-    auto new_link = co_await make_link(node);
-    if (!new_link) {
+    auto new_connection = co_await make_connection(node);
+    if (!new_connection) {
         outcome.what = opening::outcome::no_room;
         outcome.error = no_room_error(node);
         co_return outcome;
     }
-    auto& link = add_link(std::move(new_link));
+    auto& link = add_connection(std::move(new_connection));
     outcome = co_await open(link, {});
     link.note_leased(cluster_->loop.now());
     link.note_sharer(client_.began);
@@ -184,9 +186,9 @@ task<> lease::connect_during_login(bool needs_proof)
         pool.has_parked(*client_.pool, node) || is_slot_contended())
         co_return;
     has_primary_slot_ = pool.take_slot(slot_in(primary_budget));
-    auto new_link = has_primary_slot_ ? pool.make(client_.pool, node) : nullptr;
-    if (new_link) {
-        links.push_back(std::move(new_link));
+    auto new_connection = has_primary_slot_ ? pool.make(client_.pool, node) : nullptr;
+    if (new_connection) {
+        links.push_back(std::move(new_connection));
         auto& link = *links.back();
         const auto outcome = co_await open(link, {});
         const bool is_accepted =
@@ -194,7 +196,7 @@ task<> lease::connect_during_login(bool needs_proof)
         if (is_accepted && !is_main_in_recovery(link)) co_return;
         drop(link);
     }
-    release_slots();
+    release_pool_slots();
 }
 
 /// Returns true, and sets `outcome`, if the client no longer waits for this connection or the
@@ -254,8 +256,8 @@ task<opening> lease::connect_and_log_in(server_link& link, const challenge_relay
     auto packet = name == pool.application_name
                       ? pool.key
                       : protocol::with_startup_value(pool.key, "application_name", name);
-    const server_dial::listener listener{cluster_->loop.source(), client_.events, event_link_in,
-                                         event_link_out};
+    const server_dial::listener listener{cluster_->loop.source(), client_.events, event_server_in,
+                                         event_server_out};
     const bool relays = relay != nullptr;
     link_opener opener{*cluster_,         link,           listener, event_login,
                        std::move(packet), client_.user(), relays};
@@ -270,7 +272,7 @@ task<opening> lease::connect_and_log_in(server_link& link, const challenge_relay
         if (reached == step::over) co_return opener.outcome();
         if (opener.is_connected() && !std::exchange(was_connected, true)) {
             connect_deadline.disarm();
-            if (login_timeout) login_timeout->start(link_login_limit);
+            if (login_timeout) login_timeout->start(server_login_timeout);
         }
         if (reached != step::waits) {
             if (co_await relay(link, opener.message(), reached == step::prompt_client)) continue;
@@ -331,14 +333,14 @@ void lease::cancel(server_link& link)
 
 void lease::cancel_now(server_link& link)
 {
-    forget_cancels();
+    remove_finished_cancels();
     client_.home.replies.cancel_request(link.backend_pid, link.cancel_secret);
     std::string request{protocol::as_text(client_.home.replies.bytes())};
     client_.home.replies.clear();
     ++link.cancels_under_way;
     // Look the connection up again, because it may be closed before the cancel request completes.
     auto done = [this, node = link.node(), pid = link.backend_pid](bool may_arrive_late) {
-        if (auto* const current = link_to(node); current && current->backend_pid == pid) {
+        if (auto* const current = connection_to(node); current && current->backend_pid == pid) {
             --current->cancels_under_way;
             if (may_arrive_late) current->residue.add(residue::late_cancel);
         }
@@ -350,7 +352,7 @@ void lease::cancel_now(server_link& link)
     cancels.front()->start();
 }
 
-void lease::forget_cancels()
+void lease::remove_finished_cancels()
 {
     if (rare_) rare_->cancels.remove_if([](const auto& each) { return each->is_done(); });
 }

@@ -60,7 +60,7 @@ public:
     bool has_primary_slot() const { return has_primary_slot_; }
     bool has_slot() const
     {
-        return has_primary_slot_ || unused_slot_ >= 0 || (!links.empty() && !has_extra_slot_);
+        return has_primary_slot_ || unused_slot_node_ >= 0 || (!links.empty() && !has_extra_slot_);
     }
     /// Returns the ID of the pool slot budget (the primary's or a standby's) that a connection to
     /// `node` counts against. Node -1 means the next primary.
@@ -70,10 +70,10 @@ public:
     }
     /// Returns true if the session needs no further pool slot to use `node`. An open transaction
     /// takes no slot for the primary, because the slot could come with a different connection.
-    bool has_slot_for(int node) const
+    bool has_pool_slot_for(int node) const
     {
-        if (has_extra_slot_ || link_to(node)) return true;
-        if (budget_of(node) != primary_budget) return unused_slot_ == node;
+        if (has_extra_slot_ || connection_to(node)) return true;
+        if (budget_of(node) != primary_budget) return unused_slot_node_ == node;
         return has_primary_slot_ || transaction_.status() != 'I';
     }
     /// Returns true if clients wait for a pool slot that the session holds. Takes no lock.
@@ -86,13 +86,14 @@ public:
     }
     /// `missed`: canceled, timed out, or the session is over. `refused`: the queue is full.
     /// `withdrawn`, only for a standby: it is down, or the primary has changed.
-    enum class slot_outcome : std::uint8_t { taken, missed, refused, withdrawn };
+    enum class pool_slot_outcome : std::uint8_t { taken, missed, refused, withdrawn };
     /// Waits for a pool slot in the budget `server`, in order of arrival.
-    runtime::task<slot_outcome> wait_for_slot(int server, bool may_notify,
-                                              bool is_unauthenticated = false);
-    runtime::task<slot_outcome> take_primary_slot(bool may_notify, bool is_unauthenticated = false)
+    runtime::task<pool_slot_outcome> wait_for_pool_slot(int server, bool may_notify,
+                                                        bool is_unauthenticated = false);
+    runtime::task<pool_slot_outcome> take_primary_slot(bool may_notify,
+                                                       bool is_unauthenticated = false)
     {
-        return wait_for_slot(primary_budget, may_notify, is_unauthenticated);
+        return wait_for_pool_slot(primary_budget, may_notify, is_unauthenticated);
     }
     /// Takes a standby's pool slot if one is free, is idle on any worker, or is released within
     /// `max_wait`.
@@ -107,16 +108,16 @@ public:
     /// The session must have no slot in the budget `server`.
     bool take_idle(int server);
     /// Releases all pool slots that no connection owns.
-    void release_slots();
+    void release_pool_slots();
     /// Releases the pool slots that the session does not need.
-    void return_unused_slots();
+    void release_unused_pool_slots();
     /// Records that a server has authenticated the client.
     void note_authenticated();
     /// Releases all connections to other sessions.
     void release_connections();
     /// Releases the login's connection to the first session that needs one. The session keeps it to
     /// the end if the client authenticated on it, or if a login event trigger ran on it.
-    void keep_login_link();
+    void keep_or_release_login_connection();
     /// Returns when the wait for a pool slot began, or null if the session is not waiting.
     const clock::time_point* waits_since() const { return waiting_ ? &waiting_->since : nullptr; }
 
@@ -128,11 +129,11 @@ public:
     node_review balance_review;
 
     /// Returns true if the session returns its connections to the pool between transactions.
-    bool shares_links() const
+    bool shares_connections() const
     {
         return client_.mode != config::pool_mode::session && !is_exclusive;
     }
-    server_link* link_to(int node) const
+    server_link* connection_to(int node) const
     {
         for (const auto& link : links) {
             if (link->node() == node) return link.get();
@@ -145,14 +146,14 @@ public:
         if (is_exclusive) return links.empty() ? -1 : links.front()->node();
         return transaction_.main_node(cluster_->view->primary);
     }
-    server_link* main_link() const { return link_to(main_node()); }
+    server_link* main_connection() const { return connection_to(main_node()); }
     void drop(server_link& link);
     /// Closes the remaining connections and cancel requests.
     void close();
     /// Creates a server connection that is not yet open. Waits while the node's limit is filled by
     /// connections that have no pool slot in its budget, as after a failover. Returns null if the
     /// wait fails, or at once if the session has a fallback.
-    runtime::task<std::unique_ptr<server_link>> make_link(int node);
+    runtime::task<std::unique_ptr<server_link>> make_connection(int node);
     /// Gets an idle or new connection to a node that the session has none to.
     /// `ignores_custom_settings` means that the current request cannot reveal which custom settings
     /// the server knows.
@@ -170,13 +171,13 @@ public:
     /// Sends a cancel request even if no reply is outstanding.
     void cancel_now(server_link& link);
     /// Drops the cancel requests that have completed.
-    void forget_cancels();
+    void remove_finished_cancels();
     /// Returns true if the control plane sees the server as down, or a reload has removed it.
     bool is_dead(const server_link& link) const
     {
         return !cluster_->view->is_valid(link.node(), link.node_generation);
     }
-    bool has_dead_link() const;
+    bool has_dead_connection() const;
     /// Inspects a ParameterStatus. A standby that reports its promotion is probed at once.
     void note_role(int node, std::string_view parameter, std::string_view value) const;
     /// Returns true if a connection has input or unsent output, or its node's status has changed.
@@ -221,12 +222,12 @@ public:
         return transaction_.status() != 'I' ||
                (node >= 0 && !avoids(node) && !rejects_connections(node));
     }
-    /// Waits for a primary that the session does not avoid, or until `or_else` returns true. An
-    /// avoided primary is tried again after a second, since one refused connection proves little.
-    /// Returns false if there is none by `until`, or by outage_wait_end() unless `until` is the
-    /// maximum.
+    /// Waits for a primary that the session does not avoid, or until `stop_condition` returns true.
+    /// An avoided primary is tried again after a second, since one refused connection proves
+    /// little. Returns false if there is none by `until`, or by outage_wait_end() unless `until` is
+    /// the maximum.
     runtime::task<bool> wait_for_primary(clock::time_point until,
-                                         std::function<bool()> or_else = {});
+                                         std::function<bool()> stop_condition = {});
     /// Returns the time from which waiting for a primary is pointless.
     clock::time_point outage_wait_end() const;
     /// Returns true if the node is the primary, and is unused only for lack of a watchdog quorum.
@@ -273,7 +274,7 @@ public:
     void forget_listener() { rare().listener.reset(); }
 
     /// After DDL, only the server process that ran it has the new definitions in its caches.
-    void prefer_last_links() { prefers_last_links_ = true; }
+    void prefer_last_connections() { prefers_last_connections_ = true; }
 
 private:
     /// Holds rarely used state, which is allocated on demand.
@@ -298,13 +299,13 @@ private:
     bool take_slot_now(int server);
     void note_slot(int server);
     void return_standby_slot();
-    server_link& add_link(std::unique_ptr<server_link> link);
+    server_link& add_connection(std::unique_ptr<server_link> link);
     bool join_queue(int server, bool is_unauthenticated, bool is_brief);
-    slot_outcome leave_queue();
+    pool_slot_outcome leave_queue();
     void count_wait();
     bool is_paused() const;
-    void take_over(std::unique_ptr<server_link> link);
-    void note_taken_over(server_link& link);
+    void adopt_connection(std::unique_ptr<server_link> link);
+    void note_checked_out(server_link& link);
     runtime::task<opening> connect_and_log_in(server_link& link, const challenge_relay& relay,
                                               std::chrono::milliseconds limit,
                                               scoped_timeout* login_timeout);
@@ -320,9 +321,9 @@ private:
     const transaction& transaction_;
     std::unique_ptr<waiting_session> waiting_;  // null unless the session is queued
     std::unique_ptr<rare_state> rare_;
-    bool prefers_last_links_ = false;
+    bool prefers_last_connections_ = false;
     bool has_primary_slot_ = false;
-    std::int16_t unused_slot_ = -1;  // a standby with a slot but no connection, or -1
+    std::int16_t unused_slot_node_ = -1;  // a standby with a slot but no connection, or -1
     /// The primary's pool slot was granted before a server had authenticated the client.
     bool has_unauthenticated_slot_ = false;
     bool has_extra_slot_ = false;          // for a login or a signal

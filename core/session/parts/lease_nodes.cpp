@@ -20,14 +20,14 @@ constexpr std::chrono::seconds primary_retry_pause{1};
 
 void lease::avoid(int node)
 {
-    cluster_->report_trouble(node);
+    cluster_->request_health_check(node);
     const auto epoch = cluster_->view->epoch;
     auto& state = rare();
     if (std::exchange(state.avoided_epoch, epoch) != epoch) state.avoided.clear();
     state.avoided.push_back(node);
 }
 
-task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()> or_else)
+task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()> stop_condition)
 {
     bool is_found = false;
     runtime::deadline pause{client_.events, event_pause};
@@ -35,7 +35,7 @@ task<bool> lease::wait_for_primary(clock::time_point until, std::function<bool()
     while (!client_.is_over() && !client_.wants_cancel && !client_.is_timed_out()) {
         const auto node = cluster_->view->primary;
         is_found = node >= 0 && !avoids(node) && !rejects_connections(node);
-        is_found = is_found || (or_else && or_else());
+        is_found = is_found || (stop_condition && stop_condition());
         if (is_found || cluster_->loop.now() >= until) break;
         if (until != clock::time_point::max() && cluster_->loop.now() >= outage_wait_end()) break;
         if (!pause.is_armed()) cluster_->loop.arm(pause, primary_retry_pause);

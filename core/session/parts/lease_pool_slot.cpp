@@ -10,7 +10,7 @@
 namespace pgtorii::core {
 
 /// Updates the recorded state of a pooled connection that the session has just checked out.
-void lease::note_taken_over(server_link& link)
+void lease::note_checked_out(server_link& link)
 {
     link.note_leased(cluster_->loop.now());
     link.note_sharer(client_.began);
@@ -43,34 +43,34 @@ pool_slot lease::slot_in(int server) const
 
 void lease::note_slot(int server)
 {
-    always_assert(server == primary_budget ? !has_primary_slot_ : unused_slot_ < 0);
+    always_assert(server == primary_budget ? !has_primary_slot_ : unused_slot_node_ < 0);
     if (server == primary_budget)
         has_primary_slot_ = true;
     else
-        unused_slot_ = static_cast<std::int16_t>(server);
+        unused_slot_node_ = static_cast<std::int16_t>(server);
 }
 
-server_link& lease::add_link(std::unique_ptr<server_link> link)
+server_link& lease::add_connection(std::unique_ptr<server_link> link)
 {
-    if (unused_slot_ == link->node() && !link->slot)
-        link->slot = slot_in(std::exchange(unused_slot_, -1));
+    if (unused_slot_node_ == link->node() && !link->slot)
+        link->slot = slot_in(std::exchange(unused_slot_node_, -1));
     if (links.capacity() == 0) links = cluster_->idle.borrow_list();
     return *links.emplace_back(std::move(link));
 }
 
 /// Takes a connection and its pool slot that another session of this worker and pool has released.
 /// Its socket is still registered with the event loop.
-void lease::take_over(std::unique_ptr<server_link> link)
+void lease::adopt_connection(std::unique_ptr<server_link> link)
 {
     if (link->slot.account->server() == primary_budget) {
         link->slot = {};
         note_slot(primary_budget);
     }
     // The session's standby has been promoted.
-    if (link_to(link->node())) [[unlikely]]
+    if (connection_to(link->node())) [[unlikely]]
         return cluster_->links.put(std::move(link), cluster_->loop.now());
-    link->transport.watch_for(client_.events, event_link_in, event_link_out);
-    note_taken_over(add_link(std::move(link)));
+    link->transport.watch_for(client_.events, event_server_in, event_server_out);
+    note_checked_out(add_connection(std::move(link)));
 }
 
 bool lease::take_idle(int server)
@@ -79,13 +79,13 @@ bool lease::take_idle(int server)
     // The reserved connection is held during reads on a standby too, or it could be lost meanwhile.
     if (reserves_for_currval() && !has_primary_slot_ && transaction_.status() == 'I') {
         if (auto kept = idle.take_kept(*client_.pool, client_.identity()))
-            take_over(std::move(kept));
+            adopt_connection(std::move(kept));
         else
             reservation_.end();
         if (has_primary_slot_ && server == primary_budget) return true;
     }
     std::unique_ptr<server_link> found;
-    if (prefers_last_links_) [[unlikely]]
+    if (prefers_last_connections_) [[unlikely]]
         found = idle.take_last_of(*client_.pool, server, client_.identity());
     if (!found)
         found = idle.take(*client_.pool, server,
@@ -93,15 +93,15 @@ bool lease::take_idle(int server)
                            .application_name = client_.application_name(),
                            .known = record_.custom_names});
     if (!found) return false;
-    take_over(std::move(found));
+    adopt_connection(std::move(found));
     return true;
 }
 
 bool lease::take_slot_now(int server)
 {
-    if (server == primary_budget ? has_primary_slot_ : unused_slot_ == server) return true;
+    if (server == primary_budget ? has_primary_slot_ : unused_slot_node_ == server) return true;
     return_standby_slot();
-    if (shares_links() && client_.is_logged_in && take_idle(server)) return true;
+    if (shares_connections() && client_.is_logged_in && take_idle(server)) return true;
     const auto slot = slot_in(server);
     if (slot.account->is_contended()) return false;
     // Free a pool slot by releasing this worker's idle connections, whichever pool they belong to.
@@ -114,14 +114,15 @@ bool lease::take_slot_now(int server)
 
 void lease::return_standby_slot()
 {
-    if (unused_slot_ >= 0) cluster_->links.return_slot(slot_in(std::exchange(unused_slot_, -1)));
+    if (unused_slot_node_ >= 0)
+        cluster_->links.return_slot(slot_in(std::exchange(unused_slot_node_, -1)));
 }
 
-void lease::return_unused_slots()
+void lease::release_unused_pool_slots()
 {
     return_standby_slot();
-    if (has_primary_slot_ && links.empty() && shares_links() && !transaction_.is_open())
-        release_slots();
+    if (has_primary_slot_ && links.empty() && shares_connections() && !transaction_.is_open())
+        release_pool_slots();
 }
 
 void lease::note_authenticated()
@@ -129,7 +130,7 @@ void lease::note_authenticated()
     if (std::exchange(has_unauthenticated_slot_, false)) cluster_->links.end_strangers_turn();
 }
 
-void lease::release_slots()
+void lease::release_pool_slots()
 {
     note_authenticated();
     return_standby_slot();
@@ -141,14 +142,14 @@ void lease::release_slots()
         cluster_->links.return_slot(slot_in(primary_budget));
 }
 
-void lease::keep_login_link()
+void lease::keep_or_release_login_connection()
 {
     const bool is_own =
         is_exclusive || (!links.empty() && links.back()->residue.has(residue::login_trigger));
     if (has_extra_slot_ || (!is_own && client_.settings->connection_cache)) {
         for (auto& link : std::exchange(links, {}))
             cluster_->links.put(std::move(link), cluster_->loop.now());
-        release_slots();
+        release_pool_slots();
     }
     if (links.empty()) return;
     links.back()->note_leased(cluster_->loop.now());
@@ -185,7 +186,7 @@ void lease::release_connections()
         main->slot = slot_in(primary_budget);
         cluster_->idle.put(std::move(main), reserved_for);
     }
-    release_slots();
+    release_pool_slots();
     arm_reservation_timer();
 }
 

@@ -40,13 +40,13 @@ constexpr limit_text limit_texts[] = {
 };
 
 /// Warns if pinned sessions are the reason for a long wait.
-void log_pinned_pool(const client& client, reached_slot_limit bound)
+void log_pinned_pool(const client& client, reached_slot_limit limit)
 {
     using kind = reached_slot_limit::kind;
-    const bool is_pool = bound.what == kind::pool;
+    const bool is_pool = limit.what == kind::pool;
     const auto detail = client.cluster().pins.report_shortage(
-        is_pool || bound.what == kind::user ? client.user() : "",
-        is_pool || bound.what == kind::database ? client.database() : "", bound.count,
+        is_pool || limit.what == kind::user ? client.user() : "",
+        is_pool || limit.what == kind::database ? client.database() : "", limit.count,
         std::chrono::system_clock::now());
     if (detail.empty()) return;
     client.write_log(
@@ -62,20 +62,20 @@ void lease::send_wait_notice()
 {
     rare().wait_notice_at = cluster_->loop.now();
     const auto& pool = cluster_->links;
-    const auto bound = pool.bound_of(*waiting_->slot.account);
-    if (shares_links()) log_pinned_pool(client_, bound);
-    const auto& words = *std::ranges::find(limit_texts, bound.what, &limit_text::what);
+    const auto limit = pool.bound_of(*waiting_->slot.account);
+    if (shares_connections()) log_pinned_pool(client_, limit);
+    const auto& texts = *std::ranges::find(limit_texts, limit.what, &limit_text::what);
     std::string where;
-    if (bound.what == reached_slot_limit::kind::node)
-        where = bound.standby < 0 ? " to the primary" : fmt::format(" to server {}", bound.standby);
+    if (limit.what == reached_slot_limit::kind::node)
+        where = limit.standby < 0 ? " to the primary" : fmt::format(" to server {}", limit.standby);
     client_.notify(
         config::message_level::notice,
         {.sqlstate = "53300",
          .message = "waiting for a server connection",
          .detail = fmt::format("The limit of {}{}{} is reached, with {} ahead in the queue.",
-                               counted(bound.count, "server connection"), words.qualifier, where,
+                               counted(limit.count, "server connection"), texts.qualifier, where,
                                counted(pool.count_ahead_of(*waiting_), "client")),
-         .hint = std::string{words.hint}});
+         .hint = std::string{texts.hint}});
 }
 
 /// Returns false if the pool slot was granted or refused at once. Either way leave_queue() must
@@ -88,30 +88,31 @@ bool lease::join_queue(int server, bool is_unauthenticated, bool is_brief)
     waiting_->since = cluster_->loop.now();
     waiting_->is_unauthenticated = is_unauthenticated;
     waiting_->is_brief = is_brief;
-    waiting_->accepts_link = client_.is_logged_in && shares_links();
+    waiting_->accepts_link = client_.is_logged_in && shares_connections();
     // The capture is small enough for std::function not to allocate. `this` stays valid, because
     // the session leaves the queue before it ends.
     waiting_->wake = [this](bool is_same_worker) {
-        if (is_same_worker) return client_.events.raise(event_slot);
-        cluster_->loop.post(
-            [&owner = client_.home, session = client_.id] { owner.wake(session, event_slot); });
+        if (is_same_worker) return client_.events.raise(event_pool_slot);
+        cluster_->loop.post([&owner = client_.home, session = client_.id] {
+            owner.wake(session, event_pool_slot);
+        });
     };
     return cluster_->links.take_slot_or_queue(*waiting_) == pool_budget::outcome::queued;
 }
 
 /// A pool slot that has been granted meanwhile is kept for the next statement, or until the session
 /// goes idle.
-lease::slot_outcome lease::leave_queue()
+lease::pool_slot_outcome lease::leave_queue()
 {
     const auto request = std::move(waiting_);
-    if (cluster_->links.leave_queue(*request)) return slot_outcome::missed;
-    if (request->is_rejected) return slot_outcome::refused;
+    if (cluster_->links.leave_queue(*request)) return pool_slot_outcome::missed;
+    if (request->is_rejected) return pool_slot_outcome::refused;
     has_unauthenticated_slot_ = request->is_unauthenticated;
     if (request->link)
-        take_over(std::move(request->link));
+        adopt_connection(std::move(request->link));
     else
         note_slot(request->slot.account->server());
-    return slot_outcome::taken;
+    return pool_slot_outcome::taken;
 }
 
 void lease::count_wait()
@@ -123,16 +124,17 @@ void lease::count_wait()
         std::chrono::duration_cast<std::chrono::microseconds>(waited).count()));
 }
 
-task<lease::slot_outcome> lease::wait_for_slot(int server, bool may_notify, bool is_unauthenticated)
+task<lease::pool_slot_outcome> lease::wait_for_pool_slot(int server, bool may_notify,
+                                                         bool is_unauthenticated)
 {
     if (is_unauthenticated ? has_primary_slot_ : take_slot_now(server))
-        co_return slot_outcome::taken;
+        co_return pool_slot_outcome::taken;
     if (!join_queue(server, is_unauthenticated, false)) co_return leave_queue();
     runtime::deadline pause{client_.events, event_pause};
     scoped_timeout timeout{client_};
     if (may_notify) {
         // Short waits are normal when connections are shared, so the notice is delayed.
-        if (!shares_links()) {
+        if (!shares_connections()) {
             send_wait_notice();
         } else if (!rare_ || rare_->wait_notice_at == clock::time_point{} ||
                    cluster_->loop.now() - rare_->wait_notice_at >= long_wait_reminder) {
@@ -151,7 +153,7 @@ task<lease::slot_outcome> lease::wait_for_slot(int server, bool may_notify, bool
            !is_withdrawn()) {
         const auto events = co_await client_.wait();
         // The event may be left over from an earlier wait that was abandoned.
-        if (events & event_slot) is_decided = !cluster_->links.is_queued(*waiting_);
+        if (events & event_pool_slot) is_decided = !cluster_->links.is_queued(*waiting_);
         client_.note(events);
         if (pause.has_passed() && !is_decided) {
             pause.disarm();
@@ -164,9 +166,9 @@ task<lease::slot_outcome> lease::wait_for_slot(int server, bool may_notify, bool
     const auto outcome = leave_queue();
     // If the client has just disconnected, the session ends and passes the pool slot to the next
     // waiter.
-    if (client_.is_over()) co_return slot_outcome::missed;
+    if (client_.is_over()) co_return pool_slot_outcome::missed;
     if (is_decided) co_return outcome;
-    co_return is_withdrawn() ? slot_outcome::withdrawn : slot_outcome::missed;
+    co_return is_withdrawn() ? pool_slot_outcome::withdrawn : pool_slot_outcome::missed;
 }
 
 task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
@@ -179,7 +181,7 @@ task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
         const auto recall_count = cluster_->links.recall_for(
             *waiting_, [answered, &owner = client_.home, session = client_.id] {
                 ++*answered;
-                owner.loop.post([&owner, session] { owner.wake(session, event_slot); });
+                owner.loop.post([&owner, session] { owner.wake(session, event_pool_slot); });
             });
         while ((*answered < recall_count || pause.is_armed()) &&
                cluster_->links.is_queued(*waiting_) && !client_.is_over() &&
@@ -189,7 +191,7 @@ task<bool> lease::try_standby_slot(int node, clock::duration max_wait)
         }
         if (max_wait > clock::duration{}) count_wait();
     }
-    co_return leave_queue() == slot_outcome::taken;
+    co_return leave_queue() == pool_slot_outcome::taken;
 }
 
 }  // namespace pgtorii::core

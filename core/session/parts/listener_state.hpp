@@ -24,8 +24,8 @@ struct listener_state {
     /// While this timer is armed, the channels stay on the session's own connection.
     runtime::deadline delay;
     bool is_shared = false;
-    bool is_check_owed = false;  ///< A state check is due at the end of the delay.
-    bool is_pin_brief = false;   ///< The pin is for a request, not for a failure to share.
+    bool is_check_pending = false;  ///< A state check is due at the end of the delay.
+    bool is_pin_brief = false;      ///< The pin is for a request, not for a failure to share.
 };
 
 }  // namespace pgtorii::core

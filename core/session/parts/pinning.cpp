@@ -12,9 +12,9 @@ namespace pgtorii::core {
 void pinning::pin(const char* reason, pin_end until, std::uint8_t state_kinds)
 {
     state_kinds_ |= state_kinds;
-    is_by_standbys_ = false;
+    is_pinned_by_standbys_ = false;
     is_check_due_ = true;  // the statement may fail, or leave no lasting state
-    if (until == pin_end::discard) is_lasting_ = true;
+    if (until == pin_end::discard) is_permanent_ = true;
     if (pin_) return;
     pin_ = reason;
     list(reason);
@@ -50,7 +50,7 @@ void pinning::list(const char* reason)
 
 void pinning::unpin()
 {
-    is_lasting_ = false;
+    is_permanent_ = false;
     state_kinds_ = 0;
     pin_ = nullptr;
     unlist();

@@ -51,14 +51,14 @@ public:
     const char* pinned_by() const { return pin_; }
     bool is_pinned() const { return pin_ != nullptr; }
     /// Returns true if nothing on the primary has caused the pin. The next pin() resets that.
-    bool is_pinned_by_standbys_only() const { return pin_ && is_by_standbys_; }
-    void attribute_to_standbys() { is_by_standbys_ = true; }
+    bool is_pinned_by_standbys_only() const { return pin_ && is_pinned_by_standbys_; }
+    void attribute_to_standbys() { is_pinned_by_standbys_ = true; }
     /// Returns true if no state check can end the pin.
-    bool is_lasting() const { return is_lasting_; }
+    bool is_permanent() const { return is_permanent_; }
     /// Records that the cause of the pin may be gone, so that a state check is due.
     void request_check() { is_check_due_ = true; }
     void clear_check_request() { is_check_due_ = false; }
-    bool is_check_due() const { return is_check_due_ && pin_ && !is_lasting_; }
+    bool is_check_due() const { return is_check_due_ && pin_ && !is_permanent_; }
     /// Returns all kinds of state recorded since the session was last unpinned.
     std::uint8_t state_kinds() const { return state_kinds_; }
 
@@ -75,7 +75,7 @@ public:
 
     /// Returns true if the client would notice a move to another connection. State that is merely
     /// suspected after user code does not count.
-    bool is_certain() const { return state_ || is_lasting_; }
+    bool is_certain() const { return state_ || is_permanent_; }
     /// Describes the state, for the error that reports its loss.
     std::string_view state_description() const { return pin_ ? pin_ : state_ ? state_ : ""; }
 
@@ -89,9 +89,9 @@ private:
     const char* listed_ = nullptr;
     int state_node_ = -1;
     std::uint8_t state_kinds_ = 0;
-    bool is_lasting_ = false;
+    bool is_permanent_ = false;
     bool is_check_due_ = false;
-    bool is_by_standbys_ = false;
+    bool is_pinned_by_standbys_ = false;
     bool is_unpooled_ = false;
 };
 

@@ -24,7 +24,7 @@ public:
     /// The current transaction calls currval() or lastval().
     void note_call()
     {
-        has_called_ = is_active();
+        has_called_currval_ = is_active();
         if (is_active() && age_ <= short_span) last_call_age_ = std::max(last_call_age_, age_);
     }
     /// Called when a transaction ends during the reservation. `is_contended` means that other
@@ -34,28 +34,29 @@ public:
         // The best moment to give up the connection is after the last currval() call that the
         // session usually makes.
         const bool is_done =
-            std::exchange(has_called_, false) && (age_ == 0 || age_ >= last_call_age_);
+            std::exchange(has_called_currval_, false) && (age_ == 0 || age_ >= last_call_age_);
         --remaining_;
         ++age_;
         if (!is_contended)
-            passes_ = 0;
-        else if (age_ > short_span || ++passes_ > (is_done ? short_span : passes_max))
+            overtake_count_ = 0;
+        else if (age_ > short_span ||
+                 ++overtake_count_ > (is_done ? short_span : overtake_count_max))
             end();
     }
-    void end() { remaining_ = passes_ = 0; }
+    void end() { remaining_ = overtake_count_ = 0; }
 
 private:
     static constexpr std::uint8_t short_span = 3;  // a driver's DEALLOCATE may come between
     static constexpr std::uint8_t long_span = 100;
-    static constexpr std::uint8_t passes_max = 8;
+    static constexpr std::uint8_t overtake_count_max = 8;
 
     std::uint8_t remaining_ = 0;
     std::uint8_t age_ = 0;  // in transactions since the sequence was advanced
     /// The highest age_, up to short_span, at which the session has called currval().
     std::uint8_t last_call_age_ = 0;
-    std::uint8_t passes_ = 0;
+    std::uint8_t overtake_count_ = 0;
     /// The current transaction has called currval() or lastval().
-    bool has_called_ = false;
+    bool has_called_currval_ = false;
 };
 
 }  // namespace pgtorii::core

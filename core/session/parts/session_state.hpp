@@ -11,7 +11,7 @@
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
 #include "core/session/request/client_stream.hpp"
-#include "core/session/request/unit_at_work.hpp"
+#include "core/session/request/current_request.hpp"
 #include "core/session/worker/session_home.hpp"
 
 #include <cstdint>
@@ -28,7 +28,7 @@ struct cache_state {
 
 /// Holds all parts of a client's session. Only the request loop and the entries of stages that
 /// drive other stages name this type (test/layering.py). Other functions take the parts that they
-/// use, one by one or as a view of stage_parts.hpp.
+/// use, one by one or as a view of stage_access.hpp.
 ///
 /// Invariants:
 /// - Only one connection at a time owes replies to the client. The others owe only internal ones.
@@ -52,7 +52,7 @@ struct session_state {
     client_stream stream;
     core::pending_effects effects;
     /// The current request. Null only while the session waits for one.
-    std::unique_ptr<unit_at_work> work;
+    std::unique_ptr<current_request> work;
     cache_state caching;
 
     session_home& home() const { return client.home; }

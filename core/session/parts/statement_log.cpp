@@ -7,17 +7,17 @@
 
 namespace pgtorii::core {
 
-void log_replies(client& client, const unit_at_work& work, server_link& link,
+void log_replies(client& client, const current_request& work, server_link& link,
                  std::span<const std::byte> bytes)
 {
-    const auto how = client.settings->log_backend_messages;
-    if (how == config::message_detail::none || work.own.is_at_work) return;
+    const auto verbosity = client.settings->log_backend_messages;
+    if (verbosity == config::message_detail::none || work.own.is_at_work) return;
     const auto name_of = [](char type) {
         return protocol::name_of(protocol::direction::from_server, type);
     };
     while (const auto header = protocol::peek_header(bytes)) {
         bytes = bytes.subspan(std::min(header->total(), bytes.size()));
-        if (how == config::message_detail::terse) {
+        if (verbosity == config::message_detail::terse) {
             auto& repeats = link.logged_replies;
             if (repeats.try_extend(header->type)) continue;
             if (repeats.repeat_count() > 0) {
@@ -32,7 +32,7 @@ void log_replies(client& client, const unit_at_work& work, server_link& link,
     }
 }
 
-void write_node_statement(client& client, const unit_at_work& work, const server_link& link,
+void write_node_statement(client& client, const current_request& work, const server_link& link,
                           std::string_view prefix, std::string_view text)
 {
     std::string beginning;

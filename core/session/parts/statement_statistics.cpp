@@ -68,9 +68,9 @@ query_table::handle entry_of(const client& client, const routing::statement_fact
                                  : entry_of(client, facts, sql);
 }
 
-statement_timer::statement timed(const client& client, const session_record& record,
-                                 const routing::statement_facts& facts, std::string_view sql,
-                                 statement_target target)
+statement_timer::statement make_timed_statement(const client& client, const session_record& record,
+                                                const routing::statement_facts& facts,
+                                                std::string_view sql, statement_target target)
 {
     return {.entry = facts.kind == statement_kind::execute
                          ? entry_of_execute(client, record, facts, sql)
@@ -86,7 +86,7 @@ double milliseconds_of(clock::duration time)
     return std::chrono::duration<double, std::milli>{time}.count();
 }
 
-std::string_view log_word_of(part which)
+std::string_view log_label_of(part which)
 {
     switch (which) {
     case part::parse: return "parse";
@@ -132,7 +132,7 @@ std::string describe_batch(const statement_timer& timer)
     if (!batch.back().prepared) return "statement: " + timer.query_text;
     const auto& first = leading_statement(batch);
     const std::string_view name = first.prepared->name;
-    return fmt::format("{} {}: {}", log_word_of(first.part), name.empty() ? "<unnamed>" : name,
+    return fmt::format("{} {}: {}", log_label_of(first.part), name.empty() ? "<unnamed>" : name,
                        join_texts(batch, batch_bytes_max));
 }
 
@@ -161,14 +161,15 @@ void record_statements(client& client, statement_timer& timer)
     timer.record();
 }
 
-statement_timer::statement timed_prepared(const client& client, const session_record& record,
-                                          unit_at_work& work, const prepared_ptr& statement,
-                                          statement_target target)
+statement_timer::statement make_timed_prepared(const client& client, const session_record& record,
+                                               current_request& work, const prepared_ptr& statement,
+                                               statement_target target)
 {
     const bool is_known = statement && statement->facts;
     const auto& facts = is_known ? statement->facts : client.home.unreadable_facts;
-    auto sent = timed(client, record, facts->first(),
-                      is_known ? std::string_view{statement->text} : std::string_view{}, target);
+    auto sent = make_timed_statement(
+        client, record, facts->first(),
+        is_known ? std::string_view{statement->text} : std::string_view{}, target);
     if (is_known && statement->is_sql) sent.part = part::whole;  // runs the query, not the PREPARE
     sent.prepared = statement;
     if (!statement) work.timer.query_text = "(Execute of a cursor)";
@@ -183,11 +184,12 @@ bool is_begin(std::string_view sql)
 
 }  // namespace
 
-void time_query(const client& client, const session_record& record, unit_at_work& work,
+void time_query(const client& client, const session_record& record, current_request& work,
                 std::string_view sql, statement_target target)
 {
     for (const auto& each : work.facts->statements)
-        work.timer.add(timed(client, record, each, sql, target), client.home.loop.now());
+        work.timer.add(make_timed_statement(client, record, each, sql, target),
+                       client.home.loop.now());
     if (!logs_durations(client)) return;
     sql = sql.substr(0, sql.find('\0'));
     if (work.facts == client.home.unreadable_facts)
@@ -196,20 +198,21 @@ void time_query(const client& client, const session_record& record, unit_at_work
         work.timer.query_text = sql;
 }
 
-void time_execute(const client& client, const session_record& record, unit_at_work& work,
+void time_execute(const client& client, const session_record& record, current_request& work,
                   const prepared_ptr& statement, statement_target target)
 {
-    work.timer.add(timed_prepared(client, record, work, statement, target), client.home.loop.now());
+    work.timer.add(make_timed_prepared(client, record, work, statement, target),
+                   client.home.loop.now());
 }
 
-void time_item(const client& client, const session_record& record, unit_at_work& work,
-               const request_message& item, int node, int main_node)
+void time_message(const client& client, const session_record& record, current_request& work,
+                  const request_message& item, int node, int main_node)
 {
     if (item.type == 'B') work.timer.forget_portal(item.portal_hash);
     // Parse and Bind may wait for locks. An Execute that is sent with them includes that time.
     if (item.type != 'E' && (!item.statement || !item.is_after_executes)) return;
-    const auto by = target_on(node, main_node, item.reason.value_or(work.way.reason));
-    auto sent = timed_prepared(client, record, work, item.statement, by);
+    const auto execution_target = target_on(node, main_node, item.reason.value_or(work.way.reason));
+    auto sent = make_timed_prepared(client, record, work, item.statement, execution_target);
     if (item.type != 'E') {
         sent.part = item.type == 'P' ? part::parse : part::bind;
     } else if (sent.part == part::whole) {
@@ -227,7 +230,7 @@ void note_ready(client& client, statement_timer& timer)
     record_statements(client, timer);
 }
 
-void note_completion(client& client, unit_at_work& work, std::uint64_t rows)
+void note_completion(client& client, current_request& work, std::uint64_t rows)
 {
     auto& timer = work.timer;
     const auto now = client.home.loop.now();
@@ -238,7 +241,7 @@ void note_completion(client& client, unit_at_work& work, std::uint64_t rows)
     if (work.now.is_open_ended() && !timer.next()) record_statements(client, timer);
 }
 
-void note_failure(client& client, const session_record& record, unit_at_work& work,
+void note_failure(client& client, const session_record& record, current_request& work,
                   const prepared_ptr* subject)
 {
     auto& timer = work.timer;
@@ -251,12 +254,12 @@ void note_failure(client& client, const session_record& record, unit_at_work& wo
     timer.record();
 }
 
-void record_without_server(client& client, const session_record& record, unit_at_work& work,
+void record_without_server(client& client, const session_record& record, current_request& work,
                            std::string_view sql, execution_kind kind, std::uint64_t rows)
 {
     if (!times_statements(client)) return;
     if (const bool is_sole = work.items.empty() || work.way.is_single_statement;
-        is_sole && time_sole(client, work, *work.facts, {.counts_as = kind})) {
+        is_sole && time_single_statement(client, work, *work.facts, {.counts_as = kind})) {
         work.timer.complete_sole(rows);
         return work.timer.record_sole(client.home.loop.now());
     }
@@ -277,7 +280,7 @@ void record_refusal(const client& client, const session_record& record)
     const bool skips_begin = facts->is_multi() && facts->first().kind == statement_kind::begin;
     const auto& refused = facts->statements[skips_begin ? 1 : 0];
     if (refused.destination == routing::destination::local) return;
-    if (const auto entry = timed(client, record, refused, sql, {}).entry) {
+    if (const auto entry = make_timed_statement(client, record, refused, sql, {}).entry) {
         entry->row.counts.add_refusal();
         entry->row.counts.wait_time += client.home.loop.now() - client.state_since;
     }
@@ -293,7 +296,7 @@ void end_timing(client& client, statement_timer& timer, bool has_failed)
     timer.discard();
 }
 
-std::string unanswered_text(const unit_at_work& work)
+std::string unanswered_text(const current_request& work)
 {
     const auto pending = work.timer.pending();
     if (pending.empty() || !pending.back().prepared) return std::string{work.running_statement()};

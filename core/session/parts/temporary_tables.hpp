@@ -33,21 +33,21 @@ public:
             if (names_ && names_->size() > name_count_max) forget();
             if (!names_) return;
             auto& known =
-                (*names_)[std::string{new_kind == kind::unknown ? encoding_free(each) : each}];
+                (*names_)[std::string{new_kind == kind::unknown ? ascii_or_empty(each) : each}];
             if (known != kind::unknown) known = new_kind;
         }
     }
 
     kind kind_of(std::string_view name) const
     {
-        if (!names_ || (encoding_free(name).empty() && names_->contains(""))) return kind::unknown;
+        if (!names_ || (ascii_or_empty(name).empty() && names_->contains(""))) return kind::unknown;
         const auto found = names_->find(name);
         return found == names_->end() ? kind::none : found->second;
     }
 
 private:
     /// The empty name stands for all names beyond ASCII, whose bytes depend on the encoding.
-    static std::string_view encoding_free(std::string_view name)
+    static std::string_view ascii_or_empty(std::string_view name)
     {
         for (const char each : name) {
             if (static_cast<unsigned char>(each) >= 0x80) return {};

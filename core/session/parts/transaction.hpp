@@ -167,7 +167,7 @@ public:
     /// Records the end of a transaction block, and whether it could have done without the primary.
     void end_block()
     {
-        if (!may_defer_begin()) ++ended_count_;
+        if (!may_defer_begin()) ++ended_block_count_;
         constexpr int score_max = 24;
         const int change = has_read_elsewhere_ && !needs_primary_ ? 3 : -1;
         standby_score_ =
@@ -175,7 +175,7 @@ public:
         has_snapshot_ = has_read_elsewhere_ = false;
     }
     /// Returns true once the session has ended three transaction blocks.
-    bool may_defer_begin() const { return ended_count_ == 3; }
+    bool may_defer_begin() const { return ended_block_count_ == 3; }
     /// Returns true after three transactions that did not need the primary, and while at least a
     /// quarter of the session's transactions are of that kind.
     bool expects_standby_only() const { return standby_score_ >= 9; }
@@ -226,7 +226,7 @@ private:
     bool is_in_request_ = false;
     /// Rises with each transaction block that did not need the primary, and falls with the others.
     std::uint8_t standby_score_ : 6 = 0;
-    std::uint8_t ended_count_ : 2 = 0;
+    std::uint8_t ended_block_count_ : 2 = 0;
     int node_ = -1;
     int request_node_ = -1;
     std::optional<int> unreported_loss_;

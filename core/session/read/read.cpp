@@ -12,11 +12,11 @@ using runtime::task;
 namespace {
 
 /// How long to wait for the next message of a request that the client writes in parts.
-constexpr std::chrono::milliseconds rest_wait{5};
+constexpr std::chrono::milliseconds partial_request_wait{5};
 
 }  // namespace
 
-unit read_request(read_parts session)
+unit read_request(input_access session)
 {
     auto& client = session.client();
     // Start no request while the client has unread replies, so that the output buffer stays
@@ -46,7 +46,7 @@ unit read_request(read_parts session)
     }
 }
 
-unit next_segment(read_parts session, server_link& link)
+unit next_segment(input_access session, server_link& link)
 {
     auto& client = session.client();
     for (;;) {
@@ -87,26 +87,26 @@ unit next_segment(read_parts session, server_link& link)
 
 void note_rare_events(client& client, lease& lease, idle_time& idle_time, std::uint32_t events)
 {
-    if (events & event_cancel_sent) lease.forget_cancels();
+    if (events & event_cancel_sent) lease.remove_finished_cancels();
     // A client that starts waiting later ends the reservation itself: see idle_leases.
     if (events & event_reservation && lease.links.empty() && lease.is_slot_contended())
         lease.end_reservation();
     if (events & event_evicted && idle_time.is_counting()) idle_time.evict();
     if (events & event_limits && idle_time.is_counting()) {
         idle_time.end();
-        client.take_settings();
+        client.refresh_settings();
     }
 }
 
-task<> wait_for_rest(idle_parts session)
+task<> wait_for_rest(idle_access session)
 {
     auto& client = session.client();
     runtime::deadline pause{client.events, event_pause};
-    session.home().loop.arm(pause, rest_wait);
+    session.home().loop.arm(pause, partial_request_wait);
     const auto events = co_await client.wait();
     client.note(events);
     note_idle(client, session.lease(), session.idle_time(), events);
-    session.stream().note_pause(pause.has_passed() && (events & event_client_in) == 0);
+    session.stream().note_client_pause(pause.has_passed() && (events & event_client_in) == 0);
 }
 
 }  // namespace pgtorii::core

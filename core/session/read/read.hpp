@@ -1,7 +1,7 @@
 #pragma once
 
 #include "core/runtime/loop/task.hpp"
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 #include <cstdint>
 
@@ -11,10 +11,10 @@ namespace pgtorii::core {
 
 /// Returns the next request, as far as it has arrived, and reads from the client if necessary.
 /// Its type is `none` if the session must wait for more.
-unit read_request(read_parts session);
+unit read_request(input_access session);
 /// Returns the next segment of a partly sent request, as far as it has arrived, and reads from the
 /// client if necessary. After an error, drops everything up to the Sync.
-unit next_segment(read_parts session, server_link& link);
+unit next_segment(input_access session, server_link& link);
 
 /// Handles completed cancel requests, an expired currval() reservation, eviction and changed idle
 /// limits.
@@ -31,6 +31,6 @@ inline void note_idle(client& client, lease& lease, idle_time& idle_time, std::u
 
 /// Waits briefly for the rest of a request. If nothing arrives, the part received is served: the
 /// client may be waiting for a reply, since PostgreSQL reports an error at once.
-runtime::task<> wait_for_rest(idle_parts session);
+runtime::task<> wait_for_rest(idle_access session);
 
 }  // namespace pgtorii::core

@@ -22,7 +22,7 @@ namespace {
 
 /// Returns true if all input of an unfinished request has been forwarded, and the client must send
 /// more. As in Pgpool-II, the idle limits do not apply to COPY data.
-bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work,
+bool is_waiting_for_client(const client_stream& stream, const current_request& work,
                            const server_link& link)
 {
     return work.now.is_open_ended() && stream.streaming_bytes() == 0 &&
@@ -30,7 +30,7 @@ bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work
 }
 
 /// Called before a wait for more of a request, or for its replies.
-void note_waiting(idle_parts session, server_link& link)
+void note_waiting(idle_access session, server_link& link)
 {
     // If the client has paused without a Flush, the server still buffers the end of a long row,
     // which the next segment would wait for.
@@ -47,7 +47,7 @@ void note_waiting(idle_parts session, server_link& link)
 
 /// Forwards all available bytes of a request and its replies. Returns false if the connection is
 /// lost.
-bool pump_request(connection_parts session, server_link& link)
+bool pump_request(connection_access session, server_link& link)
 {
     const auto& progress = session.work().now;
     // A reply may reopen the request: the server asks for COPY data, or skips messages up to a
@@ -57,7 +57,7 @@ bool pump_request(connection_parts session, server_link& link)
 }
 
 /// Returns whether the client has sent a cancel request.
-bool forward_cancel(send_parts session, server_link& link)
+bool forward_cancel(send_access session, server_link& link)
 {
     if (!session.client().wants_cancel) return false;
     session.client().wants_cancel = false;
@@ -81,7 +81,7 @@ void continue_at(relay_state& state, server_link* link)
 }
 
 /// A standby has refused the request, or is down, before the client received any of the answer.
-task<> retry(connection_parts session, relay_state& state, const unit& request)
+task<> retry(connection_access session, relay_state& state, const unit& request)
 {
     if (session.client().is_over())
         state.now = relay_state::status::done;
@@ -89,10 +89,10 @@ task<> retry(connection_parts session, relay_state& state, const unit& request)
         continue_at(state, co_await retry_on_primary(session, request));
 }
 
-task<> retry_after_loss(connection_parts session, relay_state& state, const unit& request)
+task<> retry_after_loss(connection_access session, relay_state& state, const unit& request)
 {
     session.client().flush();
-    take_back_queued(session.client(), session.work(), *state.link);
+    return_queued_to_input(session.client(), session.work(), *state.link);
     if (has_queued(session.work())) {
         note_unanswered(session, *state.link);
         state.now = relay_state::status::link_lost;
@@ -143,7 +143,7 @@ task<> relay(session_state& session, relay_state& state, const unit& request)
         if (!pump_request(session, link)) return retry_after_loss(session, state, request);
         const bool is_answered = link.ledger.is_idle() && !work.now.is_open_ended();
         if (is_answered || session.client.is_over()) {
-            if (work.repair.is_due()) return retry(session, state, request);
+            if (work.retry_buffer.is_due()) return retry(session, state, request);
             state.now = relay_state::status::done;
             return {};
         }

@@ -25,16 +25,16 @@ using runtime::task;
 
 namespace {
 
-std::string_view text_of_retried(const unit_at_work& work)
+std::string_view text_of_retried(const current_request& work)
 {
-    if (work.now.is_query()) return work.repair.query_text();
+    if (work.now.is_query()) return work.retry_buffer.query_text();
     const auto executed = std::ranges::find(work.items, 'E', &request_message::type);
     if (executed == work.items.end() || !executed->statement) return {};
     return executed->statement->text;
 }
 
 /// Cleans up after a request that has failed on a standby whose connection is still open.
-void leave_standby(connection_parts session, server_link& standby)
+void clean_up_standby(connection_access session, server_link& standby)
 {
     session.work().parses.for_each([&standby](const prepared_ptr& unconfirmed) {
         if (unconfirmed) standby.statements[unconfirmed->link_name()] = {.id = unknown_statement};
@@ -46,7 +46,7 @@ void leave_standby(connection_parts session, server_link& standby)
 }
 
 /// Records the Bind and Close messages of the request again, for `node`.
-void move_portals(unit_at_work& work, int node)
+void move_portals(current_request& work, int node)
 {
     work.portals.forget_journal();
     for (auto& item : work.items) {
@@ -54,18 +54,18 @@ void move_portals(unit_at_work& work, int node)
             continue;
         const auto name_at =
             item.offset + protocol::frame_header::size + (item.type == 'C' ? 1U : 0U);
-        item.name = work.repair.messages().substr(name_at, item.name.size());
+        item.name = work.retry_buffer.messages().substr(name_at, item.name.size());
         work.portals.close(item.name);
-        apply_item(work, item);
+        apply_message(work, item);
     }
     work.portals.place(node);
 }
 
 /// Routes a request of a transaction block to the primary. Returns false if the client is gone or
 /// has received an error.
-task<bool> continue_transaction(connection_parts session, unit_route& route)
+task<bool> continue_transaction(connection_access session, unit_route& route)
 {
-    if (!session.lease().main_link() && may_move_transaction(session)) {
+    if (!session.lease().main_connection() && may_move_transaction(session)) {
         displace_transaction(session, session.work().now.node());
         if (!co_await move_transaction(session)) co_return false;
     }
@@ -74,7 +74,7 @@ task<bool> continue_transaction(connection_parts session, unit_route& route)
 }
 
 /// Ends a request that has found no server, and whose error the client has received.
-void end_failed_retry(connection_parts session, std::span<const std::byte> messages)
+void end_failed_retry(connection_access session, std::span<const std::byte> messages)
 {
     auto& client = session.client();
     end_writes(client, session.effects(), session.caching());  // those announced in memcached
@@ -92,28 +92,30 @@ void end_failed_retry(connection_parts session, std::span<const std::byte> messa
 
 }  // namespace
 
-task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work, server_link& link)
+task<bool> may_retry_after_loss(client& client, lease& lease, current_request& work,
+                                server_link& link)
 {
     // A recovery conflict may have been reported right after the replies to the previous request.
-    if (work.lost_error) (void)work.repair.schedule_for_error(work.lost_error->sqlstate);
-    const bool is_down = work.repair.can_retry() && co_await is_gone(client, lease, link.node());
-    if (client.is_over() || (!is_down && !work.repair.is_due())) co_return false;
-    work.repair.schedule();
-    drop_link(client, lease, work, link);
+    if (work.lost_error) (void)work.retry_buffer.schedule_for_error(work.lost_error->sqlstate);
+    const bool is_down =
+        work.retry_buffer.can_retry() && co_await is_gone(client, lease, link.node());
+    if (client.is_over() || (!is_down && !work.retry_buffer.is_due())) co_return false;
+    work.retry_buffer.schedule();
+    drop_connection(client, lease, work, link);
     co_return true;
 }
 
-task<server_link*> retry_on_primary(connection_parts session, const unit& request)
+task<server_link*> retry_on_primary(connection_access session, const unit& request)
 {
     auto& work = session.work();
     auto& client = session.client();
-    const auto messages = work.repair.begin_retry();
-    if (auto* const standby = session.lease().link_to(work.now.node())) {
-        leave_standby(session, *standby);
+    const auto messages = work.retry_buffer.begin_retry();
+    if (auto* const standby = session.lease().connection_to(work.now.node())) {
+        clean_up_standby(session, *standby);
         // The answers to later reads may be older than what the primary will show.
         const bool has_later_reads = has_queued(work);
-        take_back_queued(client, work, *standby);
-        if (has_later_reads) drop_link(client, session.lease(), work, *standby);
+        return_queued_to_input(client, work, *standby);
+        if (has_later_reads) drop_connection(client, session.lease(), work, *standby);
     }
     client.flush();
     session.caching().recorded = nullptr;
@@ -127,22 +129,23 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& reques
     const auto* const cache = session.cluster().cache;
     if (cache && cache->shared) co_await announce_writes(session, request, true);
     const bool is_in_transaction = session.transaction().status() != 'I';
-    const bool begins = work.now.has_carried_begin;
-    work.now.is_marked = false;
+    const bool begins = work.now.has_sent_deferred_begin;
+    work.now.has_commit_mark = false;
     server_link* link = nullptr;
     if (begins)
         link = co_await move_to_next_primary(session);
     else if (!is_in_transaction || co_await continue_transaction(session, route))
-        link = co_await check_out_link(session, route);
-    if (!link && !client.is_over()) co_await fail_own_transaction(session);
+        link = co_await check_out_connection(session, route);
+    if (!link && !client.is_over()) co_await fail_after_local_error(session);
     if (client.is_over()) co_return nullptr;
     if (!link) {
         end_failed_retry(session, messages);
         co_return nullptr;
     }
     if (work.way.reason == routing::reason::read_balanced) {
-        work.way.reason = work.repair.was_rejected_as_write() ? routing::reason::remembered_write
-                                                              : routing::reason::no_standby;
+        work.way.reason = work.retry_buffer.was_rejected_as_write()
+                              ? routing::reason::remembered_write
+                              : routing::reason::no_standby;
     }
     work.timer.retry(session.home().loop.now());
     enter_request(work);
@@ -153,7 +156,7 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& reques
         send_query(session, *link, request, messages);
     } else {
         if (work.way.is_single_statement)
-            keep_portal(session.transaction(), work, link->node());
+            record_portal(session.transaction(), work, link->node());
         else if (is_in_transaction)
             move_portals(work, link->node());
         send_extended(session, *link, messages);
@@ -162,7 +165,8 @@ task<server_link*> retry_on_primary(connection_parts session, const unit& reques
     co_return link;
 }
 
-void remember_refusal(const client& client, const session_record& record, const unit_at_work& work)
+void remember_refusal(const client& client, const session_record& record,
+                      const current_request& work)
 {
     if (!work.now.has_failed() && !client.is_over())
         remember_write(client, record, text_of_retried(work));

@@ -27,7 +27,7 @@ namespace {
 
 /// Waits until `link` has answered its part of a request that continues elsewhere. Returns false if
 /// the connection is lost, the server reports an error, or the session is over.
-task<bool> settle(connection_parts session, server_link& link)
+task<bool> await_segment_replies(connection_access session, server_link& link)
 {
     auto& client = session.client();
     if (link.ledger.is_settled()) co_return !link.ledger.is_skipping();
@@ -48,30 +48,31 @@ task<bool> settle(connection_parts session, server_link& link)
 
 /// Returns a connection for a segment that must go to another node. Returns null if the client has
 /// received an error or is gone.
-task<server_link*> connection_for_segment(connection_parts session, unit_route& route)
+task<server_link*> connection_for_segment(connection_access session, unit_route& route)
 {
-    auto* next_link = session.lease().link_to(route.node);
-    const bool serves_request =
-        next_link && next_link->ledger.awaits_sync() && next_link->ledger.is_settled();
-    if (!serves_request) next_link = ready_link(session, route.node);
-    if (!next_link) next_link = co_await make_link_ready(session, route);
-    co_return next_link;
+    auto* next_connection = session.lease().connection_to(route.node);
+    const bool serves_request = next_connection && next_connection->ledger.awaits_sync() &&
+                                next_connection->ledger.is_settled();
+    if (!serves_request) next_connection = ready_connection(session, route.node);
+    if (!next_connection) next_connection = co_await prepare_connection(session, route);
+    co_return next_connection;
 }
 
 /// Answers a pgtorii command that follows messages for a server. If it fails, the server's part of
 /// the request fails too.
-task<> serve_command_segment(connection_parts session, server_link& link, const unit& request)
+task<> serve_command_segment(connection_access session, server_link& link, const unit& request)
 {
     auto& work = session.work();
     work.now.awaits_bind = false;
-    if (!co_await settle(session, link) || !may_take_segment(session.client(), link)) co_return;
+    if (!co_await await_segment_replies(session, link) || !may_take_segment(session.client(), link))
+        co_return;
     if (co_await answer_command_messages(session, request) || session.client().is_over()) co_return;
     work.now.fail();
     session.record().tracker.failed();
     append_internal_parse(session.home(), link, "pgtorii: another part of this request has failed");
     send_buffered(session.home(), link);
     work.now.send_to(link.node());
-    (void)co_await settle(session, link);
+    (void)co_await await_segment_replies(session, link);
 }
 
 }  // namespace
@@ -82,13 +83,14 @@ bool may_take_segment(const client& client, const server_link& link)
            link.ledger.size() < ledger_size_max && link.skip_bytes == 0;
 }
 
-task<served_segment> serve_segment(connection_parts session, server_link& link)
+task<served_segment> serve_segment(connection_access session, server_link& link)
 {
     auto& client = session.client();
     const served_segment nothing{&link, false};
     const served_segment stopped{&link, true};
     session.work().way.has_waited = false;
-    if (has_pending_state_change(session.work(), link) && !co_await settle(session, link))
+    if (has_pending_state_change(session.work(), link) &&
+        !co_await await_segment_replies(session, link))
         co_return stopped;
     auto segment = next_segment(session, link);
     switch (segment.type) {
@@ -105,7 +107,7 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
     auto route = analyze_and_route(session, segment);
     if (must_wait(session, route)) {
         // An error from the wait must not overtake the replies to earlier messages.
-        if (!co_await settle(session, link)) co_return stopped;
+        if (!co_await await_segment_replies(session, link)) co_return stopped;
         route = co_await wait_to_route(session, segment);
         if (client.is_over()) co_return nothing;
         if (client.wants_cancel) {
@@ -124,26 +126,27 @@ task<served_segment> serve_segment(connection_parts session, server_link& link)
         if (co_await answer_after_describe(session, segment, route, link)) co_return stopped;
         if (client.is_over()) co_return nothing;
     }
-    auto* next_link = &link;
+    auto* next_connection = &link;
     // After an error only the Sync is left, which must go to this server. So must every message
     // during COPY FROM STDIN.
     if (link.ledger.is_skipping() || link.ledger.is_copying_in()) route.node = link.node();
     if (route.node != link.node()) {
         // After an error the segment is dropped with the rest.
-        if (!co_await settle(session, link)) co_return stopped;
-        if (segment.bytes == 0) need_statements_of_query(client, session.record(), session.work());
+        if (!co_await await_segment_replies(session, link)) co_return stopped;
+        if (segment.bytes == 0)
+            require_statements_of_query(client, session.record(), session.work());
         const auto wanted_at = session.home().loop.now();
-        next_link = co_await connection_for_segment(session, route);
+        next_connection = co_await connection_for_segment(session, route);
         session.work().timer.wait_time += session.home().loop.now() - wanted_at;
         if (client.is_over()) co_return nothing;
-        if (!next_link) {
+        if (!next_connection) {
             co_await fail_segment(session);
             co_return served_segment{};
         }
     }
     session.work().way.reason = route.choice.reason;
-    send_request(session, *next_link, segment);
-    co_return served_segment{next_link, true};
+    send_request(session, *next_connection, segment);
+    co_return served_segment{next_connection, true};
 }
 
 }  // namespace pgtorii::core

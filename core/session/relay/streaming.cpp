@@ -26,8 +26,8 @@ namespace {
 
 /// Prepares `link` for a Query inside an extended request, so that the statement names in it refer
 /// to this session's statements. `bytes` is the part of the Query that has arrived.
-void prepare_query_within(pin_parts session, server_link& link, std::span<const std::byte> bytes,
-                          bool is_whole)
+void prepare_embedded_query(pinning_access session, server_link& link,
+                            std::span<const std::byte> bytes, bool is_whole)
 {
     auto& work = session.work();
     const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
@@ -39,20 +39,20 @@ void prepare_query_within(pin_parts session, server_link& link, std::span<const 
     if (link.ledger.is_skipping() || session.transaction().status() == 'E') return;
     for (const auto& name :
          foreign_statements(session.record(), session.lease(), work, link, *work.facts))
-        close_on_link(session.home(), link, name);
+        close_server_statement(session.home(), link, name);
     if (must_discard_sequences(session, link, work.facts))
-        discard_sequences_within(session.home(), link);
+        discard_sequences_in_request(session.home(), link);
     work.needed_statements.clear();
     for (const auto& each : work.facts->statements)
-        need_statement(session.client(), session.record(), work, each);
+        require_named_statements(session.client(), session.record(), work, each);
     for (const auto& each : std::exchange(work.needed_statements, {})) {
         if (lacks_statement(session.record(), link, *each, each->name))
-            replay_within(session.home(), session.record(), session.transaction(), link, *each);
+            replay_in_request(session.home(), session.record(), session.transaction(), link, *each);
     }
 }
 
-void note_query_within(send_parts session, server_link& link, std::span<const std::byte> bytes,
-                       bool is_whole)
+void note_embedded_query(send_access session, server_link& link, std::span<const std::byte> bytes,
+                         bool is_whole)
 {
     auto& work = session.work();
     const std::string_view body{reinterpret_cast<const char*>(bytes.data()) + 5, bytes.size() - 5};
@@ -69,7 +69,7 @@ void note_query_within(send_parts session, server_link& link, std::span<const st
     work.now.has_effects = is_whole && routing::has_session_effects(*work.facts);
     work.effects_text = work.now.has_effects ? body.substr(0, body.find('\0')) : std::string_view{};
     work.now.statement_index = 0;
-    work.now.has_query_within = true;
+    work.now.has_embedded_query = true;
     work.commit.give_up();
     work.portals.close({});
     link.statements.erase(std::string{});  // every Query drops the unnamed statement
@@ -80,7 +80,7 @@ void note_query_within(send_parts session, server_link& link, std::span<const st
 std::size_t needed_bytes(const client& client, protocol::frame_header header)
 {
     if (header.type == 'd' || header.type == 'f') return protocol::frame_header::size;
-    if (header.total() <= whole_bytes_max(*client.settings)) return header.total();
+    if (header.total() <= buffered_bytes_max(*client.settings)) return header.total();
     if ((header.type == 'P' || header.type == 'Q') &&
         header.total() <= statement_bytes_max(*client.settings))
         return header.total();
@@ -110,7 +110,7 @@ void forward_copy_data(client& client, client_stream& stream, server_link& link,
 
 /// Forwards one message of an unfinished request. Returns false if the message ends the session or
 /// must wait.
-bool forward_message(send_parts session, server_link& link, protocol::frame_header header)
+bool forward_message(send_access session, server_link& link, protocol::frame_header header)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -135,9 +135,9 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         client.log_received(buffered.first(available));
         // A Query inside an extended request ends that request.
         if (session.lease().links.size() > 1) end_request_elsewhere(session, &link);
-        prepare_query_within(session, link, buffered.first(available), is_whole);
+        prepare_embedded_query(session, link, buffered.first(available), is_whole);
         link.ledger.expect(protocol::expected_kind::query);
-        note_query_within(session, link, buffered.first(available), is_whole);
+        note_embedded_query(session, link, buffered.first(available), is_whole);
         work.now.sent_query(!is_whole);
         break;
     default: {
@@ -150,9 +150,9 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         }
         request_message item;
         if (is_whole) {
-            read_item(session, header, 0, item);
+            decode_message(session, header, 0, item);
         } else {
-            item = read_item_head(client, session.record(), work, header);
+            item = decode_message_head(client, session.record(), work, header);
         }
         const bool takes_data = link.ledger.is_copying_in() && !link.ledger.has_copy_end();
         if (is_whole && !takes_data && is_for_command(work, item)) [[unlikely]] {
@@ -163,11 +163,11 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
         if (work.process_ids && awaits_session_lookup(work)) return false;
         client.log_received(buffered.first(available));
         if (work.now.has_executed) item.reason = routing::reason::multi_statement;
-        apply_item(work, item);
+        apply_message(work, item);
         work.portals.place(link.node());
-        prepare_item(session, link, item, {});
-        if (work.commit.is_enabled()) mark_before_item(session, link, item, {});
-        expect_item(session, link, item, link.node() != session.lease().main_node());
+        prepare_for_message(session, link, item, {});
+        if (work.commit.is_enabled()) mark_before_message(session, link, item, {});
+        note_message_sent(session, link, item, link.node() != session.lease().main_node());
         is_written = is_renamed(item);
         if (is_written)
             write_renamed(session.home(), link, item, client.input.bytes().first(available));
@@ -188,7 +188,7 @@ bool forward_message(send_parts session, server_link& link, protocol::frame_head
 
 /// Forwards the client's messages of an unfinished request: the rest of a long statement, streamed
 /// extended messages, or COPY data. Returns true if it has made progress.
-bool forward_client(send_parts session, server_link& link)
+bool forward_client(send_access session, server_link& link)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -233,7 +233,7 @@ bool forward_client(send_parts session, server_link& link)
         }
         const auto needed = header ? needed_bytes(client, *header) : protocol::frame_header::size;
         if (buffered.size() < needed) {
-            // One read for each call, so that pump_link() bounds the work between two yields.
+            // One read for each call, so that pump_connection() bounds the work between two yields.
             if (has_read || !client.read_more(needed)) break;
             has_read = has_progressed = true;
             continue;
@@ -253,10 +253,10 @@ bool forward_client(send_parts session, server_link& link)
 
 }  // namespace
 
-bool pump(connection_parts session, server_link& link)
+bool pump(connection_access session, server_link& link)
 {
     const auto& progress = session.work().now;
-    return pump_link(session, link, [&] {
+    return pump_connection(session, link, [&] {
         return progress.is_streaming() && link.output.size() < server_link::output_bytes_max &&
                forward_client(session, link);
     });

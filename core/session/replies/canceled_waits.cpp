@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::size_t unconfirmed_bytes_max = 1024 * 1024;
 
-bool may_wait_for_standbys(pin_parts session, const server_link& link)
+bool may_wait_for_standbys(pinning_access session, const server_link& link)
 {
     return session.cluster().view->is_synchronous && session.record().tracker.unit_may_commit() &&
            link.node() == session.lease().main_node() && !session.work().own.is_at_work;
@@ -21,13 +21,13 @@ bool may_wait_for_standbys(pin_parts session, const server_link& link)
 
 }  // namespace
 
-void note_cancel_sent(pin_parts session, const server_link& link)
+void note_cancel_sent(pinning_access session, const server_link& link)
 {
     if (may_wait_for_standbys(session, link))
         session.work().now.commit_wait.note(commit_wait::sign::cancel_sent);
 }
 
-void cancel_statement(pin_parts session, server_link& link)
+void cancel_statement(pinning_access session, server_link& link)
 {
     note_cancel_sent(session, link);
     // The server may have reached any of the queued requests.
@@ -35,14 +35,14 @@ void cancel_statement(pin_parts session, server_link& link)
     session.lease().cancel(link);
 }
 
-void note_slow_commit(pin_parts session, const server_link& link)
+void note_slow_commit(pinning_access session, const server_link& link)
 {
     if (session.home().loop.now() - link.last_request_at >= fixed_limits.slow_commit &&
         may_wait_for_standbys(session, link))
         session.work().now.commit_wait.note(commit_wait::sign::slow);
 }
 
-bool inspect_commit_reply(reply_parts session, std::span<const std::byte> earlier,
+bool inspect_commit_reply(reply_access session, std::span<const std::byte> earlier,
                           std::span<const std::byte> message, const protocol::step& reply)
 {
     auto& work = session.work();
@@ -53,7 +53,7 @@ bool inspect_commit_reply(reply_parts session, std::span<const std::byte> earlie
     auto text = protocol::as_text(body);
     text = header.type == 'E' ? protocol::read_error(body).sqlstate.value_or("")
                               : text.substr(0, text.find('\0'));
-    const bool is_last = !work.facts || work.now.has_query_within ||
+    const bool is_last = !work.facts || work.now.has_embedded_query ||
                          work.now.statement_index + 1 >= work.facts->statements.size();
     auto next = work.now.commit_wait;
     const bool was_holding = next.is_holding();
@@ -79,7 +79,7 @@ bool inspect_commit_reply(reply_parts session, std::span<const std::byte> earlie
     return true;
 }
 
-void end_unconfirmed(client& client, unit_at_work& work)
+void end_unconfirmed(client& client, current_request& work)
 {
     work.unconfirmed_replies = std::string{};
     const auto error = unconfirmed_commit_error();

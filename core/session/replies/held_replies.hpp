@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 #include "core/session/replies/loss.hpp"
 #include "protocol/byte_reader.hpp"
 
@@ -12,30 +12,31 @@
 namespace pgtorii::core {
 
 /// Sends the held replies. The request can then no longer be retried.
-inline void release_held(client& client, unit_at_work& work)
+inline void release_held_replies(client& client, current_request& work)
 {
-    work.repair.release([&](std::span<const std::byte> held) { client.send(held); });
+    work.retry_buffer.release([&](std::span<const std::byte> held) { client.send(held); });
 }
 
 /// Sends replies to the client, or holds them while a retry is possible.
-inline void pass(client& client, cache_state& caching, unit_at_work& work,
+inline void pass(client& client, cache_state& caching, current_request& work,
                  std::span<const std::byte> bytes)
 {
-    auto& repair = work.repair;
+    auto& retry_buffer = work.retry_buffer;
     if (work.now.commit_wait.is_holding()) [[unlikely]] {
         if (!client.is_over()) work.unconfirmed_replies += protocol::as_text(bytes);
         return;
     }
     if (caching.recorded) caching.recorded->add(bytes);
-    if (!repair.try_hold(bytes)) return client.send(bytes);
+    if (!retry_buffer.try_hold(bytes)) return client.send(bytes);
     // The request cannot be retried if the server sends this many bytes of notices before its
     // result.
     const auto limit = static_cast<std::size_t>(client.settings->repair_bytes_max);
-    if (repair.can_retry() && repair.held_bytes() > limit) release_held(client, work);
+    if (retry_buffer.can_retry() && retry_buffer.held_bytes() > limit)
+        release_held_replies(client, work);
 }
 
 /// Replaces the current reply by the error that the transaction was lost with this node.
-inline void report_rollback(client& client, unit_at_work& work, int node)
+inline void report_rollback(client& client, current_request& work, int node)
 {
     const auto error = rolled_back_error(node);
     work.tell_instead(error);

@@ -9,7 +9,7 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-task<bool> finish_internal(query_parts session, server_link& link, query_purpose purpose)
+task<bool> finish_internal(internal_query_access session, server_link& link, query_purpose purpose)
 {
     auto& client = session.client();
     auto& own = session.work().own;
@@ -34,19 +34,19 @@ task<bool> finish_internal(query_parts session, server_link& link, query_purpose
     co_return can_continue && !own.has_failed;
 }
 
-task<bool> run_internal(query_parts session, server_link& link, std::string_view sql,
+task<bool> run_internal(internal_query_access session, server_link& link, std::string_view sql,
                         query_purpose purpose)
 {
     send_internal_query(session.home(), link, sql);
     co_return co_await finish_internal(session, link, purpose);
 }
 
-task<bool> run_state_query(query_parts session, server_link& link, std::string_view sql)
+task<bool> run_state_query(internal_query_access session, server_link& link, std::string_view sql)
 {
     auto& own = session.work().own;
     const auto known =
         std::ranges::find(own.prefetched, sql, &std::pair<std::string, std::string>::first);
-    if (known == own.prefetched.end() || &link != session.lease().main_link())
+    if (known == own.prefetched.end() || &link != session.lease().main_connection())
         co_return co_await run_internal(session, link, sql, query_purpose::state_check);
     own.value = std::move(known->second);
     own.prefetched.erase(known);

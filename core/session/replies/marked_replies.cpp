@@ -11,7 +11,7 @@ namespace {
 /// The size of PostgreSQL's output buffer.
 constexpr std::size_t held_results_max = 8192;
 
-void send_results(client& client, cache_state& caching, unit_at_work& work)
+void send_results(client& client, cache_state& caching, current_request& work)
 {
     if (work.held_results.empty()) return;
     pass(client, caching, work, std::as_bytes(std::span{work.held_results}));
@@ -20,7 +20,7 @@ void send_results(client& client, cache_state& caching, unit_at_work& work)
 
 /// Completes the transaction ID query when its row arrives, or at any error, after which the server
 /// may skip it.
-void note_mark(unit_at_work& work, server_link& link, char type, std::span<const std::byte> body,
+void note_mark(current_request& work, server_link& link, char type, std::span<const std::byte> body,
                const protocol::step& reply)
 {
     const bool is_mark = reply.tag == mark_tag;
@@ -33,7 +33,7 @@ void note_mark(unit_at_work& work, server_link& link, char type, std::span<const
 
 }  // namespace
 
-bool take_marked_reply(reply_parts session, server_link& link, std::span<const std::byte> message,
+bool take_marked_reply(reply_access session, server_link& link, std::span<const std::byte> message,
                        const protocol::step& reply, bool is_for_client)
 {
     auto& work = session.work();
@@ -48,7 +48,7 @@ bool take_marked_reply(reply_parts session, server_link& link, std::span<const s
 
     // For a Query, CommandComplete follows the commit. Notices of the commit precede it, and an
     // error replaces it.
-    const bool is_query = work.now.is_query() && !work.now.has_query_within;
+    const bool is_query = work.now.is_query() && !work.now.has_embedded_query;
     if (!is_query || type != 'N') {
         if (!is_query || type != 'E') work.held_results += work.held_completion;
         work.held_completion.clear();
@@ -59,14 +59,14 @@ bool take_marked_reply(reply_parts session, server_link& link, std::span<const s
     work.told_instead.clear();
     if (is_urgent || work.held_results.size() > held_results_max)
         send_results(session.client(), session.caching(), work);
-    if (is_end) work.now.is_marked = false;
+    if (is_end) work.now.has_commit_mark = false;
     return is_for_client;
 }
 
-void send_results_before_error(client& client, cache_state& caching, unit_at_work& work)
+void send_results_before_error(client& client, cache_state& caching, current_request& work)
 {
     send_results(client, caching, work);
-    work.now.is_marked = false;
+    work.now.has_commit_mark = false;
 }
 
 }  // namespace pgtorii::core

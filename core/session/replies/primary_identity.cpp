@@ -6,7 +6,7 @@
 
 namespace pgtorii::core {
 
-std::optional<primary_run> read_primary_run(query_parts session, const server_link& link)
+std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link)
 {
     const auto& own = session.work().own;
     auto run = own.has_failed ? std::nullopt : primary_run::read(own.value);
@@ -16,7 +16,7 @@ std::optional<primary_run> read_primary_run(query_parts session, const server_li
     return run;
 }
 
-runtime::task<bool> query_primary_run(query_parts session, server_link& link)
+runtime::task<bool> query_primary_run(internal_query_access session, server_link& link)
 {
     (void)co_await run_internal(session, link, primary_run::sql());
     if (link.is_broken()) co_return false;

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 // Identifies the run (the time between two restarts) of the primary that a connection leads to, for
 // resolve_commits.
@@ -17,10 +17,10 @@ inline bool lacks_primary_run(const client& client, const lease& lease, const se
 
 /// Parses the primary's run from the result of the last internal query. Returns nullopt if that
 /// failed.
-std::optional<primary_run> read_primary_run(query_parts session, const server_link& link);
+std::optional<primary_run> read_primary_run(internal_query_access session, const server_link& link);
 
 /// Queries the primary's run and stores it in `link`, or logs why commits cannot be resolved.
 /// Returns false if the connection is lost.
-runtime::task<bool> query_primary_run(query_parts session, server_link& link);
+runtime::task<bool> query_primary_run(internal_query_access session, server_link& link);
 
 }  // namespace pgtorii::core

@@ -39,7 +39,7 @@ constexpr std::size_t error_bytes_min = 69;
 
 /// Returns true for replies that reveal a statement's outcome, after which it cannot be retried
 /// transparently. Errors are handled separately.
-constexpr bool ends_hold(char type)
+constexpr bool prevents_retry(char type)
 {
     switch (type) {
     case 'D':
@@ -57,7 +57,7 @@ constexpr bool ends_hold(char type)
 }
 
 /// Returns true if the client receives the notice.
-bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> body,
+bool on_notice(client& client, current_request& work, std::span<const std::byte> body,
                const protocol::step& reply, bool is_internal_reply)
 {
     const auto notice = protocol::read_error(body);
@@ -69,7 +69,7 @@ bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> bo
             work.own.was_wait_canceled = true;
         } else {
             work.now.commit_wait.note(commit_wait::sign::warning);
-            if (work.repair.can_retry()) release_held(client, work);
+            if (work.retry_buffer.can_retry()) release_held_replies(client, work);
         }
     }
     // Before a crash restart, a server warns its clients that they lose their connection. At a
@@ -92,7 +92,7 @@ constexpr bool is_inspected(char type)
 }
 
 /// Saves the first column of a row of an internal query.
-void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
+void note_internal_value(current_request& work, std::span<const std::byte> body)
 {
     if (work.own.rows) work.own.rows->emplace_back(protocol::as_text(body));
     if (body.size() < 6) return;
@@ -102,7 +102,7 @@ void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
 }
 
 /// Records the result type from a RowDescription or NoData.
-void note_described(unit_at_work& work, server_link& link, char type,
+void note_described(current_request& work, server_link& link, char type,
                     std::span<const std::byte> body, const protocol::step& reply)
 {
     using protocol::expected_kind;
@@ -129,7 +129,7 @@ void note_described(unit_at_work& work, server_link& link, char type,
 
 /// Returns true if a RESET has caused this ParameterStatus for application_name. PostgreSQL 13
 /// sends it while the statement runs, later versions at the end of the request.
-bool reports_reset(unit_at_work& work, const protocol::step& reply)
+bool reports_reset(current_request& work, const protocol::step& reply)
 {
     using routing::setting_change;
     const routing::statement_facts* running = nullptr;
@@ -149,11 +149,11 @@ bool reports_reset(unit_at_work& work, const protocol::step& reply)
 /// Handles a ParameterStatus for application_name, which is not kept in session_settings. On a
 /// shared connection RESET restores the name of the client that opened it, and the server reports
 /// every change anyway. Returns true to forward the message.
-bool on_application_name(client& client, const lease& lease, unit_at_work& work, server_link& link,
-                         std::string_view value, const protocol::step& reply)
+bool on_application_name(client& client, const lease& lease, current_request& work,
+                         server_link& link, std::string_view value, const protocol::step& reply)
 {
     link.application_name = value;
-    if (work.own.is_at_work || &link != lease.main_link()) return false;
+    if (work.own.is_at_work || &link != lease.main_connection()) return false;
     const bool is_reset = reports_reset(work, reply) && client.pool->shares_names;
     const auto new_name = is_reset ? client.startup_application_name() : value;
     if (new_name == client.application_name()) return false;
@@ -169,7 +169,7 @@ bool on_application_name(client& client, const lease& lease, unit_at_work& work,
 
 /// Gives a session's own notifications the process ID that its client received at login. Returns
 /// true to forward the message unchanged.
-bool on_notification(const client& client, unit_at_work& work, const server_link& link,
+bool on_notification(const client& client, current_request& work, const server_link& link,
                      std::span<const std::byte> body)
 {
     if (body.size() < sizeof link.backend_pid) return true;
@@ -190,7 +190,7 @@ bool on_notification(const client& client, unit_at_work& work, const server_link
 
 /// Handles a ParameterStatus. Returns true to forward it, unless an internal query has caused it or
 /// it only shows that the server is a standby.
-bool on_parameter(reply_parts session, server_link& link, std::span<const std::byte> body,
+bool on_parameter(reply_access session, server_link& link, std::span<const std::byte> body,
                   const protocol::step& reply)
 {
     const auto parameter = protocol::read_parameter_status(body);
@@ -209,14 +209,14 @@ bool on_parameter(reply_parts session, server_link& link, std::span<const std::b
     if (parameter->name == "TimeZone" || parameter->name == "DateStyle" ||
         parameter->name == "IntervalStyle")
         note_text_setting_changed(session.record(), session.lease());
-    const bool is_main = &link == session.lease().main_link();
+    const bool is_main = &link == session.lease().main_connection();
     const bool reveals_standby =
         parameter->name == "in_hot_standby" || parameter->name == "default_transaction_read_only";
     return is_main || !reveals_standby;
 }
 
 /// Applies the effects of a completed statement to the session.
-void on_completed(reply_parts session, server_link& link, const protocol::step& reply,
+void on_completed(reply_access session, server_link& link, const protocol::step& reply,
                   std::span<const std::byte> body)
 {
     auto& work = session.work();
@@ -256,7 +256,7 @@ void on_completed(reply_parts session, server_link& link, const protocol::step& 
 
 /// Handles ReadyForQuery. Returns false if the client must not receive it yet: a failure on a
 /// standby must first abort the transaction on the primary, or the catalog must be checked.
-bool on_ready(reply_parts session, server_link& link, char status)
+bool on_ready(reply_access session, server_link& link, char status)
 {
     auto& work = session.work();
     auto& record = session.record();
@@ -273,7 +273,7 @@ bool on_ready(reply_parts session, server_link& link, char status)
     work.parses.clear();
     if (status == 'E') work.portals.undo_unanswered();
     work.portals.forget_journal();
-    const bool is_main = &link == session.lease().main_link();
+    const bool is_main = &link == session.lease().main_connection();
     if (work.now.has_failed_on_main() && !is_main) {
         work.now.hold_ready_for_abort();
         return false;
@@ -292,11 +292,12 @@ bool on_ready(reply_parts session, server_link& link, char status)
 }
 
 /// Applies a reply to the session. Returns true to forward it to the client.
-bool on_reply(reply_parts session, server_link& link, char type, std::span<const std::byte> body,
+bool on_reply(reply_access session, server_link& link, char type, std::span<const std::byte> body,
               const protocol::step& reply)
 {
     auto& work = session.work();
-    const bool is_internal_reply = reply.what == protocol::verdict::swallow || work.repair.is_due();
+    const bool is_internal_reply =
+        reply.what == protocol::verdict::swallow || work.retry_buffer.is_due();
     switch (type) {
     case 'D':
         if (!is_internal_reply) return true;
@@ -388,8 +389,8 @@ bool on_reply(reply_parts session, server_link& link, char type, std::span<const
 
 /// Forwards replies when log_backend_messages is on or notices are held. Notices must precede
 /// ReadyForQuery, after which the client reads nothing until its next request.
-void pass_and_log(client& client, cache_state& caching, unit_at_work& work, server_link& link,
-                  std::span<const std::byte> passed, std::span<const std::byte> logged)
+void forward_and_log(client& client, cache_state& caching, current_request& work, server_link& link,
+                     std::span<const std::byte> passed, std::span<const std::byte> logged)
 {
     constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
     constexpr std::size_t ready_bytes = ready_header.size() + 1;
@@ -406,7 +407,7 @@ void pass_and_log(client& client, cache_state& caching, unit_at_work& work, serv
 }
 
 /// Returns true if the connection's next reply belongs to a request that is still queued.
-bool is_between_requests(const unit_at_work& work, const server_link& link)
+bool is_between_requests(const current_request& work, const server_link& link)
 {
     return has_queued(work) && link.node() == work.pipeline->node() && link.ledger.is_idle();
 }
@@ -414,7 +415,7 @@ bool is_between_requests(const unit_at_work& work, const server_link& link)
 /// Processes a buffer of replies, and forwards those for the client. Returns the number of bytes
 /// consumed; the caller must pass the incomplete rest again. Returns nullopt for an unexpected
 /// message.
-std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
+std::optional<std::size_t> scan_replies(reply_access session, server_link& link,
                                         std::span<const std::byte> bytes)
 {
     auto& work = session.work();
@@ -461,9 +462,9 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
             if (reply.is_fatal) (void)on_error(session, link, body, reply);
             return std::nullopt;
         }
-        if (work.repair.can_retry() && ends_hold(header->type) &&
+        if (work.retry_buffer.can_retry() && prevents_retry(header->type) &&
             reply.what == protocol::verdict::forward)
-            release_held(client, work);
+            release_held_replies(client, work);
         if (work.now.commit_wait.is_suspected() && reply.what == protocol::verdict::forward &&
             inspect_commit_reply(session, bytes.subspan(unsent_from, at - unsent_from),
                                  bytes.subspan(at, available), reply)) [[unlikely]]
@@ -471,7 +472,7 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
         bool is_for_client = header->type == 'D' && reply.what == protocol::verdict::forward
                                  ? true
                                  : on_reply(session, link, header->type, body, reply);
-        if (work.now.is_marked) [[unlikely]] {
+        if (work.now.has_commit_mark) [[unlikely]] {
             pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
             unsent_from = at + available;
             is_for_client = take_marked_reply(session, link, bytes.subspan(at, available), reply,
@@ -497,15 +498,15 @@ std::optional<std::size_t> scan_replies(reply_parts session, server_link& link,
         !client.has_held_notices())
         pass(client, session.caching(), work, bytes.subspan(unsent_from, at - unsent_from));
     else
-        pass_and_log(client, session.caching(), work, link,
-                     bytes.subspan(unsent_from, at - unsent_from),
-                     bytes.subspan(first, at - first));
+        forward_and_log(client, session.caching(), work, link,
+                        bytes.subspan(unsent_from, at - unsent_from),
+                        bytes.subspan(first, at - first));
     return at;
 }
 
 }  // namespace
 
-void complete_without_server(reply_parts session, server_link& primary,
+void complete_without_server(reply_access session, server_link& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status)
 {
@@ -514,12 +515,12 @@ void complete_without_server(reply_parts session, server_link& primary,
     always_assert(is_ready);
 }
 
-bool apply_replies(reply_parts session, server_link& link, std::span<const std::byte> replies)
+bool apply_replies(reply_access session, server_link& link, std::span<const std::byte> replies)
 {
     return scan_replies(session, link, replies) == replies.size();
 }
 
-void apply_kept_replies(reply_parts session, server_link& link)
+void apply_saved_replies(reply_access session, server_link& link)
 {
     auto& client = session.client();
     auto& pipeline = *session.work().pipeline;
@@ -543,7 +544,7 @@ bool reply_reader::read(server_link& link) const
     auto& client = session.client;
     if (has_queued(*session.work)) [[unlikely]] {
         if (is_between_requests(*session.work, link)) return true;
-        client.gather_output();
+        client.batch_output();
     }
     const auto scratch = session.home().loop.scratch();
     const auto carried = link.carry.size();
@@ -560,19 +561,19 @@ bool reply_reader::read(server_link& link) const
     client.is_mid_message = session.lease.has_partial_reply();
     if (!used) return false;
     if (is_between_requests(*session.work, link)) [[unlikely]]
-        session.work->pipeline->keep_replies(bytes.subspan(*used));
+        session.work->pipeline->save_replies(bytes.subspan(*used));
     else
         link.carry.assign(bytes.begin() + static_cast<std::ptrdiff_t>(*used), bytes.end());
     if (client.has_held_notices()) client.release_notices();
     return true;
 }
 
-bool pump_replies(query_parts session, server_link& link)
+bool pump_replies(internal_query_access session, server_link& link)
 {
-    return pump_link(session, link, [] { return false; });
+    return pump_connection(session, link, [] { return false; });
 }
 
-bool pump_internal(query_parts session, server_link& link)
+bool pump_internal(internal_query_access session, server_link& link)
 {
     session.work().own.is_at_work = true;
     const bool can_continue = pump_replies(session, link);

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
@@ -12,7 +12,7 @@ inline constexpr int read_count_max = 16;
 /// Moves all bytes that can be moved now between `link` and the client. `feed` sends more to the
 /// server, and returns whether it did. Returns false if the connection is lost.
 template <class Feed>
-bool pump_link(query_parts session, server_link& link, Feed feed)
+bool pump_connection(internal_query_access session, server_link& link, Feed feed)
 {
     auto& client = session.client();
     auto& work = session.work();
@@ -29,28 +29,28 @@ bool pump_link(query_parts session, server_link& link, Feed feed)
         }
         if (!has_progressed || (link.ledger.is_idle() && !work.now.is_open_ended())) return true;
         if (round == read_count_max) {
-            client.events.yield(event_link_in);
+            client.events.yield(event_server_in);
             return true;
         }
     }
 }
 /// Forwards the available replies, but no further messages of the client. Returns false if the
 /// connection is lost.
-bool pump_replies(query_parts session, server_link& link);
+bool pump_replies(internal_query_access session, server_link& link);
 /// Processes the available replies to internal queries. Returns false if the connection is lost.
-bool pump_internal(query_parts session, server_link& link);
+bool pump_internal(internal_query_access session, server_link& link);
 
 /// Handles whole messages as if `link` had sent them. Returns false if they are not the expected
 /// replies.
-bool apply_replies(reply_parts session, server_link& link, std::span<const std::byte> replies);
+bool apply_replies(reply_access session, server_link& link, std::span<const std::byte> replies);
 
 /// Handles the replies to the current request that were read while it was queued. If they are not
 /// the expected ones, the connection is marked as lost.
-void apply_kept_replies(reply_parts session, server_link& link);
+void apply_saved_replies(reply_access session, server_link& link);
 
 /// Applies a transaction control statement as if `primary` had completed it and reported `status`.
 /// Requires that pending_effects::need_review() is false, because no server can be queried.
-void complete_without_server(reply_parts session, server_link& primary,
+void complete_without_server(reply_access session, server_link& primary,
                              const routing::statement_facts& facts, std::string_view tag,
                              char status);
 

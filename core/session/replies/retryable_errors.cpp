@@ -9,8 +9,8 @@ namespace pgtorii::core {
 namespace {
 
 /// Remembers the statement that a standby has refused or, if that is not known, all candidates.
-void remember_refused(const client& client, const session_record& record, const unit_at_work& work,
-                      const prepared_ptr* statement)
+void remember_refused(const client& client, const session_record& record,
+                      const current_request& work, const prepared_ptr* statement)
 {
     const bool is_known = statement && *statement;
     const auto facts = is_known ? (*statement)->facts : work.facts;
@@ -20,7 +20,7 @@ void remember_refused(const client& client, const session_record& record, const 
     } else if (is_known) {
         remember_write(client, record, (*statement)->text);
     } else if (work.now.is_query()) {
-        const auto whole = work.repair.query_text();
+        const auto whole = work.retry_buffer.query_text();
         remember_write(client, record, whole.empty() ? work.running_statement() : whole);
     } else {
         for (const auto& each : work.items) {
@@ -36,15 +36,15 @@ void remember_refused(const client& client, const session_record& record, const 
 /// Handles a cursor that the primary cannot find because it is open on a standby. Only FETCH, MOVE
 /// and CLOSE are routed there, not WHERE CURRENT OF or functions that take a cursor name. The
 /// cursor's query goes to the primary from now on, and the client gets a retryable error.
-void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
+void report_cursor_on_standby(client& client, const session_record& record, current_request& work,
                               const server_link& link, const protocol::error_fields& fields)
 {
-    const auto away = work.portals.statements_on_other_nodes(link.node());
-    if (away.empty() || client.settings->repair_memory_size == 0) return;
+    const auto standby_statements = work.portals.statements_on_other_nodes(link.node());
+    if (standby_statements.empty() || client.settings->repair_memory_size == 0) return;
     constexpr std::size_t whole_name_bytes_max = 59;  // a longer name may have been truncated
     const auto name = last_quoted(fields.message.value_or(""));
     if (name && name->size() <= whole_name_bytes_max && !work.portals.find(*name)) return;
-    remember_writes(client, record, away);
+    remember_writes(client, record, standby_statements);
     report_as_retryable(
         client, work, fields,
         "A cursor that was opened with the extended query protocol is on a standby.",
@@ -53,8 +53,9 @@ void report_cursor_on_standby(client& client, const session_record& record, unit
 
 }  // namespace
 
-void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& fields,
-                         std::string_view detail, std::string_view hint)
+void report_as_retryable(client& client, current_request& work,
+                         const protocol::error_fields& fields, std::string_view detail,
+                         std::string_view hint)
 {
     auto error = fields.to_error();
     error.sqlstate = "40001";
@@ -65,14 +66,14 @@ void report_as_retryable(client& client, unit_at_work& work, const protocol::err
 }
 
 void remember_interrupted_fetch(const client& client, const session_record& record,
-                                const unit_at_work& work)
+                                const current_request& work)
 {
     if (work.way.reason == routing::reason::portal_place)
         remember_writes(client, record,
                         work.portals.statements_on_other_nodes(client.cluster().view->primary));
 }
 
-void report_standby_error(client& client, const session_record& record, unit_at_work& work,
+void report_standby_error(client& client, const session_record& record, current_request& work,
                           const protocol::error_fields& fields, const prepared_ptr* statement)
 {
     const auto kind =
@@ -97,7 +98,7 @@ void report_standby_error(client& client, const session_record& record, unit_at_
                         "Retry the transaction. The statement will then run on the primary.");
 }
 
-void report_missing_portal(client& client, const session_record& record, unit_at_work& work,
+void report_missing_portal(client& client, const session_record& record, current_request& work,
                            const server_link& primary, const protocol::error_fields& fields)
 {
     const auto lost = work.portals.lost_statements(!work.now.is_query());

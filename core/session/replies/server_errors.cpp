@@ -33,26 +33,28 @@ std::string with_client_name(std::span<const std::byte> error, const prepared_st
 }
 
 /// Returns the statement of a Parse or Bind, or null.
-const prepared_ptr* subject_of(unit_at_work& work, const protocol::step& reply)
+const prepared_ptr* statement_of_reply(current_request& work, const protocol::step& reply)
 {
     if (reply.kind == protocol::expected_kind::parse) return work.parses.find(reply.tag);
     return reply.kind == protocol::expected_kind::bind ? work.bound.find(reply.tag) : nullptr;
 }
 
 /// Handles a FATAL error of a server. Returns true to forward it to the client.
-bool on_fatal_error(reply_parts session, server_link& link, const protocol::error_fields& fields)
+bool on_fatal_error(reply_access session, server_link& link, const protocol::error_fields& fields)
 {
     link.residue.add(residue::closing);  // the server would not read a Terminate
-    const bool is_main = &link == session.lease().main_link();
-    // These codes may mean a shutdown, or the end of only this connection: see lose_link().
+    const bool is_main = &link == session.lease().main_connection();
+    // These codes may mean a shutdown, or the end of only this connection: see
+    // handle_connection_loss().
     const bool is_unclear = fields.sqlstate == "57P01" || fields.sqlstate == "57P02";
     if (is_unclear) session.cluster().report_shutdown(link.node());
     // transaction_timeout on any server ends the session. A standby's idle timeouts do not, because
     // the session may have been busy on another server.
     const bool ends_session =
-        is_main ? !is_unclear : fields.sqlstate == "25P04" && !session.work().repair.is_due();
+        is_main ? !is_unclear : fields.sqlstate == "25P04" && !session.work().retry_buffer.is_due();
     if (ends_session && !session.work().own.is_at_work && session.transaction().is_in_request()) {
-        if (session.work().repair.can_retry()) release_held(session.client(), session.work());
+        if (session.work().retry_buffer.can_retry())
+            release_held_replies(session.client(), session.work());
         session.client().has_sent_fatal = true;
         session.client().note_error(fields.sqlstate.value_or(""));
         return true;
@@ -64,7 +66,7 @@ bool on_fatal_error(reply_parts session, server_link& link, const protocol::erro
 
 /// Records the custom settings that the set_config() calls before the failed one have defined
 /// permanently. PostgreSQL's message names the setting that it has rejected.
-void note_names_before_failure(reply_parts session, const protocol::step& reply,
+void note_names_before_failure(reply_access session, const protocol::step& reply,
                                std::string_view message)
 {
     auto& work = session.work();
@@ -94,7 +96,7 @@ void note_names_before_failure(reply_parts session, const protocol::step& reply,
 
 /// Handles a transaction ID query of resolve_commits that has failed because its privilege was
 /// revoked or its prepared statement was dropped.
-void report_refused_mark(client& client, unit_at_work& work, server_link& link,
+void report_refused_mark(client& client, current_request& work, server_link& link,
                          const protocol::error_fields& fields)
 {
     link.run.reset();
@@ -104,7 +106,8 @@ void report_refused_mark(client& client, unit_at_work& work, server_link& link,
                         "Run the transaction again.");
 }
 
-void report_refused_signal(client& client, unit_at_work& work, const protocol::error_fields& fields)
+void report_refused_signal(client& client, current_request& work,
+                           const protocol::error_fields& fields)
 {
     const auto refusal = signal_refusal(fields.message.value_or(""));
     if (!refusal) return;
@@ -112,12 +115,12 @@ void report_refused_signal(client& client, unit_at_work& work, const protocol::e
     client.note_error(refusal->sqlstate);
 }
 
-void on_refusal_of_primary(client& client, const session_record& record, unit_at_work& work,
-                           const server_link& link, const protocol::error_fields& fields)
+void on_primary_error(client& client, const session_record& record, current_request& work,
+                      const server_link& link, const protocol::error_fields& fields)
 {
     // The supposed primary may be in recovery, so probe it. The cause may also be a write that the
     // text does not show.
-    if (fields.sqlstate == "25006") client.cluster().report_trouble(link.node());
+    if (fields.sqlstate == "25006") client.cluster().request_health_check(link.node());
     if (fields.sqlstate == "53100") client.cluster().report_disk_full(link.node());
     if (fields.sqlstate != "34000") return;
     if (work.refuses_portal && link.status == 'E' && !work.now.is_query()) {
@@ -130,7 +133,7 @@ void on_refusal_of_primary(client& client, const session_record& record, unit_at
 
 /// Returns true if the server has rejected a whole transaction while it parsed the first statement.
 /// An error from inside a function has a context.
-bool has_run_nothing(inspect_parts session, const protocol::error_fields& fields,
+bool has_run_nothing(inspection_access session, const protocol::error_fields& fields,
                      const protocol::step& reply)
 {
     const auto& work = session.work();
@@ -138,7 +141,7 @@ bool has_run_nothing(inspect_parts session, const protocol::error_fields& fields
         !fields.position || fields.context || !fields.sqlstate.value_or("").starts_with("42"))
         return false;
     if (reply.kind == protocol::expected_kind::query)
-        return !work.now.has_query_within && work.now.statement_index == 0;
+        return !work.now.has_embedded_query && work.now.statement_index == 0;
     return reply.kind == protocol::expected_kind::parse && work.way.has_end &&
            !work.way.is_pipeline &&
            std::ranges::count(work.items, 'P', &request_message::type) == 1 &&
@@ -148,20 +151,21 @@ bool has_run_nothing(inspect_parts session, const protocol::error_fields& fields
 
 /// Returns true if the error rolls back a Query that consists of one DDL statement. Other
 /// classes of errors, such as a cancellation, can also follow the commit.
-bool rolls_back_ddl(inspect_parts session, std::string_view sqlstate, const protocol::step& reply)
+bool rolls_back_ddl(inspection_access session, std::string_view sqlstate,
+                    const protocol::step& reply)
 {
     constexpr std::array<std::string_view, 7> classes{"0A", "22", "23", "2B", "3F", "42", "55"};
     const auto& work = session.work();
     return session.transaction().status() == 'I' && session.record().tracker.unit_is_single() &&
            reply.kind == protocol::expected_kind::query &&
-           reply.what != protocol::verdict::swallow && !work.now.has_query_within &&
+           reply.what != protocol::verdict::swallow && !work.now.has_embedded_query &&
            work.now.statement_index == 0 && work.facts && work.facts->first().is_atomic_ddl &&
            std::ranges::count(classes, sqlstate.substr(0, 2)) > 0;
 }
 
 }  // namespace
 
-bool on_error(reply_parts session, server_link& link, std::span<const std::byte> body,
+bool on_error(reply_access session, server_link& link, std::span<const std::byte> body,
               const protocol::step& reply)
 {
     auto& work = session.work();
@@ -170,7 +174,8 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     const auto code = fields.sqlstate.value_or(std::string_view{});
     session.cluster().counters.count_error(link.node(), fields.severity_or_empty());
     // A recovery conflict may end the connection, also during an internal query before the request.
-    if (reply.is_fatal && link.node() == work.now.node() && work.repair.schedule_for_error(code))
+    if (reply.is_fatal && link.node() == work.now.node() &&
+        work.retry_buffer.schedule_for_error(code))
         return on_fatal_error(session, link, fields);
     const bool prepares =
         reply.kind == protocol::expected_kind::parse ||
@@ -190,15 +195,15 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
         return false;
     }
     if (reply.is_fatal) return on_fatal_error(session, link, fields);
-    if (work.repair.schedule_for_error(code, fields.routine.value_or(""))) return false;
-    if (work.repair.can_retry()) release_held(session.client(), work);
+    if (work.retry_buffer.schedule_for_error(code, fields.routine.value_or(""))) return false;
+    if (work.retry_buffer.can_retry()) release_held_replies(session.client(), work);
     if (reply.kind == protocol::expected_kind::parse && !is_internal_reply) {
         const auto* const refused = work.parses.find(reply.tag);
         if (refused && *refused && (*refused)->name.empty())
             session.record().prepared.remove(std::string{});
     }
     if (has_run_nothing(session, fields, reply)) {
-        withdraw_verdict(session, link);
+        withdraw_effects(session, link);
         if (session.caching().writes) session.caching().writes->cancel();
     } else if (rolls_back_ddl(session, code, reply)) {
         withdraw_ddl(session);
@@ -206,7 +211,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     work.now.fail();
     session.client().note_error(code);
     if (code == "22P02" && work.process_ids) report_refused_signal(session.client(), work, fields);
-    note_failure(session.client(), session.record(), work, subject_of(work, reply));
+    note_failure(session.client(), session.record(), work, statement_of_reply(work, reply));
     session.record().tracker.failed();
     note_names_before_failure(session, reply, fields.message.value_or(""));
     if (link.ledger.is_skipping()) {
@@ -216,13 +221,13 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
     } else if (work.now.is_query() && session.stream().streaming_bytes() == 0) {
         work.now.end_query();  // a failed COPY accepts no more data
     }
-    if (&link == session.lease().main_link())
-        on_refusal_of_primary(session.client(), session.record(), work, link, fields);
-    else if (!work.repair.is_due())
+    if (&link == session.lease().main_connection())
+        on_primary_error(session.client(), session.record(), work, link, fields);
+    else if (!work.retry_buffer.is_due())
         report_standby_error(session.client(), session.record(), work, fields,
                              reply.kind == protocol::expected_kind::execute
                                  ? work.executes.find(reply.tag)
-                                 : subject_of(work, reply));
+                                 : statement_of_reply(work, reply));
     if (reply.tag == mark_tag && (code == "42501" || code == "26000"))
         report_refused_mark(session.client(), work, link, fields);
     // The schema has changed unnoticed, so statements prepared from now on must not be shared with
@@ -243,7 +248,7 @@ bool on_error(reply_parts session, server_link& link, std::span<const std::byte>
             const auto& statement = **refused;
             work.told_instead = with_client_name(body, statement);
             // Prepare the statement again next time, as any other connection would.
-            if (is_outdated && session.lease().shares_links() && !statement.is_sql &&
+            if (is_outdated && session.lease().shares_connections() && !statement.is_sql &&
                 !statement.is_cut)
                 link.statements[statement.link_name()] = {};
         }

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 #include "protocol/reply_ledger.hpp"
 
 #include <cstddef>
@@ -9,8 +9,8 @@
 namespace pgtorii::core {
 
 /// Applies a server's error to the session. Returns true if the client receives it unchanged.
-/// Otherwise the client receives unit_at_work::told_instead, if that is set.
-bool on_error(reply_parts session, server_link& link, std::span<const std::byte> body,
+/// Otherwise the client receives current_request::told_instead, if that is set.
+bool on_error(reply_access session, server_link& link, std::span<const std::byte> body,
               const protocol::step& reply);
 
 }  // namespace pgtorii::core

@@ -9,24 +9,24 @@ namespace pgtorii::core {
 
 namespace {
 
-std::vector<planned_signal>* signals_of(unit_at_work& work, std::size_t index)
+std::vector<planned_signal>* signals_of(current_request& work, std::size_t index)
 {
     // A Query inside an extended request is not rewritten.
     if (!work.process_ids || !work.facts || !work.facts->uses_process_ids ||
-        work.now.has_query_within)
+        work.now.has_embedded_query)
         return nullptr;
     const auto found = work.process_ids->query_signals.find(index);
     return found == work.process_ids->query_signals.end() ? nullptr : &found->second;
 }
 
-std::vector<planned_signal>* signals_of(unit_at_work& work, const prepared_ptr& statement)
+std::vector<planned_signal>* signals_of(current_request& work, const prepared_ptr& statement)
 {
     if (!work.process_ids) return nullptr;
     const auto found = work.process_ids->portals.find(statement);
     return found == work.process_ids->portals.end() ? nullptr : &found->second.signals;
 }
 
-void send_signal(const client& client, unit_at_work& work, planned_signal signal)
+void send_signal(const client& client, current_request& work, planned_signal signal)
 {
     auto& sent = work.process_ids->sent;
     if (!work.now.has_signaled()) sent.clear();
@@ -41,7 +41,7 @@ void send_signal(const client& client, unit_at_work& work, planned_signal signal
     sent.push_back({std::move(signal), std::move(receipt)});
 }
 
-void send_signals(const client& client, unit_at_work& work, std::vector<planned_signal>* signals,
+void send_signals(const client& client, current_request& work, std::vector<planned_signal>* signals,
                   std::string_view tag)
 {
     if (!signals) return;
@@ -52,19 +52,19 @@ void send_signals(const client& client, unit_at_work& work, std::vector<planned_
 
 }  // namespace
 
-void signal_for_query(const client& client, unit_at_work& work, std::size_t index,
+void signal_for_query(const client& client, current_request& work, std::size_t index,
                       std::string_view tag)
 {
     send_signals(client, work, signals_of(work, index), tag);
 }
 
-void signal_for_portal(const client& client, unit_at_work& work, const prepared_ptr& statement,
+void signal_for_portal(const client& client, current_request& work, const prepared_ptr& statement,
                        std::string_view tag)
 {
     send_signals(client, work, signals_of(work, statement), tag);
 }
 
-bool signal_for_warning(const client& client, unit_at_work& work,
+bool signal_for_warning(const client& client, current_request& work,
                         const protocol::error_fields& notice, const protocol::step& reply)
 {
     if (notice.routine != "pg_signal_backend" || notice.context || reply.swallowed) return false;
@@ -74,7 +74,7 @@ bool signal_for_warning(const client& client, unit_at_work& work,
     } else if (reply.kind == protocol::expected_kind::execute) {
         if (const auto* const run = work.executes.find(reply.tag)) signals = signals_of(work, *run);
     }
-    if (!signals || signals->empty() || !signals->front().is_announced) return false;
+    if (!signals || signals->empty() || !signals->front().is_confirmed_by_warning) return false;
     send_signals(client, work, signals, {});
     return true;
 }

@@ -17,8 +17,8 @@ using routing::statement_kind;
 namespace {
 
 /// Handles a completed FETCH, MOVE or CLOSE. An empty name means all cursors.
-void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std::string_view name,
-                 std::string_view tag)
+void note_cursor(session_home& home, const lease& lease, current_request& work,
+                 std::string_view name, std::string_view tag)
 {
     if (!tag.starts_with("CLOSE")) return;
     if (!name.empty()) return work.portals.close(significant_part(name));
@@ -31,7 +31,7 @@ void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std
 }
 
 /// Records a SET or RESET. Each server reports the resulting application_name itself.
-void note_setting(reply_parts session, routing::setting_change change, std::string_view name)
+void note_setting(reply_access session, routing::setting_change change, std::string_view name)
 {
     using routing::setting_change;
     if (change == setting_change::set && is_identity_setting(name))
@@ -60,7 +60,7 @@ void note_published(const client& client, const session_record& record)
                                      client.home.loop.now());
 }
 
-void apply_assignments(reply_parts session, std::span<const routing::assignment> assignments)
+void apply_assignments(reply_access session, std::span<const routing::assignment> assignments)
 {
     auto& record = session.record();
     record.custom_names.add(assignments, session.client().identity());
@@ -70,7 +70,7 @@ void apply_assignments(reply_parts session, std::span<const routing::assignment>
     }
 }
 
-void apply_effects(reply_parts session, server_link& link, const routing::statement_facts& facts,
+void apply_effects(reply_access session, server_link& link, const routing::statement_facts& facts,
                    std::string_view text, std::string_view tag)
 {
     auto& work = session.work();
@@ -145,7 +145,7 @@ void apply_effects(reply_parts session, server_link& link, const routing::statem
                                      facts.calls_set_config || facts.effects_unknown ||
                                      facts.kind == statement_kind::execute;
     if (may_define_settings) {
-        for_each_part(record, work, facts, [&](const auto& each) {
+        for_each_nested_statement(record, work, facts, [&](const auto& each) {
             if (each.told_settings.empty())  // otherwise the server is asked later
                 record.custom_names.add(each, session.client().identity());
         });

@@ -18,7 +18,7 @@ struct transaction_outcome {
     bool is_main;
 };
 
-void end_for_portals_and_settings(session_settings& settings, unit_at_work& work)
+void end_for_portals_and_settings(session_settings& settings, current_request& work)
 {
     work.portals.close_all();
     if (work.now.has_failed())
@@ -28,7 +28,7 @@ void end_for_portals_and_settings(session_settings& settings, unit_at_work& work
 }
 
 /// Returns true if a catalog check must follow.
-bool end_for_catalog(pin_parts session, server_link& link, transaction_outcome outcome)
+bool end_for_catalog(pinning_access session, server_link& link, transaction_outcome outcome)
 {
     auto& effects = session.effects();
     const bool needs_check = outcome.has_ended && outcome.is_main && effects.need_review() &&
@@ -40,7 +40,7 @@ bool end_for_catalog(pin_parts session, server_link& link, transaction_outcome o
     return needs_check;
 }
 
-void end_for_causal_reads(reply_parts session, transaction_outcome outcome)
+void end_for_causal_reads(reply_access session, transaction_outcome outcome)
 {
     const auto& written = session.work().written;
     if (!session.transaction().may_have_written() && written.is_empty()) return;
@@ -61,7 +61,7 @@ void end_on_standbys(session_home& home, const lease& lease, const server_link& 
 
 }  // namespace
 
-bool apply_transaction_status(reply_parts session, server_link& link, char status, bool is_main)
+bool apply_transaction_status(reply_access session, server_link& link, char status, bool is_main)
 {
     auto& work = session.work();
     auto& client = session.client();
@@ -75,13 +75,13 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
     // In a pipeline, CALL or CREATE INDEX CONCURRENTLY may have committed before a BEGIN.
     if (!outcome.has_ended && record.tracker.unit_may_commit() &&
         session.effects().catalog.may_have_changed()) [[unlikely]]
-        session.cluster().suspect_catalog(client.catalog());
+        session.cluster().note_possible_ddl(client.catalog());
     const bool was_in_block = record.tracker.status() != 'I';
     record.tracker.ready(status);
     if (!was_in_block) session.transaction().begin_on(link.node());
     // PostgreSQL 18 reports status T for a Query inside a pipeline. A Sync after that leaves its
     // process in a state in which the next statement fails.
-    if (work.now.has_query_within && !was_in_block && status == 'T')
+    if (work.now.has_embedded_query && !was_in_block && status == 'T')
         link.residue.add(residue::permanent_state);
 
     const auto version_before = record.settings.version();
@@ -106,7 +106,7 @@ bool apply_transaction_status(reply_parts session, server_link& link, char statu
     }
     if (record.tracker.is_pinned() || !record.settings.is_certain() ||
         session.pinning().is_listed()) [[unlikely]]
-        list_reads_pin(client, record, session.pinning());
+        show_read_pin(client, record, session.pinning());
     if (work.now.has_signaled() && session.transaction().is_in_request() &&
         !work.now.is_open_ended()) {
         work.now.hold_ready_for_signals();

@@ -14,7 +14,7 @@ namespace {
 
 /// Cached facts showed that the transaction only read. After DDL that bypassed pgtorii they may
 /// have been outdated, and a function or view may have written. Returns true if they were current.
-task<bool> confirm_facts(replay_parts session)
+task<bool> confirm_facts(replay_access session)
 {
     auto& client = session.client();
     const auto& catalog = client.catalog();
@@ -41,7 +41,7 @@ bool may_begin_on(const cluster_context& cluster, const server_link& link)
     return link.node() == cluster.view->primary || link.node() == cluster.view->leaving;
 }
 
-task<bool> replay_transaction(replay_parts session, server_link& link)
+task<bool> replay_transaction(replay_access session, server_link& link)
 {
     auto& record = session.record();
     const bool is_standby = link.node() != session.lease().main_node();
@@ -85,7 +85,7 @@ task<bool> replay_transaction(replay_parts session, server_link& link)
     co_return true;
 }
 
-task<bool> resume_displaced(replay_parts session, server_link& link)
+task<bool> resume_displaced(replay_access session, server_link& link)
 {
     if (!co_await confirm_facts(session) || !co_await replay_transaction(session, link))
         co_return false;

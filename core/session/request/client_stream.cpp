@@ -5,7 +5,7 @@
 
 namespace pgtorii::core {
 
-std::size_t whole_bytes_max(const config::settings& limits)
+std::size_t buffered_bytes_max(const config::settings& limits)
 {
     return std::max(static_cast<std::size_t>(limits.analyze_bytes_max),
                     2 * runtime::worker::buffer_bytes);
@@ -19,7 +19,7 @@ std::size_t statement_bytes_max(const config::settings& limits)
 
 std::size_t client_stream::wanted_bytes(std::size_t buffered, const config::settings& limits)
 {
-    auto limit = whole_bytes_max(limits);
+    auto limit = buffered_bytes_max(limits);
     if (buffered >= limit) limit += statement_bytes_max(limits);  // for a long Parse
     return std::min(std::max(2 * buffered, runtime::worker::buffer_bytes), limit);
 }
@@ -89,8 +89,8 @@ unit client_stream::next_extended(std::span<const std::byte> buffered,
     const auto is_refused = [&limits](protocol::frame_header header) {
         return static_cast<bool>(check_message_size(header, limits.message_size_max));
     };
-    const auto whole_max = whole_bytes_max(limits);
-    const bool is_pausing = std::exchange(is_pausing_, false);
+    const auto whole_max = buffered_bytes_max(limits);
+    const bool has_client_paused = std::exchange(has_client_paused_, false);
     std::size_t at = std::exchange(scanned_, 0U);
     bool is_broken = false;
     // One long Parse does not count against the limit. The next scan has to find it again.
@@ -119,7 +119,7 @@ unit client_stream::next_extended(std::span<const std::byte> buffered,
                 .bytes = at,
                 .has_end = header->type != 'H'};
     }
-    if (is_pausing && at > 0 && at == buffered.size())
+    if (has_client_paused && at > 0 && at == buffered.size())
         return {.type = unit::kind::extended, .bytes = at, .has_end = false};
     if (is_broken || buffered.size() >= whole_max + long_bytes)
         return {.type = unit::kind::extended, .bytes = at, .is_whole = false, .has_end = false};

@@ -27,7 +27,7 @@ struct unit {
 
 /// Returns the size up to which messages are buffered until their request is complete. It is never
 /// below a worker's buffer size, so that short message types are always seen whole.
-std::size_t whole_bytes_max(const config::settings& limits);
+std::size_t buffered_bytes_max(const config::settings& limits);
 /// The length up to which a Query or Parse is buffered whole.
 std::size_t statement_bytes_max(const config::settings& limits);
 
@@ -74,7 +74,7 @@ public:
     }
     /// A client that pauses may be waiting for an error, so the messages received so far become a
     /// segment.
-    void note_pause(bool is_pausing) { is_pausing_ = is_pausing; }
+    void note_client_pause(bool has_client_paused) { has_client_paused_ = has_client_paused; }
 
     /// Discards the next `bytes` of input.
     void drop(std::size_t bytes)
@@ -117,7 +117,7 @@ private:
     std::uint32_t streaming_ = 0;
     bool drops_until_sync_ = false;
     /// The client has stopped sending in the middle of a request.
-    bool is_pausing_ = false;
+    bool has_client_paused_ = false;
 };
 
 }  // namespace pgtorii::core

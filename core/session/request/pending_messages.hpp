@@ -10,22 +10,22 @@ namespace pgtorii::core {
 /// Stores a value for each message that a server has yet to answer, under the message's tag in the
 /// connection's queue of expected replies. Replies arrive in order, so even an endless request
 /// needs memory only for its unanswered messages.
-template <class Note>
+template <class Value>
 class pending_messages {
 public:
     /// Returns the tag of the new entry, which is never zero.
-    std::uint32_t add(Note note)
+    std::uint32_t add(Value value)
     {
-        notes_.push_back(std::move(note));
-        return tag_at(notes_.size() - 1);
+        entries_.push_back(std::move(value));
+        return tag_at(entries_.size() - 1);
     }
 
     /// Returns null if the tag is unknown or already answered. The pointer is valid until the next
     /// add().
-    Note* find(std::uint32_t tag)
+    Value* find(std::uint32_t tag)
     {
         const auto index = index_of(tag);
-        return index < notes_.size() ? &notes_[index] : nullptr;
+        return index < entries_.size() ? &entries_[index] : nullptr;
     }
 
     /// Removes the entry with this tag and all earlier ones. Calls `visit` with that entry first,
@@ -34,38 +34,38 @@ public:
     void answered(std::uint32_t tag, Visit visit)
     {
         const auto index = index_of(tag);
-        if (index >= notes_.size()) return;
-        visit(std::as_const(notes_[index]));
-        if (index + 1 == notes_.size()) {
-            first_ = static_cast<std::uint32_t>((first_ + notes_.size()) % tag_max);
-            notes_.clear();
+        if (index >= entries_.size()) return;
+        visit(std::as_const(entries_[index]));
+        if (index + 1 == entries_.size()) {
+            first_ = static_cast<std::uint32_t>((first_ + entries_.size()) % tag_max);
+            entries_.clear();
             begin_ = 0;
             return;
         }
-        for (; begin_ <= index; ++begin_) notes_[begin_] = Note{};
-        if (begin_ >= move_count_min && begin_ > notes_.size() / 2) forget_first(begin_);
+        for (; begin_ <= index; ++begin_) entries_[begin_] = Value{};
+        if (begin_ >= move_count_min && begin_ > entries_.size() / 2) erase_front(begin_);
     }
 
     void answered(std::uint32_t tag)
     {
-        answered(tag, [](const Note&) {});
+        answered(tag, [](const Value&) {});
     }
 
     /// Calls `visit` with each unanswered entry, the oldest first.
     template <class Visit>
     void for_each(Visit visit) const
     {
-        for (std::size_t index = begin_; index < notes_.size(); ++index) visit(notes_[index]);
+        for (std::size_t index = begin_; index < entries_.size(); ++index) visit(entries_[index]);
     }
 
-    std::size_t size() const { return notes_.size() - begin_; }
-    std::size_t capacity() const { return notes_.capacity(); }
+    std::size_t size() const { return entries_.size() - begin_; }
+    std::size_t capacity() const { return entries_.capacity(); }
 
     /// Drops all entries when no more replies will arrive.
     void clear()
     {
-        if (notes_.capacity() == 0) return;
-        notes_.clear();
+        if (entries_.capacity() == 0) return;
+        entries_.clear();
         begin_ = 0;
         first_ = 0;
     }
@@ -83,19 +83,19 @@ private:
     /// Returns an index past the end if no entry has this tag.
     std::size_t index_of(std::uint32_t tag) const
     {
-        if (tag == 0 || tag > tag_max) return notes_.size();
+        if (tag == 0 || tag > tag_max) return entries_.size();
         const std::size_t before = tag - 1;
         const auto index = before >= first_ ? before - first_ : before + tag_max - first_;
-        return index < begin_ ? notes_.size() : index;
+        return index < begin_ ? entries_.size() : index;
     }
-    void forget_first(std::size_t count)
+    void erase_front(std::size_t count)
     {
-        notes_.erase(notes_.begin(), notes_.begin() + static_cast<std::ptrdiff_t>(count));
+        entries_.erase(entries_.begin(), entries_.begin() + static_cast<std::ptrdiff_t>(count));
         first_ = static_cast<std::uint32_t>((first_ + count) % tag_max);
         begin_ = 0;
     }
 
-    std::vector<Note> notes_;
+    std::vector<Value> entries_;
     std::size_t begin_ = 0;    // the index of the first unanswered entry
     std::uint32_t first_ = 0;  // entries erased from the front since the last clear()
 };

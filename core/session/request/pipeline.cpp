@@ -5,13 +5,13 @@
 
 namespace pgtorii::core {
 
-void pipeline::note_sent(request_effect effect, bool replaces_unnamed, bool keeps_reads)
+void pipeline::note_sent(request_effect effect, bool replaces_unnamed, bool forces_primary_reads)
 {
     using enum request_effect;
     if (effect != read) has_only_read_ = effect == begin && !is_in_block_;
     if (effect == begin || effect == commit || effect == rollback) is_in_block_ = effect == begin;
     has_replaced_unnamed_ |= replaces_unnamed;
-    keeps_reads_ |= keeps_reads;
+    forces_primary_reads_ |= forces_primary_reads;
 }
 
 void pipeline::push(queued_request request)
@@ -33,20 +33,20 @@ queued_request& pipeline::advance()
     return *current_;
 }
 
-void pipeline::keep_replies(std::span<const std::byte> bytes)
+void pipeline::save_replies(std::span<const std::byte> bytes)
 {
     always_assert(replies().empty());
     replies_.assign(bytes.begin(), bytes.end());
-    replies_at_ = 0;
+    replies_offset_ = 0;
 }
 
-std::string pipeline::take_repeatable()
+std::string pipeline::take_retryable()
 {
     using enum request_effect;
-    const auto is_repeatable = [](const queued_request& each) {
+    const auto is_retryable = [](const queued_request& each) {
         return each.effect == read || each.effect == begin || each.effect == rollback;
     };
-    const auto first = std::find_if_not(queued_.rbegin(), queued_.rend(), is_repeatable).base();
+    const auto first = std::find_if_not(queued_.rbegin(), queued_.rend(), is_retryable).base();
     std::string messages;
     for (auto each = first; each != queued_.end(); ++each) messages += each->messages;
     queued_.erase(first, queued_.end());

@@ -34,7 +34,7 @@ struct queued_request {
     request_effect effect = request_effect::read;
 
     std::span<const std::byte> bytes() const { return std::as_bytes(std::span{messages}); }
-    unit as_unit() const
+    unit framing() const
     {
         return {.type = items.empty() ? unit::kind::query : unit::kind::extended,
                 .bytes = messages.size()};
@@ -76,7 +76,7 @@ public:
 
     // Sending.
     /// Records a request that has been sent, the first one included.
-    void note_sent(request_effect effect, bool replaces_unnamed, bool keeps_reads);
+    void note_sent(request_effect effect, bool replaces_unnamed, bool forces_primary_reads);
     void push(queued_request request);
     /// Lets no further request join.
     void close() { is_closed_ = true; }
@@ -103,7 +103,7 @@ public:
     }
     bool has_replaced_unnamed() const { return has_replaced_unnamed_; }
     /// Returns true if later reads must go to the primary, whatever their own route.
-    bool keeps_reads() const { return keeps_reads_; }
+    bool forces_primary_reads() const { return forces_primary_reads_; }
 
     // Answering.
     /// Makes the oldest queued request the current one. The result is valid until the next call.
@@ -115,14 +115,17 @@ public:
         return current_ ? &current_->verdict : nullptr;
     }
     /// Keeps the bytes that were read after the current request's ReadyForQuery.
-    void keep_replies(std::span<const std::byte> bytes);
-    std::span<const std::byte> replies() const { return std::span{replies_}.subspan(replies_at_); }
-    void consume_replies(std::size_t count) { replies_at_ += count; }
+    void save_replies(std::span<const std::byte> bytes);
+    std::span<const std::byte> replies() const
+    {
+        return std::span{replies_}.subspan(replies_offset_);
+    }
+    void consume_replies(std::size_t count) { replies_offset_ += count; }
 
     // Losing the connection.
     /// Removes the trailing requests that can be retried, and returns their messages. A read that
     /// precedes a write cannot be retried, because it could see that write.
-    std::string take_repeatable();
+    std::string take_retryable();
     /// Returns true if a queued COMMIT ends the block that is open after the current request.
     bool commits_block() const;
     /// Returns true if a queued request writes or commits.
@@ -136,7 +139,7 @@ private:
     std::optional<queued_request> current_;
     std::size_t bytes_ = 0;
     std::vector<std::byte> replies_;
-    std::size_t replies_at_ = 0;
+    std::size_t replies_offset_ = 0;
     int node_;
     int main_;
     clock::time_point began_;
@@ -145,7 +148,7 @@ private:
     bool is_closed_ = false;
     bool was_canceled_ = false;
     bool has_replaced_unnamed_ = false;
-    bool keeps_reads_ = false;
+    bool forces_primary_reads_ = false;
 };
 
 }  // namespace pgtorii::core

@@ -52,7 +52,8 @@ public:
     rewritten_statement rewrite(std::string_view sql) &&
     {
         if (options_.replaces_own_id) {
-            for (const auto each : uses_.own_ids) replace(each, std::to_string(options_.own_id));
+            for (const auto each : uses_.backend_pid_calls)
+                replace(each, std::to_string(options_.own_id));
         }
         for (const auto& each : uses_.signals) rewrite_signal(each);
         for (const auto& each : uses_.filters) rewrite_filter(each);
@@ -108,17 +109,19 @@ private:
                 permission, value, function, id, arguments);
         };
         // Drop the client's arguments from a Query, because they could raise the same warning.
-        const bool is_announced = options_.has_successor && uses_.has_only_calls &&
-                                  uses_.signals.size() == 1 && uses_.own_ids.empty();
-        const bool drops_arguments = is_announced && arguments_.parameters.empty();
-        edits_.try_emplace(call.text.begin(), call.text.size(),
-                           checked(is_announced ? fmt::format("NOT {}{}", function, id) : "true",
-                                   drops_arguments ? id : call.arguments));
+        const bool is_confirmed_by_warning = options_.has_successor && uses_.has_only_calls &&
+                                             uses_.signals.size() == 1 &&
+                                             uses_.backend_pid_calls.empty();
+        const bool drops_arguments = is_confirmed_by_warning && arguments_.parameters.empty();
+        edits_.try_emplace(
+            call.text.begin(), call.text.size(),
+            checked(is_confirmed_by_warning ? fmt::format("NOT {}{}", function, id) : "true",
+                    drops_arguments ? id : call.arguments));
         result_.signals.push_back({.target = *target,
                                    .terminates = call.terminates,
                                    .timeout = std::chrono::milliseconds{*timeout},
                                    .check = "SELECT" + checked("true", id),
-                                   .is_announced = is_announced});
+                                   .is_confirmed_by_warning = is_confirmed_by_warning});
     }
 
     void rewrite_filter(const routing::process_filter& filter)

@@ -50,7 +50,7 @@ struct planned_signal {
     std::chrono::milliseconds timeout{};
     std::string check;  ///< A query that fails unless the signal is permitted.
     /// The server's warning that it does not know the ID proves that the check has passed.
-    bool is_announced = false;
+    bool is_confirmed_by_warning = false;
 };
 
 struct rewrite_options {

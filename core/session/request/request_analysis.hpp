@@ -89,7 +89,7 @@ struct routing_state {
     /// The segment's reads need a standby that has replayed all commits before this causal ticket
     /// (a numbered moment).
     std::uint64_t needed_ticket = 0;
-    int reader_node = -1;              ///< The node that a load-balanced read would go to.
+    int read_node = -1;                ///< The node that a load-balanced read would go to.
     bool has_end = true;               ///< The routed messages include the end of the request.
     bool has_chosen_node = false;      ///< A load balance node has been chosen for this request.
     bool has_waited = false;           ///< Routing has waited already, and must now decide.
@@ -98,7 +98,8 @@ struct routing_state {
     bool is_pipeline = false;
     bool has_checked_state = false;      ///< A session state check has run for this request.
     bool has_checked_memcached = false;  ///< memcached was checked for DDL by other instances.
-    bool carries_begin = false;        ///< A deferred BEGIN may go to the primary with the request.
+    bool sends_deferred_begin =
+        false;                         ///< A deferred BEGIN may go to the primary with the request.
     bool is_single_statement = false;  ///< [Parse] Bind [Describe] Execute Sync.
     bool is_command = false;           ///< pgtorii answers this segment itself.
     /// The last statement found to be a plain read, which needs no bookkeeping in the session.

@@ -132,11 +132,11 @@ public:
     bool is_sole_pin_cause = false;     ///< Only this request makes the session's state uncertain.
     bool may_end_failed_state = false;  ///< A statement may end a failed transaction.
     bool has_ended_transaction = false;
-    bool has_executed = false;       ///< An Execute has been sent.
-    bool has_query_within = false;   ///< A Query has come before the Sync of extended messages.
-    bool awaits_bind = false;        ///< The Bind is yet to come, and the cache may answer it.
-    bool is_marked = false;          ///< resolve_commits has added a transaction ID query.
-    bool has_carried_begin = false;  ///< A deferred BEGIN was sent before the request.
+    bool has_executed = false;        ///< An Execute has been sent.
+    bool has_embedded_query = false;  ///< A Query has come before the Sync of extended messages.
+    bool awaits_bind = false;         ///< The Bind is yet to come, and the cache may answer it.
+    bool has_commit_mark = false;     ///< resolve_commits has added a transaction ID query.
+    bool has_sent_deferred_begin = false;  ///< A deferred BEGIN was sent before the request.
     bool has_client_flush = false;
     bool wants_early_replies = false;  ///< An Execute has followed a Flush of the client.
     bool settings_changed = false;

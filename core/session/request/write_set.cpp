@@ -11,8 +11,8 @@ void write_set::add(ha::causal_board& board, std::size_t database, const routing
         board.begin_ddl();
         ddl_.reset(&board);
     }
-    has_all_ |= may_run_ddl || verdict.writes > routing::extent::tables;
-    if (has_all_ || verdict.writes == routing::extent::nothing) return;
+    writes_all_tables_ |= may_run_ddl || verdict.writes > routing::extent::tables;
+    if (writes_all_tables_ || verdict.writes == routing::extent::nothing) return;
     for (const auto table : verdict.written_keys.all()) {
         const auto bucket =
             static_cast<std::uint16_t>(ha::causal_board::bucket_of(database, table));
@@ -24,7 +24,7 @@ void write_set::add(ha::causal_board& board, std::size_t database, const routing
 std::uint64_t write_set::publish(ha::causal_board& board) const
 {
     const auto ticket = board.request();
-    if (has_all_) board.note_write_of_all(ticket);
+    if (writes_all_tables_) board.note_write_of_all(ticket);
     for (const auto each : buckets_) board.note_write(each, ticket);
     return ticket;
 }

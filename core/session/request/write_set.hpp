@@ -17,15 +17,15 @@ public:
     /// If the statement may run DDL, every session's writes are treated as writes to all tables
     /// until clear().
     void add(ha::causal_board& board, std::size_t database, const routing::verdict& verdict);
-    void add_all() { has_all_ = true; }
-    bool is_empty() const { return !has_all_ && buckets_.empty(); }
+    void add_all() { writes_all_tables_ = true; }
+    bool is_empty() const { return !writes_all_tables_ && buckets_.empty(); }
     /// Returns the ticket of a commit that has happened, or may have.
     std::uint64_t publish(ha::causal_board& board) const;
     /// Requires that the transaction's DDL has been reported to the catalog cache.
     void clear()
     {
         buckets_.clear();
-        has_all_ = false;
+        writes_all_tables_ = false;
         ddl_.reset();
     }
 
@@ -36,7 +36,7 @@ private:
 
     std::vector<std::uint16_t> buckets_;  // sorted
     std::unique_ptr<ha::causal_board, end_ddl> ddl_;
-    bool has_all_ = false;
+    bool writes_all_tables_ = false;
 };
 
 }  // namespace pgtorii::core

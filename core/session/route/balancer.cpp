@@ -19,7 +19,7 @@ const config::redirect_list::entry* redirect_of(const client& client)
 
 /// Returns the standby that has a part of the open transaction or request, or -1. It serves all
 /// further reads, which may share a segment with a message for one of its portals.
-int joined_standby(route_parts session)
+int joined_standby(routing_access session)
 {
     if (!session.transaction().is_open()) return -1;
     const auto& lease = session.lease();
@@ -34,27 +34,27 @@ int joined_standby(route_parts session)
 }
 
 /// Returns true for a standby that may take the reads of another one.
-bool may_substitute(route_parts session, const ha::node_view& node)
+bool may_substitute(routing_access session, const ha::node_view& node)
 {
     return node.id != session.cluster().view->primary && node.weight > 0 && !node.is_closed &&
            can_serve_reads(session.cluster(), session.lease(), node.id) &&
            !session.client().rules()->is_late(node);
 }
 
-routing::node_set unusable_nodes(route_parts session)
+routing::node_set unusable_nodes(routing_access session)
 {
     return routing::nodes_where(*session.cluster().view, [&](const ha::node_view& node) {
         return !can_serve_reads(session.cluster(), session.lease(), node.id);
     });
 }
 
-double draw(session_home& home)
+double random_fraction(session_home& home)
 {
     return std::uniform_real_distribution<double>{0.0, 1.0}(home.random);
 }
 
 /// Returns true if this read may leave the node that was chosen for it.
-bool may_change_node(route_parts session)
+bool may_change_node(routing_access session)
 {
     const auto& settings = *session.client().settings;
     // A session that keeps to one node relies on never seeing older data than before.
@@ -66,7 +66,7 @@ bool may_change_node(route_parts session)
 
 /// Draws two nodes by weight. The second wins only if it is less busy, so the weights apply to idle
 /// nodes, and a failing node never gets more than its weight.
-int choose_least_busy(route_parts session)
+int choose_least_busy(routing_access session)
 {
     auto& home = session.home();
     auto& cluster = session.cluster();
@@ -100,14 +100,14 @@ int choose_least_busy(route_parts session)
 }
 
 /// Moves the session to a substitute node until review_balanced_node() moves it back.
-void displace(route_parts session, int node)
+void use_substitute(routing_access session, int node)
 {
     session.lease().balanced_node = node;
     session.lease().balance_review.postpone(session.cluster().balance_epoch(),
                                             session.home().loop.now() + std::chrono::seconds{1});
 }
 
-void choose_new_node(route_parts session)
+void choose_new_node(routing_access session)
 {
     const auto& client = session.client();
     auto& cluster = session.cluster();
@@ -117,17 +117,17 @@ void choose_new_node(route_parts session)
         lease.balanced_node = choose_least_busy(session);
     } else if (client.settings->statement_level_load_balance) {
         lease.balanced_node =
-            routing::choose_node(*cluster.view, redirect_of(client), draw(client.home));
+            routing::choose_node(*cluster.view, redirect_of(client), random_fraction(client.home));
     } else {
         lease.balanced_node = assigned_node(client);
         if (!can_serve_reads(cluster, lease, lease.balanced_node))
-            displace(session, assigned_node(client, unusable_nodes(session)));
+            use_substitute(session, assigned_node(client, unusable_nodes(session)));
     }
 }
 
 /// Makes the changes of the load balance node that need no wait. The others are in
 /// checkout/rebalancing.hpp.
-void choose_balanced_node(route_parts session)
+void choose_balanced_node(routing_access session)
 {
     const auto& client = session.client();
     auto& cluster = session.cluster();
@@ -142,9 +142,9 @@ void choose_balanced_node(route_parts session)
         return;
     const auto& node = cluster.view->nodes[static_cast<std::size_t>(lease.balanced_node)];
     if (node.id == cluster.view->primary || !client.rules()->is_late(node)) return;
-    const int nearer =
-        routing::choose_least_delayed(*cluster.view, *client.rules(), draw(client.home));
-    if (nearer >= 0) displace(session, nearer);
+    const int least_delayed =
+        routing::choose_least_delayed(*cluster.view, *client.rules(), random_fraction(client.home));
+    if (least_delayed >= 0) use_substitute(session, least_delayed);
 }
 
 bool has_replay_lsn(const ha::node_view& node)
@@ -154,26 +154,26 @@ bool has_replay_lsn(const ha::node_view& node)
 
 /// With causal_reads = cluster, every standby lacks a new commit for a moment. The first to report
 /// it must not take the reads of all others.
-bool awaits_own_standby(route_parts session)
+bool awaits_own_standby(routing_access session)
 {
     const auto& cluster = session.cluster();
     const auto& way = session.work().way;
     if (!session.causal().is_cluster_wide() || way.has_waited ||
-        !cluster.view->is_valid(way.reader_node) ||
-        !has_replay_lsn(cluster.view->nodes[static_cast<std::size_t>(way.reader_node)]))
+        !cluster.view->is_valid(way.read_node) ||
+        !has_replay_lsn(cluster.view->nodes[static_cast<std::size_t>(way.read_node)]))
         return false;
     const auto& settings = *session.client().settings;
     const auto* const redirect = redirect_of(session.client());
     const auto limit = redirect && redirect->target == config::redirect_target::node
                            ? settings.causal_reads_timeout
                            : std::min(settings.causal_reads_timeout, settings.causal_reads_poll);
-    const auto progress = cluster.causal.progress_of(way.reader_node);
+    const auto progress = cluster.causal.progress_of(way.read_node);
     return std::max(progress.lag, progress.previous_lag) < limit;
 }
 
 /// Returns a substitute for a standby that has not replayed a needed commit, or -1. It is not
 /// inlined, because most reads do not need it.
-[[gnu::noinline]] int choose_substitute(route_parts session, const routing::node_set& excluded)
+[[gnu::noinline]] int choose_substitute(routing_access session, const routing::node_set& excluded)
 {
     if (awaits_own_standby(session)) return -1;
     return routing::choose_node_by_key(*session.cluster().view, nullptr,
@@ -181,13 +181,13 @@ bool awaits_own_standby(route_parts session)
 }
 
 /// Returns the least lag of the standbys that could serve the read, or nullopt if there is none.
-std::optional<clock::duration> least_lag(route_parts session, bool counts_previous)
+std::optional<clock::duration> least_lag(routing_access session, bool counts_previous)
 {
     const auto& cluster = session.cluster();
     const bool may_change = joined_standby(session) < 0;
     std::optional<clock::duration> least;
     for (const auto& node : cluster.view->nodes) {
-        const bool may_serve = node.id == session.work().way.reader_node ||
+        const bool may_serve = node.id == session.work().way.read_node ||
                                (may_change && may_substitute(session, node));
         if (!may_serve || !has_replay_lsn(node)) continue;
         const auto progress = cluster.causal.progress_of(node.id);
@@ -199,7 +199,7 @@ std::optional<clock::duration> least_lag(route_parts session, bool counts_previo
 }
 
 /// With causal_reads = cluster no standby is current without a wait, so the weights do not matter.
-bool waits_for_sample(route_parts session)
+bool waits_for_sample(routing_access session)
 {
     auto& board = session.cluster().causal;
     const auto ticket = session.work().way.needed_ticket;
@@ -237,14 +237,14 @@ bool can_serve_reads(cluster_context& cluster, const lease& lease, int node)
            node != cluster.view->leaving && !lease.avoids(node);
 }
 
-bool choose_reader(route_parts session)
+bool choose_read_node(routing_access session)
 {
     choose_balanced_node(session);
     auto& way = session.work().way;
     auto& cluster = session.cluster();
     const int joined = joined_standby(session);
-    way.reader_node = joined >= 0 ? joined : session.lease().balanced_node;
-    if (way.needed_ticket == 0 || cluster.has_replayed(way.reader_node, way.needed_ticket))
+    way.read_node = joined >= 0 ? joined : session.lease().balanced_node;
+    if (way.needed_ticket == 0 || cluster.has_replayed(way.read_node, way.needed_ticket))
         return true;
     if (joined >= 0) return false;
     const auto excluded = routing::nodes_where(*cluster.view, [&](const ha::node_view& node) {
@@ -252,11 +252,11 @@ bool choose_reader(route_parts session)
     });
     const int other = choose_substitute(session, excluded);
     if (other < 0 || excluded[static_cast<std::size_t>(other)]) return false;
-    way.reader_node = other;
+    way.read_node = other;
     return true;
 }
 
-bool waits_for_replay(route_parts session)
+bool waits_for_replay(routing_access session)
 {
     if (session.causal().is_cluster_wide()) return waits_for_sample(session);
     // A ticket taken before a reload turned off causal_reads = cluster may not have been issued
@@ -274,7 +274,7 @@ bool waits_for_replay(route_parts session)
     return lag && (has_explicit_timeout || *lag < settings.causal_reads_timeout);
 }
 
-bool may_overflow_to(route_parts session, int node)
+bool may_overflow_to(routing_access session, int node)
 {
     const auto& cluster = session.cluster();
     return may_change_node(session) && cluster.view->is_valid(node) &&
@@ -282,7 +282,7 @@ bool may_overflow_to(route_parts session, int node)
            cluster.has_replayed(node, session.work().way.needed_ticket);
 }
 
-int choose_if_congested(route_parts session, int standby)
+int choose_if_congested(routing_access session, int standby)
 {
     if (!may_change_node(session)) return standby;
     auto& cluster = session.cluster();

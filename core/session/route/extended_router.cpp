@@ -19,11 +19,11 @@ namespace {
 bool has_begun_on_main(const transaction& transaction, const lease& lease)
 {
     if (!transaction.is_in_request()) return false;
-    const auto* const primary = lease.main_link();
+    const auto* const primary = lease.main_connection();
     return primary && primary->ledger.awaits_sync();
 }
 
-place place_of(route_parts session, const prepared_ptr& statement)
+place destination_of(routing_access session, const prepared_ptr& statement)
 {
     auto& work = session.work();
     if (!statement || !statement->facts) {
@@ -48,9 +48,9 @@ place place_of(route_parts session, const prepared_ptr& statement)
     return work.judged_place;
 }
 
-place place_of_bind(route_parts session, const request_message& bind, bool has_end)
+place destination_of_bind(routing_access session, const request_message& bind, bool has_end)
 {
-    const auto found = place_of(session, bind.statement);
+    const auto found = destination_of(session, bind.statement);
     const bool is_alone = !session.work().way.is_pipeline && session.transaction().status() == 'I';
     if (is_alone || found.what != place::kind::balanced) return found;
     const auto why = bind_route_reason(session, bind, has_end);
@@ -69,7 +69,7 @@ bool is_allowed_after_failure(const request_message& item)
 }
 
 /// Returns where one message of a request must be served.
-place place_of(route_parts session, const request_message& item, bool has_end)
+place destination_of(routing_access session, const request_message& item, bool has_end)
 {
     const place main{.what = place::kind::main, .why = {target::primary, reason::statement_kind}};
     if (item.is_broken) return main;
@@ -82,22 +82,22 @@ place place_of(route_parts session, const request_message& item, bool has_end)
     case 'P':
         // A server that has the existing statement must reject the duplicate name. Use the primary,
         // since that statement may be a write.
-        return item.extra().conflict ? main : place_of(session, item.statement);
+        return item.extra().conflict ? main : destination_of(session, item.statement);
     case 'F': return main;
     default: break;
     }
     if (!item.names_portal) {
         if (item.type == 'C') return {};
-        return place_of(session, item.statement);
+        return destination_of(session, item.statement);
     }
     const auto* const opened = session.work().portals.find(item.name);
     // The server that has the portal must reject a duplicate name.
     const bool is_taken = opened && !item.name.empty() && opened->node != portal::unplaced;
-    if (item.type == 'B' && !is_taken) return place_of_bind(session, item, has_end);
+    if (item.type == 'B' && !is_taken) return destination_of_bind(session, item, has_end);
     if (!opened) return main;
     if (opened->node == portal::unplaced) return {};
     if (is_still_failed(session.transaction(), session.work()) && !is_allowed_after_failure(item)) {
-        const auto* const owner = session.lease().link_to(opened->node);
+        const auto* const owner = session.lease().connection_to(opened->node);
         if (owner && owner->status == 'T') {
             session.work().refuses_portal = true;
             return main;
@@ -121,9 +121,9 @@ int execute_count(const client& client, const unit& request)
 }
 
 /// Returns false if the message cannot go to the same node as the earlier ones.
-bool add_to_segment(route_parts session, place& destination, request_message& item, bool has_end)
+bool add_to_segment(routing_access session, place& destination, request_message& item, bool has_end)
 {
-    auto required = place_of(session, item, has_end);
+    auto required = destination_of(session, item, has_end);
     // A node ID that happens to be the primary's is treated as the primary.
     if (required.what == place::kind::at_node && required.node == session.lease().main_node())
         required.what = place::kind::main;
@@ -133,30 +133,30 @@ bool add_to_segment(route_parts session, place& destination, request_message& it
 
 /// Decodes messages up to the first one that needs another server, or depends on the result of an
 /// earlier message. Sets `has_work` if any message needs a server.
-place read_segment(route_parts session, unit& request, bool& has_work)
+place read_segment(routing_access session, unit& request, bool& has_work)
 {
     place destination;
-    bool has_changed_record = false;
+    bool has_changed_state = false;
     auto& items = session.work().items;
     const auto bytes = session.client().input.bytes();
     for (std::size_t at = 0; at < request.bytes;) {
         const auto header = *protocol::peek_header(bytes.subspan(at));
-        bool is_next = has_changed_record && depends_on_session_state(header.type);
-        if (!is_next) {
+        bool starts_next_segment = has_changed_state && depends_on_session_state(header.type);
+        if (!starts_next_segment) {
             auto& item = items.emplace_back();
-            read_item(session, header, at, item);
+            decode_message(session, header, at, item);
             if (is_for_command(session.work(), item)) [[unlikely]] {
                 // Drivers put the Close of old statements in front of any request.
                 session.work().way.is_command =
                     at == 0 || (!has_work && !session.transaction().is_open());
                 if (session.work().way.is_command) break;
-                is_next = true;
+                starts_next_segment = true;
             } else {
-                is_next = !add_to_segment(session, destination, item, request.has_end);
+                starts_next_segment = !add_to_segment(session, destination, item, request.has_end);
             }
-            if (is_next) items.pop_back();
+            if (starts_next_segment) items.pop_back();
         }
-        if (is_next) {
+        if (starts_next_segment) {
             request.bytes = at;
             request.is_whole = true;
             request.has_end = false;
@@ -165,16 +165,16 @@ place read_segment(route_parts session, unit& request, bool& has_work)
         at += header.total();
         const auto& item = items.back();
         if ((item.type != 'S' && item.type != 'C') || item.is_broken) has_work = true;
-        keep_name(session.work(), item);
-        apply_item(session.work(), item);
-        has_changed_record |= changes_session_state(session.record(), item);
+        save_statement_name(session.work(), item);
+        apply_message(session.work(), item);
+        has_changed_state |= changes_session_state(session.record(), item);
     }
     return destination;
 }
 
 /// Gives each Execute in a segment for the primary the reason of its Bind, for the statistics. A
 /// read that could be balanced follows the other statements of its request.
-void explain_executes(unit_at_work& work, bool is_first)
+void assign_execute_reasons(current_request& work, bool is_first)
 {
     const bool has_others = (!is_first && work.now.has_executed) ||
                             std::ranges::count(work.items, 'E', &request_message::type) > 1;
@@ -189,7 +189,7 @@ void explain_executes(unit_at_work& work, bool is_first)
 
 }  // namespace
 
-unit_route route_extended(route_parts session, unit& request)
+unit_route route_extended(routing_access session, unit& request)
 {
     auto& work = session.work();
     const bool is_first = !session.transaction().is_in_request();
@@ -207,13 +207,13 @@ unit_route route_extended(route_parts session, unit& request)
     }
     // Outside a transaction, a Sync or the Close of a statement needs no server.
     if (is_first && !has_work && request.has_end &&
-        (session.transaction().status() == 'I' || !session.lease().main_link())) {
+        (session.transaction().status() == 'I' || !session.lease().main_connection())) {
         return {.node = -1, .choice = {target::local, reason::local_command}};
     }
     const bool runs_code = std::ranges::any_of(work.items, [](const request_message& item) {
         return item.statement && item.statement->facts && item.statement->facts->runs_hidden_code;
     });
-    if (is_first && runs_code) need_statements_of_sql(session.record(), work);
+    if (is_first && runs_code) require_sql_prepared_statements(session.record(), work);
     // An oversized message, or one outside the extended protocol, is left to the next segment.
     if (request.bytes > 0) request.is_whole = true;
     work.way.has_end = is_first && request.has_end;
@@ -222,7 +222,7 @@ unit_route route_extended(route_parts session, unit& request)
         where.what = std::max(where.what, place::kind::main);
     for (auto at = work.items.rbegin(); at != work.items.rend() && at->type != 'E'; ++at)
         at->is_after_executes = true;
-    if (where.what == place::kind::main) explain_executes(work, is_first);
+    if (where.what == place::kind::main) assign_execute_reasons(work, is_first);
     if (where.what == place::kind::at_node) {
         route = {.node = where.node, .choice = where.why};
     } else if (where.what == place::kind::anywhere && !is_first) {

@@ -10,7 +10,7 @@ namespace pgtorii::core {
 
 /// Starts the routing of a new request. Its later segments, and routing after a wait, go on from
 /// there. `ahead_bytes` is the size of a request that is sent ahead.
-inline void begin_routing(route_parts session, std::size_t ahead_bytes = 0)
+inline void begin_routing(routing_access session, std::size_t ahead_bytes = 0)
 {
     auto& way = session.work().way;
     way.has_waited = way.has_chosen_node = way.has_checked_state = way.has_checked_memcached =
@@ -21,7 +21,7 @@ inline void begin_routing(route_parts session, std::size_t ahead_bytes = 0)
 
 /// Shortens `request` to its first segment if no single node can serve all of it. The route is
 /// final unless must_wait() returns true for it.
-inline unit_route route_request(route_parts session, unit& request,
+inline unit_route route_request(routing_access session, unit& request,
                                 const analyzed_request& analyzed)
 {
     using enum analyzed_request::kind;
@@ -37,7 +37,7 @@ inline unit_route route_request(route_parts session, unit& request,
 }
 
 /// Analyzes and routes a segment, or a request that has waited.
-inline unit_route analyze_and_route(route_parts session, unit& request)
+inline unit_route analyze_and_route(routing_access session, unit& request)
 {
     return route_request(session, request, analyze_request(session, request));
 }

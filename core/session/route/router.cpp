@@ -19,7 +19,7 @@ using routing::target;
 namespace {
 
 /// Returns the causal ticket that a standby must have replayed to run a statement.
-std::uint64_t ticket_needed_by(route_parts session, const routing::query_facts& text,
+std::uint64_t ticket_needed_by(routing_access session, const routing::query_facts& text,
                                const routing::query_facts_ptr& prepared,
                                const routing::catalog_facts* catalog)
 {
@@ -28,7 +28,7 @@ std::uint64_t ticket_needed_by(route_parts session, const routing::query_facts& 
     // The facts do not cover the arguments of EXECUTE, or a query that is given as a string.
     const auto& run = prepared ? routing::content_of(prepared)->first() : first;
     const bool has_all_tables = !run.runs_texts && !run.effects_unknown &&
-                                (!prepared || routing::is_nameless(text)) &&
+                                (!prepared || routing::has_no_catalog_names(text)) &&
                                 !session.effects().facts_may_be_stale();
     return session.causal().ticket_for(has_all_tables ? catalog : nullptr);
 }
@@ -48,7 +48,7 @@ bool is_balancing_query(const lease& lease, const routing::query_facts& facts)
     }
 }
 
-routing::session_traits traits_for(route_parts session, const routing::query_facts_ptr& facts,
+routing::session_traits traits_for(routing_access session, const routing::query_facts_ptr& facts,
                                    std::string_view sql, const routing::query_facts_ptr& prepared,
                                    bool is_extended)
 {
@@ -71,8 +71,8 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
     if (session.causal().is_on())
         work.way.needed_ticket = std::max(
             work.way.needed_ticket, ticket_needed_by(session, *facts, prepared, traits.catalog));
-    traits.is_not_replayed = !choose_reader(session);
-    traits.balanced_node = work.way.reader_node;
+    traits.is_not_replayed = !choose_read_node(session);
+    traits.balanced_node = work.way.read_node;
     traits.is_remembered_write = !session.cluster().remembered_writes.is_empty() &&
                                  is_remembered_write(session.client(), session.record(), sql);
     if (session.client().rules()->parameters().disable_load_balance_on_write ==
@@ -87,7 +87,7 @@ routing::session_traits traits_for(route_parts session, const routing::query_fac
 
 }  // namespace
 
-const routing::catalog_facts* catalog_of(analysis_parts session,
+const routing::catalog_facts* catalog_of(analysis_access session,
                                          const routing::query_facts_ptr& facts,
                                          const routing::query_facts_ptr& prepared)
 {
@@ -101,7 +101,7 @@ const routing::catalog_facts* catalog_of(analysis_parts session,
     return facts_of(session, content);
 }
 
-routing::decision decide_route(route_parts session, const routing::query_facts_ptr& facts,
+routing::decision decide_route(routing_access session, const routing::query_facts_ptr& facts,
                                std::string_view sql, bool is_extended)
 {
     const auto prepared =
@@ -126,7 +126,7 @@ routing::decision decide_route(route_parts session, const routing::query_facts_p
     return decided;
 }
 
-unit_route resolve(route_parts session, routing::decision decision)
+unit_route resolve(routing_access session, routing::decision decision)
 {
     auto& work = session.work();
     auto& lease = session.lease();
@@ -134,15 +134,16 @@ unit_route resolve(route_parts session, routing::decision decision)
     if (lease.is_exclusive && route.choice.target == target::balanced)
         route.choice.target = target::primary;
     if (route.choice.target != target::balanced) return route;
-    if (!can_serve_reads(session.cluster(), lease, work.way.reader_node) && !choose_reader(session))
+    if (!can_serve_reads(session.cluster(), lease, work.way.read_node) &&
+        !choose_read_node(session))
         return {.node = route.node, .choice = {target::primary, reason::not_replayed}};
-    if (can_serve_reads(session.cluster(), lease, work.way.reader_node))
-        route.node = work.way.reader_node;
+    if (can_serve_reads(session.cluster(), lease, work.way.read_node))
+        route.node = work.way.read_node;
     if (route.node == lease.main_node()) route.choice.target = target::primary;
     return route;
 }
 
-bool wants_primary_checked(analysis_parts session, const unit_route& route)
+bool wants_primary_checked(analysis_access session, const unit_route& route)
 {
     if (!has_unknown_primary_state(session.lease(), session.effects()) ||
         !may_check_primary(session.record(), session.transaction(), session.lease()) ||
@@ -171,7 +172,7 @@ bool has_standby_to_check(const transaction& transaction, const lease& lease)
            });
 }
 
-bool must_check_state(analysis_parts session, const unit_route& route)
+bool must_check_state(analysis_access session, const unit_route& route)
 {
     if (!session.effects().may_have_unknown_state() || session.work().way.has_checked_state ||
         session.lease().is_exclusive)
@@ -180,7 +181,7 @@ bool must_check_state(analysis_parts session, const unit_route& route)
            wants_primary_checked(session, route);
 }
 
-bool must_wait(route_parts session, const unit_route& route)
+bool must_wait(routing_access session, const unit_route& route)
 {
     if (must_check_state(session, route) || must_review_node(session)) return true;
     return !session.work().way.has_waited &&
@@ -188,13 +189,13 @@ bool must_wait(route_parts session, const unit_route& route)
                                         session.work().way.may_wait_for_replay));
 }
 
-bool must_answer_locally(const unit_at_work& work, const unit_route& route)
+bool must_answer_locally(const current_request& work, const unit_route& route)
 {
     return work.facts && work.facts->first().kind == routing::statement_kind::explain_route &&
            route.choice.target != routing::target::local;
 }
 
-bool is_still_failed(const transaction& transaction, const unit_at_work& work)
+bool is_still_failed(const transaction& transaction, const current_request& work)
 {
     if (transaction.status() != 'E' ||
         (transaction.is_in_request() && work.now.may_end_failed_state))
@@ -203,7 +204,8 @@ bool is_still_failed(const transaction& transaction, const unit_at_work& work)
     return execute == work.items.end() || &*execute == &work.items.back();
 }
 
-int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts)
+int node_of_cursor(const lease& lease, const current_request& work,
+                   const routing::query_facts& facts)
 {
     int node = -1;
     for (const auto& each : facts.statements) {
@@ -218,7 +220,7 @@ int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::
     return node;
 }
 
-std::vector<std::string> explain_route(route_parts session)
+std::vector<std::string> explain_route(routing_access session)
 {
     const auto& command = session.work().facts->first();
     if (!command.inner) return {};
@@ -230,14 +232,14 @@ std::vector<std::string> explain_route(route_parts session)
     const bool has_node = route.choice.target != target::local;
     auto lines = routing::lines_of(route.choice, has_node ? route.node : -1, verdicts);
     const bool is_on_primary = route.choice.target != target::balanced;
-    for (auto& each : routing::lines_of(verdict_now(session, command.inner, is_on_primary)))
+    for (auto& each : routing::lines_of(possible_effects(session, command.inner, is_on_primary)))
         lines.push_back(std::move(each));
     if (traits.password_unknown && route.choice.reason != reason::password_unknown)
         lines.push_back(fmt::format("Pooling: {}", routing::text_of(reason::password_unknown)));
     return lines;
 }
 
-int fallback_standby(route_parts session)
+int fallback_standby(routing_access session)
 {
     if (session.transaction().status() != 'I' || session.lease().is_exclusive) return -1;
     for (const auto& node : session.cluster().view->nodes) {
@@ -250,14 +252,14 @@ int fallback_standby(route_parts session)
     return -1;
 }
 
-bool reroute_to_standby(route_parts session, unit_route& route)
+bool reroute_to_standby(routing_access session, unit_route& route)
 {
     const int spare = fallback_standby(session);
     if (spare < 0) return false;
     route = resolve(session, {routing::target::balanced, routing::reason::read_balanced});
     if (route.node < 0 || route.node == session.lease().main_node() ||
         !session.cluster().has_replayed(route.node, session.work().way.needed_ticket))
-        route.node = session.work().way.reader_node = spare;
+        route.node = session.work().way.read_node = spare;
     route.choice.target = routing::target::balanced;
     return true;
 }
@@ -276,7 +278,7 @@ bool is_route_outdated(const client& client, const transaction& transaction, con
            !is_read_for_any_standby(route.choice.reason);
 }
 
-unit_route route_query(route_parts session, std::string_view sql)
+unit_route route_query(routing_access session, std::string_view sql)
 {
     const auto& facts = session.work().facts;
     if (facts->is_plain_read) return resolve(session, decide_route(session, facts, sql, false));

@@ -19,7 +19,7 @@ bool may_have_time_parameter(const client& client, const request_message& bind)
 
 }  // namespace
 
-void add_transaction_traits(analysis_parts session, std::string_view sql, bool is_extended,
+void add_transaction_traits(analysis_access session, std::string_view sql, bool is_extended,
                             routing::session_traits& traits)
 {
     const auto& work = session.work();
@@ -44,7 +44,8 @@ void add_transaction_traits(analysis_parts session, std::string_view sql, bool i
                                  *std::ranges::find(work.items, 'B', &request_message::type)));
 }
 
-routing::reason bind_route_reason(analysis_parts session, const request_message& bind, bool has_end)
+routing::reason bind_route_reason(analysis_access session, const request_message& bind,
+                                  bool has_end)
 {
     using enum routing::reason;
     const auto& client = session.client();

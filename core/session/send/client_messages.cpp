@@ -71,17 +71,17 @@ void count_statements(cluster_context& cluster, const server_link& link,
 /// Returns true if the primary joins a request whose reads ran elsewhere, for a statement that sets
 /// transaction modes or must run alone. PostgreSQL must reject such a statement after a query
 /// (25001).
-bool must_show_earlier_reads(const transaction& transaction, const lease& lease,
-                             const unit_at_work& work, const server_link& link)
+bool must_emulate_earlier_reads(const transaction& transaction, const lease& lease,
+                                const current_request& work, const server_link& link)
 {
     if (lease.links.size() < 2 || transaction.status() != 'I' || link.node() != lease.main_node() ||
         link.ledger.awaits_sync()) {
         return false;
     }
-    const bool has_parts = std::ranges::any_of(lease.links, [&link](const auto& each) {
+    const bool has_open_segments = std::ranges::any_of(lease.links, [&link](const auto& each) {
         return each.get() != &link && each->ledger.awaits_sync();
     });
-    if (!has_parts) return false;
+    if (!has_open_segments) return false;
     return std::ranges::any_of(work.items, [&](const request_message& item) {
         if (!item.statement || !item.statement->facts) return false;
         switch (item.statement->facts->first().kind) {
@@ -100,8 +100,8 @@ bool must_show_earlier_reads(const transaction& transaction, const lease& lease,
 /// Sends the primary an internal statement with the same effect on the transaction as the reads on
 /// standbys, and no more. In PostgreSQL the Parse of a query takes the snapshot, but only an
 /// Execute begins a pipeline.
-void show_earlier_reads(session_home& home, const transaction& transaction,
-                        const unit_at_work& work, server_link& link)
+void emulate_earlier_reads(session_home& home, const transaction& transaction,
+                           const current_request& work, server_link& link)
 {
     const auto* const sql = transaction.has_read_elsewhere() ? "SELECT 1" : "SHOW port";
     if (work.now.has_executed)
@@ -113,7 +113,7 @@ void show_earlier_reads(session_home& home, const transaction& transaction,
 
 }  // namespace
 
-void record_effects(send_parts session, server_link& link, const routing::verdict& verdict)
+void record_effects(send_access session, server_link& link, const routing::verdict& verdict)
 {
     note_verdict(session, link, verdict);
     auto& work = session.work();
@@ -125,7 +125,7 @@ void record_effects(send_parts session, server_link& link, const routing::verdic
         if ((verdict.runs_code || !routing::is_unlikely(verdict.doubt)) &&
             verdict.writes != routing::extent::nothing) {
             session.record().tracker.note_hidden_write();
-            work.repair.forbid_retry_on_primary();
+            work.retry_buffer.forbid_retry_on_primary();
         }
     }
     if (verdict.touches_data) session.transaction().note_write();
@@ -137,7 +137,7 @@ void record_effects(send_parts session, server_link& link, const routing::verdic
 namespace {
 
 /// Records the effects and the expected reply of a FunctionCall.
-void expect_call(send_parts session, server_link& link, std::uint32_t function)
+void note_function_call_sent(send_access session, server_link& link, std::uint32_t function)
 {
     if (session.lease().links.size() > 1 && !link.ledger.is_skipping())
         end_request_elsewhere(session, &link);
@@ -157,7 +157,7 @@ void expect_call(send_parts session, server_link& link, std::uint32_t function)
 
 /// Records the effects of a Bind, at which the planner runs functions and resolves names. An
 /// Execute that follows at once records them instead.
-void note_bind(send_parts session, server_link& link, const request_message& item)
+void note_bind(send_access session, server_link& link, const request_message& item)
 {
     if (!item.statement || !item.statement->facts) return;
     const auto& items = session.work().items;
@@ -171,15 +171,16 @@ void note_bind(send_parts session, server_link& link, const request_message& ite
     }
     const auto& content = routing::content_of(item.bound_statement()->facts);
     if (routing::needs_catalog(*content))
-        record_effects(session, link,
-                       verdict_now(session, content, link.node() == session.lease().main_node()));
+        record_effects(
+            session, link,
+            possible_effects(session, content, link.node() == session.lease().main_node()));
     else if (link.node() == session.lease().main_node())
-        note_written(session, verdict_now(session, content));  // FETCH may run the portal
+        note_written(session, possible_effects(session, content));  // FETCH may run the portal
 }
 
 /// Returns the possible effects of an Execute whose portal no known Bind has opened. The portal may
 /// be an SQL cursor, belong to a statement that code has prepared, or not exist.
-routing::verdict verdict_of_unknown_portal(inspect_parts session, const server_link& link)
+routing::verdict effects_of_unknown_portal(inspection_access session, const server_link& link)
 {
     routing::verdict found{.doubt = routing::doubt::unresolved_name};
     const bool has_run_code = link.residue.has(residue::names_by_code) ||
@@ -193,10 +194,11 @@ routing::verdict verdict_of_unknown_portal(inspect_parts session, const server_l
 }
 
 /// Counts and logs an Execute, and records its effects.
-void note_execute(send_parts session, server_link& link, const request_message& item)
+void note_execute(send_access session, server_link& link, const request_message& item)
 {
     auto& work = session.work();
-    if (session.client().settings->log_statement && item.statement && !work.repair.is_retrying())
+    if (session.client().settings->log_statement && item.statement &&
+        !work.retry_buffer.is_retrying())
         session.client().log_statement(item.statement->text);
     if (item.statement && item.statement->facts) {
         work.now.has_executed |= item.statement->facts->first().kind != statement_kind::empty;
@@ -209,14 +211,14 @@ void note_execute(send_parts session, server_link& link, const request_message& 
         session.record().tracker.sent_unknown();
         record_effects(session, link,
                        item.statement ? routing::verdict{.doubt = routing::doubt::unparsed}
-                                      : verdict_of_unknown_portal(session, link));
+                                      : effects_of_unknown_portal(session, link));
         work.now.may_end_failed_state = work.now.has_executed = true;
     }
     if (changes_session_state(session.record(), item)) work.now.sent_state_change();
 }
 
 /// Returns false if the Query is to be sent as it is.
-[[gnu::noinline]] bool send_rewritten_query(send_parts session, server_link& link,
+[[gnu::noinline]] bool send_rewritten_query(send_access session, server_link& link,
                                             std::span<const std::byte> bytes)
 {
     const auto text = protocol::as_text(bytes.subspan(protocol::frame_header::size));
@@ -231,7 +233,7 @@ void note_execute(send_parts session, server_link& link, const request_message& 
 
 }  // namespace
 
-void note_sent(send_parts session, server_link& link, const routing::query_facts_ptr& facts,
+void note_sent(send_access session, server_link& link, const routing::query_facts_ptr& facts,
                bool runs_content)
 {
     auto& work = session.work();
@@ -246,7 +248,7 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     if (is_plain) {
         session.record().tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
-        if (session.record().tracker.unit_writes()) work.repair.forbid_retry_on_primary();
+        if (session.record().tracker.unit_writes()) work.retry_buffer.forbid_retry_on_primary();
         if (is_main)
             session.transaction().require_primary();
         else
@@ -255,11 +257,11 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     }
     // If no feature needs the exact effects, treat the read as a possible write.
     if (facts->is_plain_read && is_main && session.cluster().view->nodes.size() == 1 &&
-        !needs_verdicts(session.client(), session.lease()) && !session.cluster().cache &&
+        !needs_effect_analysis(session.client(), session.lease()) && !session.cluster().cache &&
         !work.commit.is_enabled()) {
         session.record().tracker.sent_plain_read();
         link.judged_names.add(routing::all_names);
-        work.repair.forbid_retry_on_primary();
+        work.retry_buffer.forbid_retry_on_primary();
         work.reads.note_effect();
         session.transaction().require_primary();
         work.written.add_all();
@@ -282,9 +284,9 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     const bool is_simple = !takes_snapshot(facts->first()) ||
                            facts->first().kind == statement_kind::begin ||
                            (context.catalog && !context.catalog->reading_runs_code);
-    const bool may_repeat =
+    const bool may_retry =
         is_simple && !facts->is_multi() && !session.record().tracker.unit_writes();
-    if (!may_repeat) work.repair.forbid_retry_on_primary();
+    if (!may_retry) work.retry_buffer.forbid_retry_on_primary();
 
     for (const auto& each : facts->statements) {
         // Idle pooled connections must not block the statement. Pgpool-II does the same for DROP
@@ -304,11 +306,11 @@ void note_sent(send_parts session, server_link& link, const routing::query_facts
     else
         record_effects(
             session, link,
-            verdict_now(session, runs_content ? routing::content_of(facts) : facts, is_main));
+            possible_effects(session, runs_content ? routing::content_of(facts) : facts, is_main));
     if (session.effects().may_have_temporary()) note_temporary_ddl(session.record(), *facts);
 }
 
-void enter_request(unit_at_work& work)
+void enter_request(current_request& work)
 {
     work.parses.clear();
     work.executes.clear();
@@ -324,7 +326,7 @@ void enter_request(unit_at_work& work)
     work.held_completion.clear();
 }
 
-void read_long_text(send_parts session, std::span<const std::byte> part)
+void read_long_text(send_access session, std::span<const std::byte> part)
 {
     auto& scan = session.work().long_text;
     if (!scan) return;
@@ -343,7 +345,7 @@ void read_long_text(send_parts session, std::span<const std::byte> part)
     pin(session, why);
 }
 
-void note_query(send_parts session, server_link& link, std::span<const std::byte> bytes,
+void note_query(send_access session, server_link& link, std::span<const std::byte> bytes,
                 bool is_whole)
 {
     auto& work = session.work();
@@ -376,12 +378,12 @@ void note_query(send_parts session, server_link& link, std::span<const std::byte
     }
     if (times_statements(client)) {
         const auto target = target_on(link.node(), session.lease().main_node(), work.way.reason);
-        if (!work.timer.is_empty() || !time_sole(client, work, *work.facts, target))
+        if (!work.timer.is_empty() || !time_single_statement(client, work, *work.facts, target))
             time_query(client, session.record(), work, text, target);
     }
 }
 
-void send_query(send_parts session, server_link& link, const unit& request,
+void send_query(send_access session, server_link& link, const unit& request,
                 std::span<const std::byte> bytes)
 {
     auto& work = session.work();
@@ -394,7 +396,7 @@ void send_query(send_parts session, server_link& link, const unit& request,
         link.statements.erase(std::string{});
         close_stale_names(session.home(), session.record(), work, link);
     }
-    end_unnamed(session.record(), work);
+    drop_unnamed_objects(session.record(), work);
     const bool is_sent =
         (work.facts->uses_process_ids && send_rewritten_query(session, link, bytes)) ||
         (work.commit.is_enabled() && request.is_whole && send_marked_query(session, link, bytes));
@@ -429,8 +431,8 @@ void write_renamed(session_home& home, server_link& link, const request_message&
     send_buffered(home, link);
 }
 
-void expect_item(send_parts session, server_link& link, const request_message& item,
-                 bool is_on_standby)
+void note_message_sent(send_access session, server_link& link, const request_message& item,
+                       bool is_on_standby)
 {
     auto& work = session.work();
     auto& lease = session.lease();
@@ -444,7 +446,8 @@ void expect_item(send_parts session, server_link& link, const request_message& i
     }
     const bool is_timed = item.type == 'P' || item.type == 'B' || item.type == 'E';
     if (is_timed && times_statements(session.client()) && !link.ledger.is_skipping())
-        time_item(session.client(), session.record(), work, item, link.node(), lease.main_node());
+        time_message(session.client(), session.record(), work, item, link.node(),
+                     lease.main_node());
     switch (item.type) {
     case 'P':
         // A statement whose text is truncated cannot be replayed on another connection.
@@ -500,31 +503,31 @@ void expect_item(send_parts session, server_link& link, const request_message& i
         work.now.sent_end(link.ledger.is_copying_in() && !link.ledger.has_copy_end());
         link.ledger.expect(expected_kind::sync);
         break;
-    case 'F': expect_call(session, link, item.function); break;
+    case 'F': note_function_call_sent(session, link, item.function); break;
     default: break;
     }
 }
 
-void send_extended(send_parts session, server_link& link, std::span<const std::byte> bytes)
+void send_extended(send_access session, server_link& link, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     work.now.await_sync();
     std::size_t unsent_from = 0;
     const bool is_on_standby = link.node() != session.lease().main_node();
-    const bool may_rename = session.lease().shares_links();
+    const bool may_rename = session.lease().shares_connections();
     // Send all pieces with one system call.
     link.is_corked = may_rename && std::ranges::any_of(work.items, is_renamed);
-    if (must_show_earlier_reads(session.transaction(), session.lease(), work, link))
-        show_earlier_reads(session.home(), session.transaction(), work, link);
+    if (must_emulate_earlier_reads(session.transaction(), session.lease(), work, link))
+        emulate_earlier_reads(session.home(), session.transaction(), work, link);
     for (const auto& item : work.items) {
-        if (prepare_item(session, link, item,
-                         bytes.subspan(unsent_from, item.offset - unsent_from)))
+        if (prepare_for_message(session, link, item,
+                                bytes.subspan(unsent_from, item.offset - unsent_from)))
             unsent_from = item.offset;
         if (work.commit.is_enabled() &&
-            mark_before_item(session, link, item,
-                             bytes.subspan(unsent_from, item.offset - unsent_from)))
+            mark_before_message(session, link, item,
+                                bytes.subspan(unsent_from, item.offset - unsent_from)))
             unsent_from = item.offset;
-        expect_item(session, link, item, is_on_standby);
+        note_message_sent(session, link, item, is_on_standby);
         if (may_rename && is_renamed(item)) {
             link.send(bytes.subspan(unsent_from, item.offset - unsent_from));
             unsent_from = item.offset + item.total;

@@ -29,7 +29,7 @@ bool has_parameter(std::string_view sql)
 }
 
 /// Asks the tracker what must precede a COMMIT, or else the end of the request.
-commit_tracker::step next_step(send_parts session, const server_link& link, bool is_commit)
+commit_tracker::step next_step(send_access session, const server_link& link, bool is_commit)
 {
     auto& commit = session.work().commit;
     const auto& tracker = session.record().tracker;
@@ -41,7 +41,8 @@ commit_tracker::step next_step(send_parts session, const server_link& link, bool
                      : commit.before_sync(!tracker.unit_is_open() && tracker.unit_may_commit());
 }
 
-void send_mark(session_home& home, unit_at_work& work, server_link& link, commit_tracker::step step)
+void send_mark(session_home& home, current_request& work, server_link& link,
+               commit_tracker::step step)
 {
     const bool withholds = step == commit_tracker::step::mark_and_withhold;
     using enum protocol::expected_kind;
@@ -57,7 +58,7 @@ void send_mark(session_home& home, unit_at_work& work, server_link& link, commit
     if (withholds) home.replies.flush();
     send_buffered(home, link);
     if (withholds) link.withhold();
-    work.now.is_marked = true;
+    work.now.has_commit_mark = true;
 }
 
 void send_as_extended(session_home& home, server_link& link, std::string_view sql)
@@ -73,7 +74,7 @@ void send_as_extended(session_home& home, server_link& link, std::string_view sq
 
 }  // namespace
 
-void track_statements(send_parts session, const routing::query_facts& text)
+void track_statements(send_access session, const routing::query_facts& text)
 {
     auto& commit = session.work().commit;
     if (is_plain_commit(text)) return;
@@ -87,8 +88,8 @@ void track_statements(send_parts session, const routing::query_facts& text)
     }
 }
 
-bool mark_before_item(send_parts session, server_link& link, const request_message& item,
-                      std::span<const std::byte> before)
+bool mark_before_message(send_access session, server_link& link, const request_message& item,
+                         std::span<const std::byte> before)
 {
     auto& work = session.work();
     const auto* const facts = item.statement ? item.statement->facts.get() : nullptr;
@@ -108,7 +109,7 @@ bool mark_before_item(send_parts session, server_link& link, const request_messa
     return true;
 }
 
-bool send_marked_query(send_parts session, server_link& link, std::span<const std::byte> query)
+bool send_marked_query(send_access session, server_link& link, std::span<const std::byte> query)
 {
     auto& work = session.work();
     auto& home = session.home();

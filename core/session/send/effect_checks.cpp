@@ -60,12 +60,12 @@ void add_effect_check(session_home& home, server_link& link, std::span<const std
 }
 
 /// Returns true if the effect check will follow the current request. After known DDL it does not.
-bool expects_effect_check(analysis_parts session)
+bool expects_effect_check(analysis_access session)
 {
     const auto& work = session.work();
     const auto is_unknown = [&](const routing::query_facts_ptr& text) {
         return text && text.get() != work.way.plain_read &&
-               verdict_now(session, text).catalog == routing::catalog_effect::unknown;
+               possible_effects(session, text).catalog == routing::catalog_effect::unknown;
     };
     if (work.items.empty()) return is_unknown(work.facts);
     return std::ranges::any_of(work.items, [&](const request_message& item) {
@@ -112,9 +112,9 @@ void forget_prepared_checks(server_link& link)
     }
 }
 
-void queue_counter_baseline(analysis_parts session, server_link& link)
+void queue_counter_baseline(analysis_access session, server_link& link)
 {
-    if (!needs_verdicts(session.client(), session.lease()) || !expects_effect_check(session))
+    if (!needs_effect_analysis(session.client(), session.lease()) || !expects_effect_check(session))
         return;
     // Preparing the check here would show it to a request that lists prepared statements.
     const auto names =

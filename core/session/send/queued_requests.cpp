@@ -14,23 +14,24 @@ namespace pgtorii::core {
 
 namespace {
 
-void expect_queued_query(send_parts session, server_link& link, std::span<const std::byte> bytes)
+void expect_queued_query(send_access session, server_link& link, std::span<const std::byte> bytes)
 {
     note_query(session, link, bytes, true);
     link.statements.erase(std::string{});
-    end_unnamed(session.record(), session.work());
+    drop_unnamed_objects(session.record(), session.work());
     link.ledger.expect(protocol::expected_kind::query);
     session.work().now.sent_query(false);
 }
 
-void expect_queued_items(send_parts session, server_link& link, std::span<const std::byte> bytes)
+void expect_queued_messages(send_access session, server_link& link,
+                            std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     const bool is_on_standby = link.node() != session.lease().main_node();
-    keep_portal(session.transaction(), work, link.node());
+    record_portal(session.transaction(), work, link.node());
     work.now.await_sync();
     for (const auto& item : work.items) {
-        expect_item(session, link, item, is_on_standby);
+        note_message_sent(session, link, item, is_on_standby);
         if (needs_internal_describe(item, bytes.subspan(item.offset + item.total)))
             link.ledger.expect(protocol::expected_kind::describe_statement,
                                work.described.add(item.statement), true);
@@ -39,11 +40,11 @@ void expect_queued_items(send_parts session, server_link& link, std::span<const 
 
 }  // namespace
 
-const queued_request& resume_queued(send_parts session, server_link& link)
+const queued_request& resume_queued(send_access session, server_link& link)
 {
     auto& work = session.work();
     auto& request = work.pipeline->advance();
-    const auto what = request.as_unit();
+    const auto framed = request.framing();
     work.items = std::move(request.items);
     work.facts = request.facts;
     work.way = request.way;
@@ -54,7 +55,7 @@ const queued_request& resume_queued(send_parts session, server_link& link)
     session.client().log_received(request.bytes());
 
     session.transaction().enter_request(work.pipeline->main_node());
-    begin_sending(session, link, what, request.bytes());
+    begin_sending(session, link, framed, request.bytes());
     work.now.send_to(link.node());
     if (session.client().catalog().has_changed_since(work.way.catalog_revision))
         link.residue.add(residue::hidden_settings);
@@ -63,17 +64,17 @@ const queued_request& resume_queued(send_parts session, server_link& link)
     if (work.facts.get() != work.way.plain_read &&
         must_discard_sequences(session, link, work.facts))
         link.residue.add(residue::foreign_sequences);
-    if (what.type == unit::kind::query)
+    if (framed.type == unit::kind::query)
         expect_queued_query(session, link, request.bytes());
     else
-        expect_queued_items(session, link, request.bytes());
+        expect_queued_messages(session, link, request.bytes());
     if (session.transaction().status() == 'T')
-        keep_for_retry_in_transaction(session, link, what, request.bytes());
+        save_for_retry_in_transaction(session, link, framed, request.bytes());
     if (work.pipeline->was_canceled()) note_cancel_sent(session, link);
     return request;
 }
 
-void note_unanswered(send_parts session, server_link& link)
+void note_unanswered(send_access session, server_link& link)
 {
     for (const auto& each : session.work().pipeline->queued()) {
         record_effects(session, link, each.verdict);

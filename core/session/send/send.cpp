@@ -19,7 +19,7 @@ namespace pgtorii::core {
 namespace {
 
 /// Returns true if the request changes nothing, so that another server may run it again.
-bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_work& work)
+bool is_retryable(const lease& lease, const pinning& pinning, const current_request& work)
 {
     if (has_unmovable_state(lease, pinning)) return false;
     const auto is_harmless = [](const routing::query_facts_ptr& facts) {
@@ -34,7 +34,7 @@ bool is_repeatable(const lease& lease, const pinning& pinning, const unit_at_wor
 }
 
 /// Returns true for a complete request of bounded size with one Query, or at most one Execute.
-bool is_small_request(const client& client, const unit_at_work& work, const unit& request)
+bool is_small_request(const client& client, const current_request& work, const unit& request)
 {
     if (std::cmp_greater(request.bytes, client.settings->repair_bytes_max) || !request.is_whole ||
         !request.has_end)
@@ -45,20 +45,21 @@ bool is_small_request(const client& client, const unit_at_work& work, const unit
 }
 
 /// Keeps the messages of a read outside a transaction, so that another server can run it.
-void keep_for_retry(pin_parts session, const server_link& link, const unit& request,
+void save_for_retry(pinning_access session, const server_link& link, const unit& request,
                     std::span<const std::byte> bytes)
 {
     auto& work = session.work();
-    work.repair.forget();
+    work.retry_buffer.forget();
     const bool is_main = link.node() == session.lease().main_node();
     if (session.transaction().status() != 'I' || session.lease().is_exclusive ||
-        (is_main && !is_repeatable(session.lease(), session.pinning(), work)))
+        (is_main && !is_retryable(session.lease(), session.pinning(), work)))
         return;
-    if (is_small_request(session.client(), work, request)) work.repair.save_request(bytes, is_main);
+    if (is_small_request(session.client(), work, request))
+        work.retry_buffer.save_request(bytes, is_main);
 }
 
 /// Returns true if a request that has been sent in a transaction can be run again elsewhere.
-bool may_repeat_in_transaction(inspect_parts session, const unit& request)
+bool may_retry_in_transaction(inspection_access session, const unit& request)
 {
     const auto& work = session.work();
     if (!may_move_transaction(session) || !is_small_request(session.client(), work, request))
@@ -71,7 +72,7 @@ bool may_repeat_in_transaction(inspect_parts session, const unit& request)
 
 }  // namespace
 
-void queue_begin(send_parts session, server_link& link)
+void queue_begin(send_access session, server_link& link)
 {
     using protocol::expected_kind;
     const auto messages_of = [](std::string_view sql) {
@@ -88,37 +89,37 @@ void queue_begin(send_parts session, server_link& link)
     const auto& items = session.work().items;
     if (!items.empty() && items.front().type != 'P') link.statements.erase(std::string{});
     session.transaction().end_deferral();
-    session.work().now.has_carried_begin = true;
+    session.work().now.has_sent_deferred_begin = true;
     session.cluster().counters.count(link.node(), routing::statement_class::other);
 }
 
-void keep_portal(const transaction& transaction, unit_at_work& work, int node)
+void record_portal(const transaction& transaction, current_request& work, int node)
 {
     if (transaction.status() != 'I' || !work.facts->is_plain_read)
         work.portals.open_unnamed(work.items[work.items.size() - 2].statement, node);
 }
 
-void begin_sending(send_parts session, const server_link& link, const unit& request,
+void begin_sending(send_access session, const server_link& link, const unit& request,
                    std::span<const std::byte> bytes)
 {
     session.transaction().forget_ended_reads();
     enter_request(session.work());
     session.work().reads.before_read(session.cluster().view->loss_count);
-    keep_for_retry(session, link, request, bytes);
+    save_for_retry(session, link, request, bytes);
 }
 
-void keep_for_retry_in_transaction(send_parts session, const server_link& link, const unit& request,
-                                   std::span<const std::byte> bytes)
+void save_for_retry_in_transaction(send_access session, const server_link& link,
+                                   const unit& request, std::span<const std::byte> bytes)
 {
     auto& work = session.work();
     const bool may_move = link.node() != session.lease().main_node() &&
                           work.way.reason != routing::reason::portal_place;
     if (may_move ? is_small_request(session.client(), work, request)
-                 : may_repeat_in_transaction(session, request))
-        work.repair.save_request(bytes, !may_move);
+                 : may_retry_in_transaction(session, request))
+        work.retry_buffer.save_request(bytes, !may_move);
 }
 
-void send_request(send_parts session, server_link& link, const unit& request)
+void send_request(send_access session, server_link& link, const unit& request)
 {
     auto& work = session.work();
     auto& lease = session.lease();
@@ -127,18 +128,19 @@ void send_request(send_parts session, server_link& link, const unit& request)
     const bool is_new = !transaction.is_in_request();
     const int main = lease.main_node();
     const bool begins = transaction.is_deferred() && link.node() == main;
-    always_assert(!begins || (is_new && work.way.carries_begin));
+    always_assert(!begins || (is_new && work.way.sends_deferred_begin));
     if (is_new) begin_sending(session, link, request, bytes);
     if (lacks_application_name(session.client(), link) && link.ledger.is_idle())
         send_internal_query(session.home(), link, application_name_sql(session.client()));
     if (!link.names_to_close.empty() && link.ledger.is_idle())
-        close_forgotten(session.home(), session.record(), link,
-                        request.type != unit::kind::extended);
+        close_dropped_statements(session.home(), session.record(), link,
+                                 request.type != unit::kind::extended);
     const bool is_idle = link.ledger.is_idle();
     if (link.catalog_counters.wants_baseline(session.home().loop.now()) && is_new && is_idle &&
         link.node() == main && transaction.status() == 'I' && request.is_whole) [[unlikely]]
         queue_counter_baseline(session, link);
-    if (request.type != unit::kind::query && is_idle) discard_sequences_before(session, link);
+    if (request.type != unit::kind::query && is_idle)
+        discard_sequences_before_request(session, link);
     if (is_new) transaction.enter_request(main);
     work.now.send_to(link.node());
     // The request has waited, and was analyzed with older catalog facts than the connection's last
@@ -148,7 +150,7 @@ void send_request(send_parts session, server_link& link, const unit& request)
     link.last_request_at = session.home().loop.now();
     if (begins) queue_begin(session, link);
     if (request.type != unit::kind::query && work.way.is_single_statement)
-        keep_portal(transaction, work, link.node());
+        record_portal(transaction, work, link.node());
     if (request.type == unit::kind::query) {
         send_query(session, link, request, bytes);
     } else if (!work.way.is_single_statement || !is_idle ||
@@ -172,9 +174,9 @@ void send_request(send_parts session, server_link& link, const unit& request)
         const bool has_code =
             link.residue.has(residue::unknown_state) || link.residue.has(residue::names_by_code);
         if (!has_code && !has_unmovable_state(lease, session.pinning()))
-            work.repair.save_request(bytes, true);
+            work.retry_buffer.save_request(bytes, true);
     } else if (is_new && transaction.status() == 'T') {
-        keep_for_retry_in_transaction(session, link, request, bytes);
+        save_for_retry_in_transaction(session, link, request, bytes);
     }
     session.client().input.consume(bytes.size());
 }

@@ -25,7 +25,7 @@ namespace {
 /// Their results are in `later` afterwards.
 class scoped_analysis {
 public:
-    scoped_analysis(unit_at_work& work, queued_request& later) : work_(work), later_(later)
+    scoped_analysis(current_request& work, queued_request& later) : work_(work), later_(later)
     {
         exchange();
     }
@@ -42,13 +42,13 @@ private:
         std::swap(work_.question, question_);
     }
 
-    unit_at_work& work_;
+    current_request& work_;
     queued_request& later_;
     routing::query_facts_ptr question_;
 };
 
 /// Returns true for a query, data change, BEGIN, COMMIT or ROLLBACK that changes no session state.
-bool is_pipelined_text(const client& client, const routing::query_facts& text)
+bool can_pipeline(const client& client, const routing::query_facts& text)
 {
     if (text.is_plain_read) return true;
     if (text.is_multi() || text.names_statements || text.uses_process_ids) return false;
@@ -62,17 +62,18 @@ bool is_pipelined_text(const client& client, const routing::query_facts& text)
 
 /// Returns the possible effects of the analyzed request, or nullopt if later requests may depend on
 /// them.
-std::optional<routing::verdict> pipelined_verdict(analysis_parts session, bool is_main)
+std::optional<routing::verdict> pipelined_effects(analysis_access session, bool is_main)
 {
     using routing::verdict;
     const auto& text = session.work().facts;
     if (text.get() == session.work().way.plain_read && !session.cluster().cache)
         return verdict::harmless();
-    auto found = verdict_now(session, text, is_main);
+    auto found = possible_effects(session, text, is_main);
     unsigned allowed = verdict::sequence_values | verdict::reads_sequences;
     if (found.doubt != routing::doubt::none) {
         // If no feature needs the exact effects, the catalog is not read and no check follows.
-        if (!routing::is_unlikely(found.doubt) || needs_verdicts(session.client(), session.lease()))
+        if (!routing::is_unlikely(found.doubt) ||
+            needs_effect_analysis(session.client(), session.lease()))
             return std::nullopt;
         allowed |= verdict::anything;
     } else if (found.catalog != routing::catalog_effect::none) {
@@ -85,8 +86,8 @@ std::optional<routing::verdict> pipelined_verdict(analysis_parts session, bool i
     return found;
 }
 
-request_effect effect_of_request(const routing::statement_facts& statement,
-                                 const routing::verdict& verdict, bool is_main)
+request_effect classify_request(const routing::statement_facts& statement,
+                                const routing::verdict& verdict, bool is_main)
 {
     if (!is_main) return request_effect::read;
     switch (statement.kind) {
@@ -100,13 +101,13 @@ request_effect effect_of_request(const routing::statement_facts& statement,
     return verdict.only_reads ? request_effect::read : request_effect::unproven_read;
 }
 
-bool resolves_commits(inspect_parts session)
+bool resolves_commits(inspection_access session)
 {
     return session.client().settings->resolve_commits || session.work().commit.is_enabled();
 }
 
 /// Records a request that has been sent, and closes the pipeline if the next must await its reply.
-void note_pipelined(local_parts session, const routing::statement_facts& statement,
+void note_pipelined(local_answer_access session, const routing::statement_facts& statement,
                     request_effect effect, bool replaces_unnamed)
 {
     using enum request_effect;
@@ -128,7 +129,7 @@ void note_pipelined(local_parts session, const routing::statement_facts& stateme
 }
 
 /// Returns true if no check, replay or change of server is due before the session's next request.
-bool is_steady(inspect_parts session, const server_link& link)
+bool has_no_work_due(inspection_access session, const server_link& link)
 {
     const auto& client = session.client();
     const auto& cluster = session.cluster();
@@ -148,12 +149,12 @@ bool is_steady(inspect_parts session, const server_link& link)
         effects.catalog.has_ddl() || effects.has_unconfirmed_names())
         return false;
     // Each retry returns requests to the input, which must not grow without bound.
-    return client.input.capacity() <= 4 * pipeline::bytes_max && !session.work().repair.is_due() &&
-           !session.work().now.commit_wait.is_suspected();
+    return client.input.capacity() <= 4 * pipeline::bytes_max &&
+           !session.work().retry_buffer.is_due() && !session.work().now.commit_wait.is_suspected();
 }
 
 /// Returns true if the custom settings that the server knows suit any statement of the session.
-bool has_only_own_names(inspect_parts session, const server_link& link)
+bool has_only_own_custom_settings(inspection_access session, const server_link& link)
 {
     const auto& own = session.record().custom_names;
     if (link.custom_names == own || session.lease().is_exclusive) return true;
@@ -163,7 +164,7 @@ bool has_only_own_names(inspect_parts session, const server_link& link)
 }
 
 /// Returns true if the extended request runs `work.facts` once, and creates nothing with a name.
-bool runs_one_statement(const unit_at_work& work)
+bool runs_one_statement(const current_request& work)
 {
     if (work.way.is_single_statement) return true;
     std::string types;
@@ -178,32 +179,32 @@ bool runs_one_statement(const unit_at_work& work)
 }
 
 /// Makes the current request the first of a pipeline. Returns false if none may follow it.
-bool begin_pipeline(local_parts session, const server_link& link, const unit& current)
+bool begin_pipeline(local_answer_access session, const server_link& link, const unit& current)
 {
     auto& work = session.work();
     const auto& lease = session.lease();
     const auto* const cache = session.cluster().cache;
     const bool is_single =
         current.type == unit::kind::query || (current.has_end && runs_one_statement(work));
-    if (!is_single || !current.is_whole || !is_pipelined_text(session.client(), *work.facts))
+    if (!is_single || !current.is_whole || !can_pipeline(session.client(), *work.facts))
         return false;
     // The client does not expect a deferred BEGIN or a replayed Parse to fail.
     const bool has_replayed = !replaces_unnamed(work.items) && work.parses.size() > 0;
-    if (work.now.has_carried_begin || has_replayed || work.repair.is_retrying() ||
+    if (work.now.has_sent_deferred_begin || has_replayed || work.retry_buffer.is_retrying() ||
         session.transaction().status() == 'E')
         return false;
     if (lease.listener() || lease.has_extra_slot() || (cache && cache->shared) ||
-        !has_only_own_names(session, link))
+        !has_only_own_custom_settings(session, link))
         return false;
     const bool is_main = link.node() == lease.main_node();
-    const auto found = pipelined_verdict(session, is_main);
+    const auto found = pipelined_effects(session, is_main);
     if (!found) return false;
     work.pipeline = std::make_unique<pipeline>(link.node(), lease.main_node(),
                                                session.transaction().status() != 'I',
                                                session.home().loop.now());
     session.causal().begin_pipeline(current.bytes);
     const auto& statement = work.facts->first();
-    const auto effect = effect_of_request(statement, *found, is_main);
+    const auto effect = classify_request(statement, *found, is_main);
     const bool writes =
         effect != request_effect::commit && session.record().tracker.unit_may_commit();
     note_pipelined(session, statement, writes ? request_effect::write : effect,
@@ -236,7 +237,7 @@ unit frame_next_request(client& client)
 }
 
 /// Returns true if the analyzed request needs no replay or internal query on `link`.
-bool is_prepared_for(local_parts session, server_link& link, const unit& request)
+bool is_prepared_for(local_answer_access session, server_link& link, const unit& request)
 {
     const auto& work = session.work();
     const auto& client = session.client();
@@ -254,14 +255,15 @@ bool is_prepared_for(local_parts session, server_link& link, const unit& request
 }
 
 /// Analyzes and routes the next request. Returns false if it must wait for the earlier ones.
-bool examine_next(local_parts session, server_link& link, const unit& request, queued_request& next)
+bool examine_next(local_answer_access session, server_link& link, const unit& request,
+                  queued_request& next)
 {
     auto& work = session.work();
     const auto& pipeline = *work.pipeline;
     const bool is_main = link.node() == pipeline.main_node();
     const scoped_analysis scope{work, next};
     const auto sql = analyze_ahead(session, request);
-    if (!sql || !is_pipelined_text(session.client(), *work.facts)) return false;
+    if (!sql || !can_pipeline(session.client(), *work.facts)) return false;
 
     begin_routing(session, request.bytes);
     const auto route = resolve(
@@ -269,15 +271,15 @@ bool examine_next(local_parts session, server_link& link, const unit& request, q
     next.choice = route.choice;
     if (work.question || route.choice.target == routing::target::local) return false;
     if (route.node != link.node() || must_wait(session, route)) {
-        if (!pipeline.keeps_reads()) return false;
+        if (!pipeline.forces_primary_reads()) return false;
         next.choice = {routing::target::primary, routing::reason::multi_statement};
     }
     work.way.reason = next.choice.reason;
 
-    auto found = pipelined_verdict(session, is_main);
+    auto found = pipelined_effects(session, is_main);
     if (!found || !is_prepared_for(session, link, request)) return false;
     next.verdict = std::move(*found);
-    next.effect = effect_of_request(work.facts->first(), next.verdict, is_main);
+    next.effect = classify_request(work.facts->first(), next.verdict, is_main);
     if (is_main && next.verdict.state != 0 && link.residue.has(residue::foreign_sequences))
         return false;
     if (next.effect == request_effect::begin) return !pipeline.is_in_block();
@@ -306,19 +308,19 @@ void write_request(session_home& home, server_link& link, const queued_request& 
 }
 
 /// Returns false if the next request is incomplete or must wait.
-bool send_next(local_parts session, server_link& link)
+bool send_next(local_answer_access session, server_link& link)
 {
     auto& client = session.client();
     auto& pipeline = *session.work().pipeline;
-    const auto what = frame_next_request(client);
-    if (what.type == unit::kind::none) return false;
+    const auto framed = frame_next_request(client);
+    if (framed.type == unit::kind::none) return false;
     queued_request next;
-    if (what.type == unit::kind::broken || !examine_next(session, link, what, next)) {
+    if (framed.type == unit::kind::broken || !examine_next(session, link, framed, next)) {
         pipeline.close();
         return false;
     }
-    next.messages = protocol::as_text(client.input.bytes().first(what.bytes));
-    client.input.consume(what.bytes);
+    next.messages = protocol::as_text(client.input.bytes().first(framed.bytes));
+    client.input.consume(framed.bytes);
     // The server may commit before the request becomes the current one.
     if (session.cluster().cache && link.node() == pipeline.main_node()) {
         suspend_results(client, next.verdict, pipeline.cache_guard);
@@ -335,18 +337,18 @@ bool send_next(local_parts session, server_link& link)
 
 }  // namespace
 
-void send_ahead(local_parts session, server_link& link, const unit& current)
+void send_ahead(local_answer_access session, server_link& link, const unit& current)
 {
     auto& work = session.work();
     if (work.now.is_open_ended() || link.ledger.is_idle()) return;
     if (work.pipeline && !work.pipeline->wants_more()) return;
-    if (!is_steady(session, link)) return;
+    if (!has_no_work_due(session, link)) return;
     if (!work.pipeline && !begin_pipeline(session, link, current)) return;
     auto& pipeline = *work.pipeline;
     const auto& lease = session.lease();
     if (pipeline.has_advanced() &&
         (pipeline.has_expired(session.home().loop.now()) ||
-         (lease.shares_links() && !pipeline.is_in_block() && lease.has_waiting_clients())))
+         (lease.shares_connections() && !pipeline.is_in_block() && lease.has_waiting_clients())))
         return pipeline.close();
     // The limits of the pipeline bound the output. The relay sends it.
     while (pipeline.has_room() && send_next(session, link)) {

@@ -1,11 +1,11 @@
 #pragma once
 
-#include "core/session/parts/stage_parts.hpp"
+#include "core/session/parts/stage_access.hpp"
 
 namespace pgtorii::core {
 
 /// Sends the requests in the client's input that follow `current`, which runs on `link`, until one
-/// depends on an outstanding reply. They are then queued in unit_at_work::pipeline.
-void send_ahead(local_parts session, server_link& link, const unit& current);
+/// depends on an outstanding reply. They are then queued in current_request::pipeline.
+void send_ahead(local_answer_access session, server_link& link, const unit& current);
 
 }  // namespace pgtorii::core

@@ -24,7 +24,7 @@ bool is_logged(const config::settings& settings)
 
 }  // namespace
 
-bool send_single_statement(send_parts session, server_link& link, std::span<const std::byte> bytes)
+bool send_single_statement(send_access session, server_link& link, std::span<const std::byte> bytes)
 {
     using protocol::expected_kind;
     auto& work = session.work();
@@ -52,7 +52,7 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
         // On a connection that the session keeps, the server itself reports a changed result type.
         const bool records_result_type =
             !statement.name.empty() &&
-            (session.lease().shares_links() || statement.described_on != link.connected_at);
+            (session.lease().shares_connections() || statement.described_on != link.connected_at);
         ledger.expect(expected_kind::describe_portal,
                       records_result_type ? work.described.add(first.statement) : 0);
     }
@@ -66,7 +66,7 @@ bool send_single_statement(send_parts session, server_link& link, std::span<cons
     if (run->has_bound_settings()) note_bound_settings(session, link, *run);
     if (times_statements(session.client())) {
         const auto target = target_on(link.node(), session.lease().main_node(), work.way.reason);
-        if (!time_sole(session.client(), work, *run->facts, target))
+        if (!time_single_statement(session.client(), work, *run->facts, target))
             time_execute(session.client(), session.record(), work, run, target);
     }
     if (uses_shared_name) {

@@ -12,7 +12,7 @@ namespace pgtorii::core {
 namespace {
 
 /// Returns false if no session of this instance has the cancel key.
-runtime::task<bool> cancel_here(client& client, const protocol::startup_result& request)
+runtime::task<bool> cancel_locally(client& client, const protocol::startup_result& request)
 {
     auto& services = client.home.services;
     const auto owner = services.cancels.find(request.cancel_pid, request.cancel_secret);
@@ -30,8 +30,8 @@ runtime::task<bool> cancel_here(client& client, const protocol::startup_result& 
 
 /// Forwards the cancel request to the other pgtorii instances. Continues if the client has gone,
 /// because some drivers do not wait for the close.
-runtime::task<cancel_outcome> cancel_elsewhere(client& client,
-                                               const protocol::startup_result& request)
+runtime::task<cancel_outcome> cancel_at_peers(client& client,
+                                              const protocol::startup_result& request)
 {
     auto* const peers = client.home.services.peers;
     if (!peers || (client.settings->peer_hosts.empty() && !client.settings->use_watchdog))
@@ -55,7 +55,7 @@ runtime::task<> answer_peer(client& peer, const protocol::startup_result& reques
     peer.socket.expect_input();
     peer.note(event_client_in);
     if (peer.is_gone) co_return;
-    const bool is_found = co_await cancel_here(peer, request);
+    const bool is_found = co_await cancel_locally(peer, request);
     peer.send(std::array{is_found ? protocol::peer_cancel_found : protocol::peer_cancel_unknown});
 }
 
@@ -71,8 +71,8 @@ runtime::task<> serve_cancel_request(client& client, const protocol::startup_res
         client.log_requested("Cancel message from frontend.",
                              fmt::format("process id: {}", request.cancel_pid));
     cancel_outcome outcome{cancel_result::local};
-    if (!co_await cancel_here(client, request))
-        outcome = co_await cancel_elsewhere(client, request);
+    if (!co_await cancel_locally(client, request))
+        outcome = co_await cancel_at_peers(client, request);
     client.home.figures.of(outcome.result).add();
     if (outcome.result == cancel_result::unknown)
         client.log(config::message_level::log, "invalid cancel key");

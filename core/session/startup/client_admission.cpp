@@ -70,14 +70,14 @@ int client_login::choose_login_standby(bool accepts_any) const
 
 /// Returns the node to log in to, or -1 if there is none yet. With `needs_primary`, waits for the
 /// primary before it accepts a standby.
-task<int> client_login::find_login_node(bool needs_primary, clock::time_point give_up)
+task<int> client_login::find_login_node(bool needs_primary, clock::time_point give_up_at)
 {
     const int primary = client_.cluster().view->primary;
     if (primary >= 0 && !lease_.avoids(primary) && !lease_.rejects_connections(primary))
         co_return primary;
     const int other = needs_primary ? -1 : choose_login_standby(false);
     if (other >= 0) co_return other;
-    const auto until = std::min(give_up, home_.loop.now() + login_primary_wait);
+    const auto until = std::min(give_up_at, home_.loop.now() + login_primary_wait);
     if (co_await lease_.wait_for_primary(until)) co_return client_.cluster().view->primary;
     const int any = choose_login_standby(true);
     if (any >= 0) co_return any;
@@ -156,7 +156,7 @@ task<bool> client_login::relay_challenge(server_link& link, std::span<const std:
 /// Returns true if the error is the CONNECTION LIMIT of a role or database for which pgtorii has no
 /// connection, so waiting cannot help. Only the routine name identifies these errors in every
 /// language.
-bool client_login::is_lasting_limit(const protocol::pg_error& error) const
+bool client_login::is_permanent_limit(const protocol::pg_error& error) const
 {
     const auto routine = error.other_field('R');
     const bool is_role_limit = routine == "InitializeSessionUserId";
@@ -173,34 +173,34 @@ bool client_login::is_lasting_limit(const protocol::pg_error& error) const
 /// already spent in the login queue.
 task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
 {
-    const auto give_up = home_.loop.now() + client_.settings->failover_hold_timeout - waited;
+    const auto give_up_at = home_.loop.now() + client_.settings->failover_hold_timeout - waited;
     const bool is_unauthenticated = relays && !client_.pool->credential;
     bool needs_primary = false;
     opening last;
     std::optional<protocol::pg_error> primary_full;
     for (;;) {
         client_.wants_cancel = false;  // there is no statement to cancel
-        const int node = co_await find_login_node(needs_primary, give_up);
+        const int node = co_await find_login_node(needs_primary, give_up_at);
         if (client_.is_over() || client_.is_timed_out()) {
             last.what = opening::outcome::abandoned;
             break;
         }
         if (node >= 0) {
-            auto new_link = co_await lease_.make_link(node);
-            if (!new_link) {
+            auto new_connection = co_await lease_.make_connection(node);
+            if (!new_connection) {
                 last.what = opening::outcome::no_room;
                 last.error = no_room_error(node);
                 break;
             }
-            lease_.links.push_back(std::move(new_link));
+            lease_.links.push_back(std::move(new_connection));
             auto& link = *lease_.links.back();
             const bool is_settled = needs_primary || node == client_.cluster().view->primary;
             const bool relays_now = relays && (!is_unauthenticated || is_settled);
             lease::challenge_relay relay;
             if (relays_now) {
-                relay = [this](server_link& asking, std::span<const std::byte> challenge_bytes,
+                relay = [this](server_link& server, std::span<const std::byte> challenge_bytes,
                                bool is_answered) {
-                    return relay_challenge(asking, challenge_bytes, is_answered);
+                    return relay_challenge(server, challenge_bytes, is_answered);
                 };
             }
             last = co_await lease_.open(link, relay);
@@ -218,13 +218,13 @@ task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
                             (last.asked == challenge::md5 || last.asked == challenge::scram);
             if (!can_continue && !needs_primary) break;
             if (can_continue && primary_full && choose_login_standby(true) < 0 &&
-                is_lasting_limit(*primary_full)) {
+                is_permanent_limit(*primary_full)) {
                 last.what = opening::outcome::refused;
                 last.error = *primary_full;
                 break;
             }
         }
-        if (home_.loop.now() >= give_up) break;
+        if (home_.loop.now() >= give_up_at) break;
         const bool was_last = node < 0 || node == client_.cluster().view->primary;
         if (was_last && home_.loop.now() >= lease_.outage_wait_end()) break;
     }
@@ -232,7 +232,7 @@ task<opening> client_login::open_with_slot(bool relays, clock::duration waited)
         if (last.error.message.empty()) last.error = no_server_error();
         if (last.error.hint.empty()) last.error.hint = client_.cluster().view->outage.hint;
     }
-    lease_.release_slots();  // do not hold a slot while waiting for the client
+    lease_.release_pool_slots();  // do not hold a slot while waiting for the client
     co_return last;
 }
 
@@ -250,7 +250,7 @@ task<> client_login::wait_while_paused()
 /// after pgtorii has started, waits for the primary to be found. Uses a standby while the primary
 /// rejects connections. `relays` permits passing the server's authentication requests on to the
 /// client.
-task<opening> client_login::open_login_link(bool relays)
+task<opening> client_login::open_login_connection(bool relays)
 {
     auto outcome = co_await open_unless_cached(login_need::own_connection, relays, {});
     co_return std::move(*outcome);
@@ -258,7 +258,7 @@ task<opening> client_login::open_login_link(bool relays)
 
 /// Takes a pool slot and logs in to a server. Returns nullopt if another login has cached the
 /// needed information meanwhile.
-task<std::optional<opening>> client_login::open_unless_cached(login_need question, bool relays,
+task<std::optional<opening>> client_login::open_unless_cached(login_need need, bool relays,
                                                               clock::duration waited)
 {
     co_await wait_while_paused();
@@ -278,13 +278,13 @@ task<std::optional<opening>> client_login::open_unless_cached(login_need questio
     }
     opening outcome;
     const auto slot_result = co_await lease_.take_primary_slot(false, is_unauthenticated);
-    if (slot_result == lease::slot_outcome::taken) {
-        if (!is_cached(question)) co_return co_await open_with_slot(relays, waited);
-        lease_.release_slots();
+    if (slot_result == lease::pool_slot_outcome::taken) {
+        if (!is_cached(need)) co_return co_await open_with_slot(relays, waited);
+        lease_.release_pool_slots();
         co_return std::nullopt;
     }
     outcome.what = opening::outcome::abandoned;
-    if (slot_result == lease::slot_outcome::refused) {
+    if (slot_result == lease::pool_slot_outcome::refused) {
         outcome.what = opening::outcome::no_room;
         outcome.error = {.sqlstate = "53300", .message = "sorry, too many clients already"};
     }

@@ -81,7 +81,7 @@ constexpr const char* method_of(config::hba_method method)
 /// pool that its links are opened for.
 void client_login::adopt_credential(credential_ptr proven)
 {
-    lease_.release_slots();
+    lease_.release_pool_slots();
     if (proven && !proven->can_prove()) proven = nullptr;
     client_.join(client_.cluster().links.find(client_.pool->key, client_.user(), client_.database(),
                                               proven, alias()),
@@ -430,7 +430,7 @@ task<bool> client_login::authenticate_by_server_method()
     auto demand = pool.demand_of(*client_.pool, home_.loop.now());
     while (!demand) {
         const auto outcome =
-            co_await ask_server(login_need::auth_method, !known && !asks_clear_text);
+            co_await log_in_at_server(login_need::auth_method, !known && !asks_clear_text);
         if (!outcome) {
             if (is_cached(login_need::acceptance)) co_return true;
             demand = pool.demand_of(*client_.pool, home_.loop.now());
@@ -446,7 +446,7 @@ task<bool> client_login::authenticate_by_server_method()
     if (*demand == challenge::clear_text || asks_clear_text)
         co_return co_await check_clear_text({});
     if (!known || !known->is_fit_for(*demand)) {
-        const auto outcome = co_await open_login_link(true);
+        const auto outcome = co_await open_login_connection(true);
         if (outcome.what != opening::outcome::ready) co_await report_login_failure(outcome);
         co_return outcome.what == opening::outcome::ready;
     }

@@ -31,7 +31,7 @@ task<bool> client_login::log_in(client& who, lease& links)
 {
     client_login login{who, links};
     const bool is_in = co_await login.log_in();
-    if (!is_in && who.is_timed_out() && who.has_key) {
+    if (!is_in && who.is_timed_out() && who.has_cancel_key) {
         // The step that waited has sent the error to the client.
         who.log(config::message_level::log, "canceling authentication due to timeout",
                 fmt::format("login from host={} port={}", who.peer_name(), who.peer_port));
@@ -56,7 +56,7 @@ task<bool> client_login::log_in()
     if (client_.settings->log_hostname) co_await resolve_peer_name();
     const auto key = home_.services.cancels.add(client_.identity(), asked.cancel_secret_bytes());
     client_.pid = key.pid;
-    client_.has_key = true;
+    client_.has_cancel_key = true;
     if (client_.settings->log_connections) {
         client_.log_requested(
             "new connection received",
@@ -223,10 +223,10 @@ task<bool> client_login::enter(const cancel_key& key)
                 client_.send_fatal(protocol::authentication_late());
             co_return !client_.is_over() && !client_.is_timed_out() && admit(*known, key, {});
         }
-        auto outcome = co_await ask_server(login_need::acceptance, !has_server_user_);
+        auto outcome = co_await log_in_at_server(login_need::acceptance, !has_server_user_);
         if (outcome && !co_await complete_server_login(std::move(*outcome))) co_return false;
     }
-    const bool is_in = enter_with_link(key);
+    const bool is_in = finish_login_with_connection(key);
     release_waiters();
     co_return is_in;
 }
@@ -262,12 +262,12 @@ task<bool> client_login::complete_server_login(opening outcome)
         !has_requested_password_) {
         // What we know of him is not what the server wants, but he may know it.
         adopt_credential({});
-        outcome = co_await open_login_link(true);
+        outcome = co_await open_login_connection(true);
     }
     if (outcome.asked == challenge::clear_text && !client_.pool->credential && !has_server_user_) {
         // Nobody has asked him yet, and a password that we are told serves for all servers.
         if (!co_await check_clear_text({})) co_return false;
-        outcome = co_await open_login_link(false);
+        outcome = co_await open_login_connection(false);
     }
     const bool is_in = outcome.what == opening::outcome::ready;
     if (needs_server_check_ && !outcome.is_proven && (is_in || tells_of_users(outcome.error))) {
@@ -288,7 +288,7 @@ task<bool> client_login::complete_server_login(opening outcome)
     co_return true;
 }
 
-bool client_login::enter_with_link(const cancel_key& key)
+bool client_login::finish_login_with_connection(const cancel_key& key)
 {
     lease_.note_authenticated();
     auto& link = *lease_.links.back();
@@ -298,7 +298,7 @@ bool client_login::enter_with_link(const cancel_key& key)
         if (is_exclusive) client_.send_fatal(no_server_error());
         const bool is_in = !is_exclusive && admit(lease_.startup_parameters_of(link), key, {});
         lease_.drop(link);
-        lease_.release_slots();
+        lease_.release_pool_slots();
         return is_in;
     }
     // Such a session reads where it has logged in, however far that server lags.
@@ -309,7 +309,7 @@ bool client_login::enter_with_link(const cancel_key& key)
                             .detail = "With causal_reads = cluster, a session whose password "
                                       "pgtorii does not know needs the primary."});
         lease_.drop(link);
-        lease_.release_slots();
+        lease_.release_pool_slots();
         return false;
     }
     lease_.is_exclusive = is_exclusive;
@@ -322,7 +322,7 @@ bool client_login::enter_with_link(const cancel_key& key)
     if (!is_exclusive && is_proof) lease_.cache_startup_parameters(told);
     client_.pool->family->logins.set_shared(!is_exclusive &&
                                             !link.residue.has(residue::login_trigger));
-    lease_.keep_login_link();
+    lease_.keep_or_release_login_connection();
     return is_in;
 }
 

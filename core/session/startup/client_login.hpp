@@ -65,7 +65,7 @@ private:
     runtime::task<bool> enter(const cancel_key& key);
     runtime::task<std::shared_ptr<const welcome>> find_cached_login();
     runtime::task<bool> complete_server_login(opening outcome);
-    bool enter_with_link(const cancel_key& key);
+    bool finish_login_with_connection(const cancel_key& key);
     bool admit(const welcome& startup, const cancel_key& key, std::span<const std::byte> notices);
     runtime::task<> join_current_pool();
     void enter_console(const cancel_key& key);
@@ -83,21 +83,21 @@ private:
     runtime::task<bool> answer_ssl_request(protocol::startup_parser& parser);
     runtime::task<bool> encrypt(protocol::startup_parser& parser, bool is_direct);
 
-    bool is_cached(login_need question) const;
-    runtime::task<std::optional<opening>> ask_server(login_need question, bool relays);
-    void share_failure(login_need question, const opening& outcome);
+    bool is_cached(login_need need) const;
+    runtime::task<std::optional<opening>> log_in_at_server(login_need need, bool relays);
+    void share_failure(login_need need, const opening& outcome);
     void release_waiters();
 
     runtime::task<> wait_while_paused();
     /// `relays` permits passing the server's authentication requests on to the client.
-    runtime::task<opening> open_login_link(bool relays);
-    runtime::task<std::optional<opening>> open_unless_cached(login_need question, bool relays,
+    runtime::task<opening> open_login_connection(bool relays);
+    runtime::task<std::optional<opening>> open_unless_cached(login_need need, bool relays,
                                                              clock::duration waited);
     runtime::task<opening> open_with_slot(bool relays, clock::duration waited);
-    bool is_lasting_limit(const protocol::pg_error& error) const;
+    bool is_permanent_limit(const protocol::pg_error& error) const;
     protocol::pg_error no_server_error() const;
     int choose_login_standby(bool accepts_any) const;
-    runtime::task<int> find_login_node(bool needs_primary, clock::time_point give_up);
+    runtime::task<int> find_login_node(bool needs_primary, clock::time_point give_up_at);
     bool may_try_another(const server_link& link, opening& outcome);
     runtime::task<> report_login_failure(opening outcome);
     runtime::task<bool> relay_challenge(server_link& link, std::span<const std::byte> challenge,

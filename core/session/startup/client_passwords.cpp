@@ -92,7 +92,7 @@ task<std::size_t> client_login::await_answer(bool wants_sasl)
             continue;
         wait_.continue_step();
         if (!co_await wait_for_login_step()) co_return 0;
-        if (lease_.has_dead_link()) {
+        if (lease_.has_dead_connection()) {
             // The server that sent the challenge is down.
             client_.send_fatal(
                 {.sqlstate = "57P03",
@@ -133,16 +133,16 @@ task<credential_ptr> client_login::ask_for_password()
     client_.send_replies();
     const auto body = co_await read_answer(false);
     if (!body) co_return nullptr;
-    const auto typed = protocol::read_password(std::as_bytes(std::span{body->view()}));
-    if (!typed) {
+    const auto password = protocol::read_password(std::as_bytes(std::span{body->view()}));
+    if (!password) {
         refuse_answer(protocol::malformed_answer(false));
         co_return nullptr;
     }
-    if (typed->empty()) {
+    if (password->empty()) {
         co_await refuse_login(protocol::empty_password(), {});
         co_return nullptr;
     }
-    co_return credential::of_password(*typed);
+    co_return credential::of_password(*password);
 }
 
 }  // namespace pgtorii::core

@@ -12,9 +12,9 @@ using runtime::task;
 namespace {
 
 /// How long a server's acceptance of a password holds, if nothing else can verify the password.
-constexpr std::chrono::seconds verified_password_life{1};
+constexpr std::chrono::seconds verified_password_lifetime{1};
 /// A primary that takes longer for a login counts as unavailable.
-constexpr std::chrono::seconds verification_limit{2};
+constexpr std::chrono::seconds verification_timeout{2};
 constexpr std::chrono::milliseconds verification_poll{10};
 
 }  // namespace
@@ -31,7 +31,7 @@ task<> client_login::verify_password_again(clock::time_point accepted_at)
             co_await pause_login(verification_poll);
             continue;
         }
-        const auto since = home_.loop.now() - verified_password_life;
+        const auto since = home_.loop.now() - verified_password_lifetime;
         if (accepted_at > since || login_pool->login.is_verified_after(since)) co_return;
         if (login_pool->login.begin_verification(since)) break;
     }
@@ -55,15 +55,15 @@ task<> client_login::log_in_for_verification()
         co_return;
     if (!lease_.has_primary_slot()) lease_.take_extra_slot();
     const bool has_slot = lease_.has_primary_slot() || lease_.has_extra_slot();
-    auto new_link = has_slot ? links.make(client_.pool, node) : nullptr;
-    if (!new_link) {
+    auto new_connection = has_slot ? links.make(client_.pool, node) : nullptr;
+    if (!new_connection) {
         links.retire(*client_.pool);  // the login waits for a slot
-        co_return lease_.release_slots();
+        co_return lease_.release_pool_slots();
     }
     const auto login_pool = client_.pool;
-    auto& link = *lease_.links.emplace_back(std::move(new_link));
+    auto& link = *lease_.links.emplace_back(std::move(new_connection));
     timeout_.stop();
-    timeout_.start(verification_limit);
+    timeout_.start(verification_timeout);
     const auto outcome = co_await lease_.open(link, {});
     timeout_.stop();
     timeout_.start(client_.settings->authentication_timeout);
@@ -73,7 +73,7 @@ task<> client_login::log_in_for_verification()
         links.retire(*client_.pool);
     // Keeping the connection would grow the pool with each verification.
     lease_.drop(link);
-    lease_.release_slots();
+    lease_.release_pool_slots();
 }
 
 /// Registers the pool for the periodic role checks. The role's name is the one that the server has

@@ -6,12 +6,12 @@ namespace pgtorii::core {
 
 using runtime::task;
 
-bool client_login::is_cached(login_need question) const
+bool client_login::is_cached(login_need need) const
 {
-    if (question == login_need::own_connection) return false;
+    if (need == login_need::own_connection) return false;
     auto& links = client_.cluster().links;
     const auto now = home_.loop.now();
-    if (question == login_need::auth_method && links.demand_of(*client_.pool, now)) return true;
+    if (need == login_need::auth_method && links.demand_of(*client_.pool, now)) return true;
     const auto current = links.current_of(client_.pool);
     return links.welcome_of(*current, now - client_.settings->auth_cache_expire) &&
            !current->login.is_retired();
@@ -19,7 +19,7 @@ bool client_login::is_cached(login_need question) const
 
 /// Logs in at a server, unless another login of the pool does. Returns nullopt if the pool has
 /// cached the answer meanwhile. After a success, the caller caches it and calls release_waiters().
-task<std::optional<opening>> client_login::ask_server(login_need question, bool relays)
+task<std::optional<opening>> client_login::log_in_at_server(login_need need, bool relays)
 {
     co_await wait_while_paused();
     const auto arrived = home_.loop.now();
@@ -37,16 +37,16 @@ task<std::optional<opening>> client_login::ask_server(login_need question, bool 
     std::optional<opening> outcome;
     if (client_.is_over() || client_.is_timed_out())
         outcome.emplace().what = opening::outcome::abandoned;
-    else if (!is_cached(question))
-        outcome = co_await open_unless_cached(question, relays, home_.loop.now() - arrived);
+    else if (!is_cached(need))
+        outcome = co_await open_unless_cached(need, relays, home_.loop.now() - arrived);
     if (outcome)
-        share_failure(question, *outcome);
+        share_failure(need, *outcome);
     else
         release_waiters();
     co_return outcome;
 }
 
-void client_login::share_failure(login_need question, const opening& outcome)
+void client_login::share_failure(login_need need, const opening& outcome)
 {
     switch (outcome.what) {
     case opening::outcome::ready: return;
@@ -56,7 +56,7 @@ void client_login::share_failure(login_need question, const opening& outcome)
         if (queued_ && outcome.error.other_field('W').empty()) queued_->reject(outcome);
         break;
     case opening::outcome::challenged:
-        if (question != login_need::auth_method || !outcome.asked) break;
+        if (need != login_need::auth_method || !outcome.asked) break;
         client_.cluster().links.set_demand(*client_.pool, *outcome.asked, home_.loop.now());
         client_.pool->family->logins.set_shared(true);
         break;

@@ -43,7 +43,7 @@ void cluster_context::require_replay()
     if (cache) cache->tables.of({}, {})->note_remote_write(causal.request());
 }
 
-void cluster_context::suspect_catalog(database_catalog& catalog, routing::ddl_scope scope)
+void cluster_context::note_possible_ddl(database_catalog& catalog, routing::ddl_scope scope)
 {
     require_replay();
     catalog.suspect(scope);
@@ -135,7 +135,7 @@ void cluster_context::end_sessions_of(const pool_set& pools, clock::time_point b
 void cluster_context::end_sessions_of(std::string_view database)
 {
     home_.for_each_session_in(*this, [database](hosted_session& each) {
-        if (each.is_of(database)) each.wake(event_end);
+        if (each.uses_database(database)) each.wake(event_end);
     });
 }
 

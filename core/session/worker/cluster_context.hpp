@@ -49,7 +49,7 @@ struct cluster_services {
     /// verifiers of unknown users have the same count.
     std::atomic<std::uint32_t>& iteration_count;
     /// Probes a node now, because a connection to it failed or was lost.
-    std::function<void(int node)> report_trouble;
+    std::function<void(int node)> request_health_check;
     /// Reports that the server ended a connection with 57P01 or 57P02.
     std::function<void(int node)> report_shutdown = [](int) {};
     /// The primary has sent SQLSTATE 53100.
@@ -96,8 +96,8 @@ public:
     /// and the next two functions make causal reads treat earlier writes as writes to all tables.
     void require_replay();
     /// Reports that code may have run DDL.
-    void suspect_catalog(database_catalog& catalog,
-                         routing::ddl_scope scope = routing::ddl_scope::cluster);
+    void note_possible_ddl(database_catalog& catalog,
+                           routing::ddl_scope scope = routing::ddl_scope::cluster);
     /// Invalidates the cached results of a database, also in memcached. Empty means all databases.
     void invalidate_results(std::string_view database);
 

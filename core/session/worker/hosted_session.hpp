@@ -21,9 +21,9 @@ struct pool;
 enum session_event : std::uint32_t {
     event_client_in = 1,
     event_client_out = 2,
-    event_link_in = 4,
-    event_link_out = 8,
-    event_slot = 16,
+    event_server_in = 4,
+    event_server_out = 8,
+    event_pool_slot = 16,
     event_deadline = 32,
     event_cancel = 64,
     event_view = 128,
@@ -41,7 +41,7 @@ enum session_event : std::uint32_t {
     event_evicted = 524288,  // client_idle_limit_in_recovery has passed
     event_stop = 1048576,    // with event_end: running statements are canceled
     event_notification = 2097152,
-    event_deferred = 4194304,  // unit_at_work::deferral_limit has passed
+    event_deferred = 4194304,  // current_request::deferral_limit has passed
 };
 
 /// The condition on a node that an administrator's command waits for.
@@ -79,7 +79,7 @@ public:
     /// Returns true if a transaction or request is open that began no later than `then`.
     virtual bool is_busy_since(clock::time_point then) const = 0;
     virtual bool is_in(const cluster_context& cluster) const = 0;
-    virtual bool is_of(std::string_view database) const = 0;
+    virtual bool uses_database(std::string_view database) const = 0;
     /// Returns true if the session began before `then`, and has logged in to one of these pools.
     virtual bool is_admitted_to(const std::set<std::shared_ptr<pool>>& pools,
                                 clock::time_point then) const = 0;

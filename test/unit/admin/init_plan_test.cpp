@@ -16,7 +16,7 @@ survey three_servers()
     for (const auto* const host : {"192.0.2.1", "192.0.2.2", "192.0.2.3"})
         cluster.servers.push_back({{host, 5432}, "15/main", 97});
     cluster.role = "pgtorii";
-    cluster.is_superuser = cluster.creates_roles = cluster.reads_passwords = true;
+    cluster.is_superuser = cluster.can_create_roles = cluster.can_read_passwords = true;
     return cluster;
 }
 
@@ -31,8 +31,8 @@ constexpr const char* same_hosts = "--hosts=192.0.2.1,192.0.2.2,192.0.2.3";
 TEST_CASE("The timeouts of init add up to the detection time")
 {
     for (int total = 4; total <= 600; ++total) {
-        const auto times = check_times_for(std::chrono::seconds{total});
-        REQUIRE(times.period + 2 * times.timeout + check_times::retry_delay == total);
+        const auto times = health_check_timing_for(std::chrono::seconds{total});
+        REQUIRE(times.period + 2 * times.timeout + health_check_timing::retry_delay == total);
         REQUIRE(times.period >= 1);
         REQUIRE(total - times.period > total / 2);  // a stall of half the time is tolerated
         REQUIRE(times.leader_timeout >= 3);
@@ -90,7 +90,7 @@ TEST_CASE("Only default names are replaced with host names")
                        {{"db2", 5432}, "15/main"},
                        {{"db2", 5433}, "walreceiver"},
                        {{"db3", 5432}, "reports"}};
-    CHECK(node_names_of(named_after_hosts(cluster)) ==
+    CHECK(node_names_of(with_host_based_names(cluster)) ==
           std::vector<std::string>{"db1", "db2", "server2", "reports"});
 }
 

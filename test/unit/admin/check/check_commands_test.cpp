@@ -71,7 +71,7 @@ TEST_CASE("The reason why a program cannot be run is identified")
     REQUIRE(::chmod((temp_dir / "closed").c_str(), 0700) == 0);
     const auto hidden = inspect_program(temp_dir / "closed" / "run", other_user);
     CHECK(hidden.fault == program_fault::unreachable);
-    CHECK(hidden.where == temp_dir / "closed");
+    CHECK(hidden.faulty_path == temp_dir / "closed");
 }
 
 TEST_CASE("A program's fault is reported with the command that fixes it")

@@ -96,16 +96,16 @@ std::string finding_on(const std::string& more, const ha::observation& observed)
     return fixture.findings();
 }
 
-secret_facts secret(core::credential::kind kind, ha::observation observed)
+password_test secret(core::credential::kind kind, ha::observation observed)
 {
-    secret_facts made;
+    password_test made;
     made.user = "alice";
     made.kind = kind;
     made.observed = std::move(observed);
     return made;
 }
 
-std::string finding_on(const secret_facts& what)
+std::string finding_on(const password_test& what)
 {
     check_fixture fixture;
     fixture.facts.secrets = {what};
@@ -183,7 +183,7 @@ TEST_CASE("Each user and database logs in once")
 TEST_CASE("The hint for a failed login of recovery_user names recovery_password")
 {
     check_fixture fixture{"recovery_user = 'root'\n"};
-    fixture.facts.servers[0].others.push_back(
+    fixture.facts.servers[0].other_logins.push_back(
         {.by = logins_at(fixture.of, fixture.of.node(0)).at(1),
          .observed = refusal("28P01", "no")});
     CHECK_THAT(fixture.findings(), Catch::Contains("recovery_user \"root\" could not log in") &&
@@ -328,7 +328,7 @@ TEST_CASE("A candidate is ready only if everything was verified")
     for (auto& each : fixture.facts.servers) {
         each.role_check.observed.facts.may_alter_system = true;
         each.role_check.observed.facts.hot_standby_settings = {100, 8, 1, 0, 64};
-        each.rehearsal = {.free_slot_count = 0, .client_rules = "same"};
+        each.rehearsal = {.free_slot_count = 0, .client_hba_hash = "same"};
     }
     auto& stream = fixture.facts.servers[0].rehearsal.streams[1];
     stream.what = stream_test::outcome::connected;
@@ -355,7 +355,7 @@ TEST_CASE("A candidate is ready only if everything was verified")
         fixture.facts_at(1).may_alter_system = false;
         expected = "at risk: it cannot be sealed";
     }
-    CHECK(rehearse_failovers(fixture.of, fixture.facts, {}).verdicts ==
+    CHECK(rehearse_failovers(fixture.of, fixture.facts, {}).predictions ==
           std::vector{"failover to node 1 (db1:5433): " + expected});
 }
 

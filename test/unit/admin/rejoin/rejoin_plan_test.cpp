@@ -13,7 +13,7 @@ struct after_failover {
     local_facts local{.control = {.system_identifier = 7,
                                   .timeline_id = 1,
                                   .position = fork_lsn,
-                                  .logs_hints = true},
+                                  .wal_logs_hint_bits = true},
                       .history = {{1}},
                       .segments = {{1, 3 * segment}},
                       .boot_id = "boot"};
@@ -22,7 +22,10 @@ struct after_failover {
                           .position = 4 * segment + 8,
                           .segments = {{2, 3 * segment}, {2, 4 * segment}}};
 
-    action chosen(permissions allowed = {}) const { return decide(local, primary, allowed).what; }
+    action chosen(permissions permitted = {}) const
+    {
+        return decide(local, primary, permitted).what;
+    }
     bool forbids_start() const { return decide(local, primary, {}).forbids_start; }
     bool needs_base_backup() const
     {
@@ -87,7 +90,7 @@ TEST_CASE_METHOD(after_failover, "rejoin needs a base backup if pg_rewind cannot
     local.control.position += 8;
     SECTION("no hint bits in the WAL")
     {
-        local.control.logs_hints = false;
+        local.control.wal_logs_hint_bits = false;
     }
     SECTION("no full pages")
     {
@@ -103,7 +106,7 @@ TEST_CASE_METHOD(after_failover, "rejoin needs a base backup if pg_rewind cannot
     }
     SECTION("its own WAL is incomplete")
     {
-        local.has_own_wal = false;
+        local.has_required_wal = false;
     }
     SECTION("pg_rewind has already failed")
     {
@@ -155,9 +158,9 @@ TEST_CASE_METHOD(after_failover, "rejoin protects a server that may have the lat
 
 TEST_CASE_METHOD(after_failover, "rejoin repeats pg_rewind only if its earlier writes are valid")
 {
-    local.unfinished = journal{.source = primary.identity(), .boot_id = "boot"};
+    local.interrupted_run = journal{.source = primary.identity(), .boot_id = "boot"};
     CHECK(chosen() == action::finish);
-    local.unfinished->condition = data_condition::rewinding;
+    local.interrupted_run->condition = data_condition::rewinding;
     CHECK(chosen() == action::rewind);
     SECTION("a power failure")
     {
@@ -165,11 +168,11 @@ TEST_CASE_METHOD(after_failover, "rejoin repeats pg_rewind only if its earlier w
     }
     SECTION("no boot ID")
     {
-        local.boot_id = local.unfinished->boot_id = "";
+        local.boot_id = local.interrupted_run->boot_id = "";
     }
     SECTION("an interrupted base backup")
     {
-        local.unfinished->condition = data_condition::unusable;
+        local.interrupted_run->condition = data_condition::unusable;
     }
     SECTION("another failover")
     {

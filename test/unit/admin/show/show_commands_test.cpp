@@ -470,10 +470,10 @@ TEST_CASE("Only the tables of sessions need a census")
 {
     const core::node_counters counters;
     const core::pin_board pins;
-    const ha::check_board checks;
-    const ha::recovery_board recovery;
-    const ha::failover_board failovers;
-    const ha::watchdog_board watchdogs;
+    const ha::shared_check_statistics checks;
+    const ha::shared_recovery_progress recovery;
+    const ha::shared_failover_history failovers;
+    const ha::shared_watchdog_report watchdogs;
     const admin::show_commands commands{counters, pins, checks, recovery, failovers, watchdogs};
     const auto needs = [&](routing::statement_kind kind, const char* name) {
         routing::statement_facts statement;
@@ -632,10 +632,10 @@ TEST_CASE("A session's statement is answered by its kind")
 {
     const core::node_counters counters;
     core::pin_board pins;
-    const ha::check_board checks;
-    const ha::recovery_board recovery;
-    const ha::failover_board failovers;
-    const ha::watchdog_board watchdogs;
+    const ha::shared_check_statistics checks;
+    const ha::shared_recovery_progress recovery;
+    const ha::shared_failover_history failovers;
+    const ha::shared_watchdog_report watchdogs;
     const admin::show_commands commands{counters, pins, checks, recovery, failovers, watchdogs};
     const auto settings = settings_of("");
     const ha::cluster_view_ptr view = a_view();

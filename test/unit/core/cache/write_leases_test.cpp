@@ -51,10 +51,10 @@ struct shared_cache_fixture {
         run(member.renew("g"));
     }
     void expire_first_lease() { items.erase(item_name("g", 'l', first_name)); }
-    write_leases::verdict judge(const std::string& table, const std::string& generation = "g")
+    write_leases::write_status judge(const std::string& table, const std::string& generation = "g")
     {
-        reader.note_members(generation, items);
-        reader.follow_members();
+        reader.note_process_list(generation, items);
+        reader.adopt_process_list();
         return reader.judge(generation, table, items);
     }
 };
@@ -86,8 +86,8 @@ TEST_CASE("A table counts as being written until the last write of a live proces
         CHECK(fixture.judge("t").is_written);
         fixture.end(fixture.second, "2");
         CHECK_FALSE(fixture.judge("t").is_written);
-        CHECK(fixture.judge("t").lapsed == fixture.first_name);
-        CHECK(fixture.judge("u").lapsed.empty());
+        CHECK(fixture.judge("t").expired_processes == fixture.first_name);
+        CHECK(fixture.judge("u").expired_processes.empty());
         fixture.run(fixture.first.renew("g"));  // the writer was only slow
         CHECK(fixture.judge("t").is_written);
     }
@@ -117,7 +117,7 @@ TEST_CASE("The unfinished write of a dead process hides no other write")
     }
     SECTION("a write to more tables than a lease can list")
     {
-        std::vector<std::string> tables(write_leases::named_count_max + 1, "t");
+        std::vector<std::string> tables(write_leases::lease_table_count_max + 1, "t");
         for (std::size_t i = 1; i < tables.size(); ++i) tables[i] = std::to_string(i);
         fixture.begin(fixture.second, "1", tables);
         CHECK(fixture.judge("t").is_written);

@@ -20,7 +20,8 @@ session_facts bound_for(std::string reason, session_activity activity)
 
 bound_session judged(const session_facts& session, std::chrono::seconds idle_limit = 0s)
 {
-    return select_bound({&session, 1}, {.node = 0, .limit = 10s, .terminates = true}, idle_limit)
+    return select_bound_sessions({&session, 1}, {.node = 0, .limit = 10s, .terminates = true},
+                                 idle_limit)
         .at(0);
 }
 
@@ -43,7 +44,7 @@ TEST_CASE("Session state blocks a switchover unless the idle limit ends the sess
     CHECK(judged(session, 30s).is_blocking);
     CHECK_FALSE(judged(session, 5s).is_blocking);
     CHECK_FALSE(judged(session, -1s).is_blocking);
-    CHECK(select_bound({&session, 1}, {.node = 1}, 0s).empty());
+    CHECK(select_bound_sessions({&session, 1}, {.node = 1}, 0s).empty());
     session.activity = session_activity::serving;
     CHECK(judged(session, -1s).is_blocking);
     CHECK_FALSE(judged(session).is_terminated);
@@ -54,12 +55,12 @@ TEST_CASE("Only a session that stays pinned is still suspected of blocking a swi
     const bound_session first{.watchdog_node = 0, .pid = 1, .is_blocking = true};
     std::vector<bound_session> suspects{first, {.watchdog_node = 1, .pid = 1, .is_blocking = true}};
     const bound_session later[] = {{.watchdog_node = 0, .pid = 1}, {.pid = 2, .is_blocking = true}};
-    narrow_suspects(suspects, later);
+    keep_still_bound(suspects, later);
     CHECK(suspects == std::vector{first});
 
     suspects = {{.pid = 1, .age = 20ms}, {.pid = 2, .age = 20ms}};
     const bound_session transactions[] = {{.pid = 1, .age = 5ms}, {.pid = 2, .age = 70ms}};
-    narrow_suspects(suspects, transactions);
+    keep_still_bound(suspects, transactions);
     CHECK(suspects == std::vector{transactions[1]});
 }
 

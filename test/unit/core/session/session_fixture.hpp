@@ -216,7 +216,7 @@ protected:
                              .runs = runs_,
                              .users = users_,
                              .iteration_count = iteration_count_,
-                             .report_trouble = [](int) {},
+                             .request_health_check = [](int) {},
                              .report_connected = [](int) {},
                              .recall_idle = [] {},
                              .leave_database = [](const std::string&) {}};

@@ -167,8 +167,8 @@ public:
     runtime::task<request_outcome> end_request()
     {
         result_of(relay_);
-        if (must_settle(*session.work, relayed))
-            co_return co_await settle_request(session, relayed);
+        if (must_wait_to_close(*session.work, relayed))
+            co_return co_await wait_and_close_request(session, relayed);
         co_return close_request(session, relayed.link);
     }
     /// Serves a whole Query on the primary, as preparation for a test.

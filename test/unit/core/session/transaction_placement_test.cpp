@@ -92,7 +92,7 @@ TEST_CASE("With resolve_commits, COMMIT is withheld until the transaction ID and
     loop_fixture fixture{"resolve_commits = on"};
     (void)fixture.run(fixture.session.lease.take_primary_slot(false));
     (void)fixture.run(fixture.session.lease.obtain(primary_node, false, false));
-    fixture.session.lease.main_link()->run = std::make_unique<primary_run>();
+    fixture.session.lease.main_connection()->run = std::make_unique<primary_run>();
     fixture.play(fixture.client, query("BEGIN"));
     fixture.play(fixture.primary, completed("BEGIN", 'T'));
     fixture.session.work->commit.note_verdict({});  // a statement that may write

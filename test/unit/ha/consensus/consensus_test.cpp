@@ -359,8 +359,9 @@ TEST_CASE("If no node can set the virtual IP, each tries once and the last one g
             const int id = three.leader();
             REQUIRE(id >= 0);
             const auto now = three.local(three.at(id));
-            three.machine(id).on_vip(true, now);
-            if (three.machine(id).should_leave_for_vip(now)) three.machine(id).leave(now, "", true);
+            three.machine(id).on_vip_result(true, now);
+            if (three.machine(id).should_step_down_for_vip(now))
+                three.machine(id).leave(now, "", true);
             three.process_output(id);
             three.run_for(second);
         }
@@ -493,7 +494,7 @@ TEST_CASE("One of two watchdog nodes leads alone only if half of the votes are a
     cluster two{configs};
     REQUIRE(two.is_healthy());
     const int leader = two.leader();
-    two.machine(1 - leader).on_trusted(do_trusted_answer);
+    two.machine(1 - leader).on_trusted_servers_checked(do_trusted_answer);
     two.crash(leader);
     two.run_for(4 * election);
     CHECK((two.leader() == 1 - leader) == (is_half_enough && do_trusted_answer));
@@ -551,14 +552,14 @@ TEST_CASE("A new list of watchdog nodes needs the consent of every node on it")
     cluster four{4};
     four.change_epoch();
     const auto before = four.at(0).config.members;
-    const auto give = [&](int id, member_list members) {
+    const auto give = [&](int id, watchdog_node_list members) {
         four.at(id).config.members = std::move(members);
         four.restart(id);
         four.run_for(3 * election);
     };
     SECTION("one leaves")
     {
-        const member_list after{before.begin(), before.begin() + 3};
+        const watchdog_node_list after{before.begin(), before.begin() + 3};
         four.crash(3);
         give(0, after);
         CHECK_THAT(four.no_vote_reason(0),
@@ -586,7 +587,7 @@ TEST_CASE("A watchdog node discards the state file of another cluster")
     three.change_epoch();
     auto configs = configs_of(3);
     for (auto& config : configs) {
-        for (auto& each : config.members) each.place += ".elsewhere";
+        for (auto& each : config.members) each.endpoint += ".elsewhere";
     }
     cluster others{configs};
     for (int i = 0; i < 3; ++i) others.change_epoch();

@@ -80,7 +80,7 @@ private:
 
     faults faults_;
     bool is_healed_ = false;
-    member_list next_members_;  // not empty: the list is being changed
+    watchdog_node_list next_members_;  // not empty: the list is being changed
     std::vector<pending_proposal> proposals_;
     std::vector<std::uint64_t> done_;  // marks of proposals that were answered
 };
@@ -207,7 +207,7 @@ inline void fault_simulation::change_list()
 {
     if (is_healed_) return;
     next_members_ = at(0).config.members;
-    next_members_[1].place += "0";
+    next_members_[1].endpoint += "0";
     for (int id = 0; id < count(); ++id)
         schedule_alarm(now() + between(0, 20 * second), reloads, id);
 }
@@ -270,7 +270,7 @@ inline void fault_simulation::lead(int id)
         auto granted = *open;
         proposals_.erase(open);
         next.servers.resize(3);
-        next.servers[0] = {.is = agreed_server::attachment::detached,
+        next.servers[0] = {.attachment_state = agreed_server::attachment::detached,
                            .requested_by = granted.member};
         granted.mark = decide(id, std::move(next));
         return proposals_.push_back(granted);

@@ -169,8 +169,8 @@ private:
     void handle();
     void take_message(node& self, std::span<const std::byte> bytes);
     void process_events(int id);
-    void send(int id, const member_message& message);
-    void check_sent(const disk& storage, const member_message& message) const;
+    void send(int id, const watchdog_message& message);
+    void check_sent(const disk& storage, const watchdog_message& message) const;
     void write(int id, std::string text);
     void check(int id);
 
@@ -185,9 +185,9 @@ private:
 /// Returns the configurations of `count` nodes with the same settings.
 inline std::vector<consensus_config> configs_of(int count)
 {
-    member_list members;
+    watchdog_node_list members;
     for (int id = 0; id < count; ++id)
-        members.push_back({.id = id, .place = "gate" + std::to_string(id) + ":9000:9999"});
+        members.push_back({.id = id, .endpoint = "gate" + std::to_string(id) + ":9000:9999"});
     std::vector<consensus_config> configs;
     for (int id = 0; id < count; ++id) configs.push_back({.self = id, .members = members});
     return configs;
@@ -224,11 +224,11 @@ inline void watchdog_simulator::handle()
 
 inline void watchdog_simulator::take_message(node& self, std::span<const std::byte> bytes)
 {
-    const auto message = decode_member_message(bytes);
+    const auto message = decode_watchdog_message(bytes);
     require_invariant(message.has_value(), "a message can't be read");
     self.received[static_cast<std::size_t>(message->from)] = now_;
-    if (std::holds_alternative<member_message::handover>(message->content) ||
-        std::holds_alternative<member_message::succession>(message->content))
+    if (std::holds_alternative<watchdog_message::handover>(message->content) ||
+        std::holds_alternative<watchdog_message::succession>(message->content))
         self.chosen_at = now_;
     self.machine->on_message(*message, local(self));
 }
@@ -267,7 +267,7 @@ inline void watchdog_simulator::process_output(int id)
     process_events(id);
     bool votes_or_writes = false;
     for (const auto& each : self.machine->take_messages()) {
-        const auto* const answer = std::get_if<member_message::answer>(&each.content);
+        const auto* const answer = std::get_if<watchdog_message::answer>(&each.content);
         votes_or_writes |= answer && answer->is_granted;
         send(id, each);
     }
@@ -300,7 +300,7 @@ inline void watchdog_simulator::process_events(int id)
     }
 }
 
-inline void watchdog_simulator::send(int id, const member_message& message)
+inline void watchdog_simulator::send(int id, const watchdog_message& message)
 {
     auto& self = at(id);
     const auto& other = at(message.to);
@@ -323,15 +323,16 @@ inline void watchdog_simulator::send(int id, const member_message& message)
     }
 }
 
-inline void watchdog_simulator::check_sent(const disk& storage, const member_message& message) const
+inline void watchdog_simulator::check_sent(const disk& storage,
+                                           const watchdog_message& message) const
 {
-    if (const auto* vote = std::get_if<member_message::answer>(&message.content)) {
+    if (const auto* vote = std::get_if<watchdog_message::answer>(&message.content)) {
         const bool is_vote =
-            vote->is_granted && vote->to == member_protocol::election_request::kind::vote;
+            vote->is_granted && vote->to == watchdog_protocol::election_request::kind::vote;
         require_invariant(!is_vote || (storage.term == message.term && storage.vote == message.to),
                           "I10: a vote is sent before it is on disk");
     }
-    if (const auto* state = std::get_if<member_message::heartbeat_answer>(&message.content))
+    if (const auto* state = std::get_if<watchdog_message::heartbeat_answer>(&message.content))
         require_invariant(!state->is_voter || state->on_disk <= storage.state,
                           "I10: a state is not on disk");
 }

@@ -133,11 +133,12 @@ TEST_CASE("The placeholders of failover scripts are replaced with quoted values"
     next.port = 5432;
     const command_servers all{
         .subject = &lost, .successor = &next, .old_primary = &lost, .old_main = 1};
-    CHECK(fill_in("f %d %h %p %D %m %H %r %R %M %P %N %S %% %x %", all) ==
+    CHECK(expand_placeholders("f %d %h %p %D %m %H %r %R %M %P %N %S %% %x %", all) ==
           "f 2 'db 2' 5433 /data 0 db0 5432  1 2 'db 2' 5433 %  ");
-    CHECK(fill_in(R"("%h" '%h' \"%h "it's %D")", all) ==
+    CHECK(expand_placeholders(R"("%h" '%h' \"%h "it's %D")", all) ==
           R"(""'db 2'"" '''db 2''' \"'db 2' "it's /data")");
-    CHECK(fill_in("%m %H %r %R %P %N", {.subject = &lost}) == "-1 \"\" \"\" \"\" -1 \"\"");
+    CHECK(expand_placeholders("%m %H %r %R %P %N", {.subject = &lost}) ==
+          "-1 \"\" \"\" \"\" -1 \"\"");
 }
 
 TEST_CASE("The failover state file is read back only if it is intact")

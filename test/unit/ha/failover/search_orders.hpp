@@ -73,7 +73,7 @@ private:
             statements_ = {{"write names", &self::write_names}, {"reload", &self::reload}};
             if (order_.node == order_.other && !order_.text.empty())
                 statements_.push_back({"WAL senders", &self::verify_senders});
-            statements_.push_back({"checkpointer", &self::reach_checkpointer});
+            statements_.push_back({"checkpointer", &self::await_checkpointer_reload});
             if (order_.node == order_.other && !order_.text.empty())
                 statements_.push_back({"barrier", &self::write_barrier});
             break;
@@ -124,7 +124,7 @@ private:
         }
     }
 
-    void reach_checkpointer(server_group&, server& at)
+    void await_checkpointer_reload(server_group&, server& at)
     {
         const bool is_candidate = order_.node != order_.other;
         const bool is_forced = is_candidate || order_.recorded_count == 0;

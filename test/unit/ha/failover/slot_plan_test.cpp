@@ -62,7 +62,7 @@ struct slot_cluster {
         record.primary = 1;
         record.previous_primary = 0;
         record.edit(0).state = node_state::former_primary;
-        record.edit(0).must_move = record.edit(2).must_move = true;
+        record.edit(0).needs_repointing = record.edit(2).needs_repointing = true;
         seen.servers[0].answers = seen.servers[1].facts.in_recovery = false;
         surveys[1].in_recovery = false;
     }
@@ -229,7 +229,7 @@ TEST_CASE_METHOD(slot_cluster, "Slots: synchronized_standby_slots is adapted and
     surveys[1].slots[0].is_active = true;
     CHECK(adapt() == "s2,pgtorii_node0");
     record.edit(0).state = node_state::serving;
-    record.edit(0).must_move = surveys[1].slots[0].is_active = false;
+    record.edit(0).needs_repointing = surveys[1].slots[0].is_active = false;
     CHECK(adapt() == "s2,pgtorii_node0");
     if (GENERATE(false, true)) {  // the administrator changes it
         (is_from_auto ? setting.value : setting.file_value) = configured = "s2,other";

@@ -84,7 +84,7 @@ TEST_CASE("A skipped health check is counted, except in the averages")
 
 TEST_CASE("The shared health check statistics hold the last value for each node")
 {
-    check_board board;
+    shared_check_statistics board;
     CHECK(board.all().empty());
     check_statistics statistics;
     statistics.total_count = 7;

@@ -340,7 +340,7 @@ TEST_CASE("A server that was unreachable before a restart is reattached as soon 
 TEST_CASE("A node marked down without a reason stays down, unless pgtorii itself wrote that status")
 {
     const auto state_after = [](cluster_record record) {
-        take_statuses(record, {usable, down, usable}, three_nodes());
+        apply_statuses(record, {usable, down, usable}, three_nodes());
         return record.node(1).state;
     };
     CHECK(state_after({}) == node_state::down);

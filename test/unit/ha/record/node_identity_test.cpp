@@ -89,7 +89,7 @@ TEST_CASE("-D also discards the state of a server that has got a lower id")
 {
     auto record = recorded("abc", 0);
     record.edit(2).state = node_state::detached;
-    take_statuses(record, {}, backends("ac"));
+    apply_statuses(record, {}, backends("ac"));
     renumber_nodes(record, backends("ac"));
     CHECK(record.node(1).state == node_state::rejoining);
 }

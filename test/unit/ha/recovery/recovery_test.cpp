@@ -133,7 +133,7 @@ TEST_CASE("The seven arguments of the recovery script are bound as parameters")
     plan.source.hostname = "/run/postgresql";
     recovery_queries session(plan.login);
     log_in(session);
-    session.lift_limits();
+    session.disable_timeouts();
     CHECK(sent_text(session).find("'statement_timeout'") != std::string::npos);
     message_buffer reply;
     reply.command_complete("SELECT 1").ready_for_query('I');

@@ -69,7 +69,7 @@ TEST_CASE("The status file lists the status of each node in Pgpool-II's format")
     CHECK(read_as_pgpool(text) == std::vector<std::string>{"up", "down", "down", "down", "unused"});
     const auto read = read_status_file(text);
     CHECK(read.nodes == statuses{usable, down, unreachable, detached, usable});
-    CHECK_FALSE(read.is_useless);
+    CHECK_FALSE(read.has_no_node_up);
     CHECK(read.unreadable_line == 0);
 }
 
@@ -96,22 +96,22 @@ TEST_CASE("A status file written by Pgpool-II or by hand is read as Pgpool-II re
     }
     SECTION("without a node that is up it is useless")
     {
-        CHECK(read_status_file("down\ndown a\nunused\n").is_useless);
-        CHECK(read_status_file("").is_useless);
+        CHECK(read_status_file("down\ndown a\nunused\n").has_no_node_up);
+        CHECK(read_status_file("").has_no_node_up);
         CHECK(read_status_file("\x7f"
                                "ELF")
-                  .is_useless);
+                  .has_no_node_up);
     }
 }
 
 TEST_CASE("The old binary form of the status file has a number for each node")
 {
     const auto read = read_status_file(old_form({1, 3, 2, 0}));
-    CHECK_FALSE(read.is_useless);
+    CHECK_FALSE(read.has_no_node_up);
     REQUIRE(read.nodes.size() == 128);
     CHECK(statuses(read.nodes.begin(), read.nodes.begin() + 4) ==
           statuses{usable, down, usable, usable});
-    CHECK(read_status_file(old_form({3, 3})).is_useless);
+    CHECK(read_status_file(old_form({3, 3})).has_no_node_up);
     CHECK(read_status_file(old_form({1, 77})).unreadable_line == 1);
     // With more than 73 nodes, the text can be as long as the binary form.
     std::string text = "up\n";
@@ -179,7 +179,7 @@ TEST_CASE("The status file ends up with the last text that was submitted")
     const pgtorii::test::temporary_directory directory;
     const auto path = (directory / "pgpool_status").string();
     boost::asio::io_context context;
-    status_keeper keeper{context.get_executor(), path};
+    status_file_writer keeper{context.get_executor(), path};
     keeper.start();
     runtime::task_group end{context.get_executor()};
     SECTION("a symbolic link is replaced, and its target is untouched")
@@ -205,7 +205,7 @@ TEST_CASE("The status file ends up with the last text that was submitted")
 TEST_CASE("An unwritable status file does not block the shutdown")
 {
     boost::asio::io_context context;
-    status_keeper keeper{context.get_executor(), "/nonexistent/pgpool_status"};
+    status_file_writer keeper{context.get_executor(), "/nonexistent/pgpool_status"};
     keeper.start();
     runtime::task_group end{context.get_executor()};
     keeper.keep("up\n");

@@ -11,7 +11,8 @@ using namespace std::chrono_literals;
 
 namespace {
 
-std::optional<interface_binding> place(std::string_view command, std::string_view ip = "10.0.0.100")
+std::optional<interface_binding> binding(std::string_view command,
+                                         std::string_view ip = "10.0.0.100")
 {
     return binding_from(command, config::ip_address::parse(ip).value());
 }
@@ -39,24 +40,24 @@ config::settings defaults()
 TEST_CASE("The interface and the prefix length are parsed from the usual if_up_cmd")
 {
     // The default, and forms that are found in public configurations.
-    CHECK(place("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev eth0 label eth0:0") ==
+    CHECK(binding("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev eth0 label eth0:0") ==
           at("eth0", 24, "eth0:0"));
-    CHECK(place("ip addr add $_IP_$/24 dev eth4 label eth4:0") == at("eth4", 24, "eth4:0"));
-    CHECK(place("/usr/bin/sudo /sbin/ip addr add $_IP_$/23 dev ens160 label ens160:0") ==
+    CHECK(binding("ip addr add $_IP_$/24 dev eth4 label eth4:0") == at("eth4", 24, "eth4:0"));
+    CHECK(binding("/usr/bin/sudo /sbin/ip addr add $_IP_$/23 dev ens160 label ens160:0") ==
           at("ens160", 23, "ens160:0"));
-    CHECK(place("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev pbond0 label pbond0:1") ==
+    CHECK(binding("/usr/bin/sudo /sbin/ip addr add $_IP_$/24 dev pbond0 label pbond0:1") ==
           at("pbond0", 24, "pbond0:1"));
-    CHECK(place("/usr/sbin/ip addr add 10.0.0.100/24 dev eth0 label eth0:pgpool") ==
+    CHECK(binding("/usr/sbin/ip addr add 10.0.0.100/24 dev eth0 label eth0:pgpool") ==
           at("eth0", 24, "eth0:pgpool"));
-    CHECK(place("sudo -n ip a add $_IP_$/26 dev bond0.120") == at("bond0.120", 26));
-    CHECK(place("  ip  address\treplace $_IP_$ dev br-lan ") == at("br-lan", 32));
-    CHECK(place("ip -6 addr add $_IP_$/64 dev eth0", "fd00::1") == at("eth0", 64));
-    CHECK(place("ip addr add $_IP_$ dev eth0", "fd00::1") == at("eth0", 128));
-    CHECK(place("ip addr replace $_IP_$/24 dev eth0 valid_lft $_LFT_$ preferred_lft $_LFT_$") ==
+    CHECK(binding("sudo -n ip a add $_IP_$/26 dev bond0.120") == at("bond0.120", 26));
+    CHECK(binding("  ip  address\treplace $_IP_$ dev br-lan ") == at("br-lan", 32));
+    CHECK(binding("ip -6 addr add $_IP_$/64 dev eth0", "fd00::1") == at("eth0", 64));
+    CHECK(binding("ip addr add $_IP_$ dev eth0", "fd00::1") == at("eth0", 128));
+    CHECK(binding("ip addr replace $_IP_$/24 dev eth0 valid_lft $_LFT_$ preferred_lft $_LFT_$") ==
           at("eth0", 24));
     auto with_broadcast = at("eth0", 24);
     with_broadcast.has_broadcast = true;
-    CHECK(place("ip addr add $_IP_$/24 brd + dev eth0 scope global") == with_broadcast);
+    CHECK(binding("ip addr add $_IP_$/24 brd + dev eth0 scope global") == with_broadcast);
 }
 
 TEST_CASE("An unrecognized if_up_cmd is left to be run as a command")
@@ -85,14 +86,14 @@ TEST_CASE("An unrecognized if_up_cmd is left to be run as a command")
              "/etc/pgpool-II/aws_eip_if_cmd.sh $_IP_$ UP",
          }) {
         INFO(command);
-        CHECK_FALSE(place(command));
+        CHECK_FALSE(binding(command));
     }
 }
 
 TEST_CASE("Pgpool-II's virtual IP parameters work unchanged")
 {
     const auto found = address_config_of(defaults());
-    CHECK(found.place == at("eth0", 24, "eth0:0"));
+    CHECK(found.binding == at("eth0", 24, "eth0:0"));
     CHECK(found.is_arping);
     CHECK_FALSE(found.has_lifetime());
     CHECK(found.up_command ==
@@ -109,7 +110,7 @@ TEST_CASE("Virtual IP commands get their directory prefix, and their arguments a
     settings.if_up_cmd = "move_ip.sh $_IP_$ $HOME 'a b' $_LFT_$";
     settings.arping_cmd = "true";
     const auto found = address_config_of(settings);
-    CHECK_FALSE(found.place);
+    CHECK_FALSE(found.binding);
     CHECK_FALSE(found.is_arping);
     CHECK(found.has_lifetime());
     CHECK(found.announce_command == "exec /usr/sbin/true");
@@ -121,11 +122,11 @@ TEST_CASE("With a custom if_down_cmd, both it and if_up_cmd are run as commands"
 {
     auto settings = defaults();
     settings.if_down_cmd = "/opt/release.sh $_IP_$";
-    CHECK_FALSE(address_config_of(settings).place);
+    CHECK_FALSE(address_config_of(settings).binding);
     settings.if_down_cmd = "ip addr del $_IP_$/24 dev eth1";
-    CHECK_FALSE(address_config_of(settings).place);
+    CHECK_FALSE(address_config_of(settings).binding);
     settings.if_down_cmd = "ip addr del $_IP_$ dev eth0";
-    CHECK(address_config_of(settings).place);
+    CHECK(address_config_of(settings).binding);
 }
 
 TEST_CASE("Without delegate_ip there is no virtual IP, and the escalation commands remain")
@@ -135,7 +136,7 @@ TEST_CASE("Without delegate_ip there is no virtual IP, and the escalation comman
     settings.wd_escalation_command = "/opt/lead.sh";
     const auto found = address_config_of(settings);
     CHECK_FALSE(found.address);
-    CHECK_FALSE(found.place);
+    CHECK_FALSE(found.binding);
     CHECK(found.up_command.empty());
     CHECK(found.escalation_command == "/opt/lead.sh");
     CHECK_FALSE(found.clears_cache);

@@ -136,7 +136,7 @@ address_config native()
 {
     return {.text = "10.0.0.100",
             .address = config::ip_address::parse("10.0.0.100"),
-            .place = interface_binding{.device = "eth0", .prefix_bits = 24, .label = "eth0:0"},
+            .binding = interface_binding{.device = "eth0", .prefix_bits = 24, .label = "eth0:0"},
             .up_command = "up",
             .down_command = "down",
             .announce_command = "arping",
@@ -150,7 +150,7 @@ address_config native()
 address_config by_command()
 {
     auto config = native();
-    config.place.reset();
+    config.binding.reset();
     config.clears_cache = false;
     config.escalation_command.clear();
     config.de_escalation_command.clear();

@@ -75,9 +75,9 @@ TEST_CASE("An address is set with a lifetime")
 TEST_CASE("A broadcast address is the highest one of the network")
 {
     const auto request_for = [](int prefix_bits) {
-        const interface_binding place{
+        const interface_binding binding{
             .device = "veth0", .prefix_bits = prefix_bits, .has_broadcast = true};
-        return hex(request_to_set(ip("10.1.1.1"), place, 3, 4s, 7));
+        return hex(request_to_set(ip("10.1.1.1"), binding, 3, 4s, 7));
     };
     CHECK_THAT(request_for(24), Catch::Contains("080004000a0101ff"));
     CHECK_THAT(request_for(20), Catch::Contains("080004000a010fff"));

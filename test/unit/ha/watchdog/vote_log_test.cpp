@@ -11,7 +11,7 @@ TEST_CASE("A server that only this watchdog node cannot reach is logged once")
     const pgtorii::clock::time_point start{100s};
     const auto logged = [&](bool missed, bool is_down, pgtorii::clock::duration after) {
         const auto opinion = is_down ? server_opinion::down : server_opinion::unconfirmed;
-        const auto texts = vote_logger.on_own(1, missed, opinion, start + after);
+        const auto texts = vote_logger.on_own_vote(1, missed, opinion, start + after);
         return texts.empty() ? std::string{} : texts.front().message;
     };
     CHECK(logged(false, false, 0s).empty());

@@ -50,7 +50,7 @@ TEST_CASE("The watchdog nodes are taken from the configuration")
     CHECK(made.own_node().hostname == "db2");
     CHECK(made.own_node().addresses == std::vector<std::string>{"db2", "10.1.0.2"});
     CHECK(made.consensus.members ==
-          ha::member_list{{0, "db1:9000:9999"}, {1, "db2:9001:9998"}, {3, "db4:9003:9996"}});
+          ha::watchdog_node_list{{0, "db1:9000:9999"}, {1, "db2:9001:9998"}, {3, "db4:9003:9996"}});
     CHECK(made.listen_addresses == std::vector<std::string>{"db2"});
     CHECK(made.listen_port == 9001);
     CHECK(made.consensus.times.election == 5s);

@@ -15,7 +15,7 @@ struct isolated_node {
             const auto host = "db" + std::to_string(id);
             config.nodes.push_back(
                 {.id = id, .hostname = host, .pgpool_port = 9999, .wd_port = 9000});
-            config.consensus.members.push_back({.id = id, .place = host + ":9000:9999"});
+            config.consensus.members.push_back({.id = id, .endpoint = host + ":9000:9999"});
         }
     }
 

@@ -189,11 +189,11 @@ TEST_CASE("DDL on roles and tablespaces needs no lookup")
 {
     for (const char* sql : {"CREATE ROLE r", "ALTER ROLE r LOGIN", "GRANT r TO s", "DROP ROLE r",
                             "DROP TABLESPACE s"})
-        CHECK(is_nameless(*analyze(sql, {})));
+        CHECK(has_no_catalog_names(*analyze(sql, {})));
     // These fire event triggers.
     for (const char* sql : {"DROP OWNED BY r", "CREATE SCHEMA s", "GRANT USAGE ON SCHEMA s TO r",
                             "DROP SERVER s", "CREATE ROLE r; CREATE TABLE t ()"})
-        CHECK_FALSE(is_nameless(*analyze(sql, {})));
+        CHECK_FALSE(has_no_catalog_names(*analyze(sql, {})));
 }
 
 TEST_CASE("The catalog cache keeps the entries in use, within its size limit")

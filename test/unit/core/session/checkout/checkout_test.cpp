@@ -56,7 +56,7 @@ TEST_CASE_METHOD(stage_fixture, "A standby gets the session's settings before it
     {
         disconnect(standby);
     }
-    CHECK(result_of(checkout) == session.lease.link_to(node));
+    CHECK(result_of(checkout) == session.lease.connection_to(node));
     CHECK(chosen.node == node);
     CHECK(client.received().empty());
 }

@@ -30,8 +30,8 @@ TEST_CASE_METHOD(stage_fixture, "A request counts as a query only if it was answ
     request_result result;
     result.take(outcome);
     if (outcome == answered || outcome == connection_lost)
-        result.watch.emplace(session.home().figures, primary_node, chosen.choice,
-                             session.home().loop.now());
+        result.stopwatch.emplace(session.home().figures, primary_node, chosen.choice,
+                                 session.home().loop.now());
     CHECK(finish_request(session.client, session.transaction, *session.work, result) ==
           (outcome != session_ended));
     const auto& counted = *session.client.figures;
@@ -80,7 +80,7 @@ TEST_CASE_METHOD(
     auto* const link = result_of(checkout);
     REQUIRE(link);
     send_request(session, *link, request);
-    session.work->repair.forget();  // as after the first row
+    session.work->retry_buffer.forget();  // as after the first row
     relay_from(*link);
     const bool is_lost = GENERATE(false, true);
     if (is_lost)

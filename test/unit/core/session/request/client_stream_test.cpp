@@ -144,7 +144,7 @@ TEST_CASE("If a client pauses within a request, the messages received so far are
     client_stream stream;
     REQUIRE(stream.next(sent.bytes(), limits, false).what == step::wait);
     CHECK(stream.has_partial_request(sent.size()));
-    stream.note_pause(true);
+    stream.note_client_pause(true);
     const auto next = stream.next(sent.bytes(), limits, false);
     REQUIRE(next.what == step::serve);
     CHECK(next.found.bytes == sent.size());

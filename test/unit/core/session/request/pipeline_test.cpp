@@ -28,7 +28,7 @@ TEST_CASE("A lost pipeline repeats only the requests after its last possible wri
             sent.push(std::move(request));
         }
         const auto kept = model.find_last_of("uwc") + 1;
-        CHECK(sent.take_repeatable() == model.substr(kept));
+        CHECK(sent.take_retryable() == model.substr(kept));
         CHECK(sent.queued().size() == kept);
         CHECK(sent.has_writes() == (model.find_first_of("wc") != std::string::npos));
         CHECK(sent.commits_block() == (model.find('c') < model.find('a')));

@@ -13,14 +13,14 @@ TEST_CASE_METHOD(stage_fixture, "A Query is sent to its node alone, and leaves t
         send(query(a_read));
         CHECK(standby.received() == "Q(SELECT 1)");
         CHECK(primary.received().empty());
-        CHECK(session.work->repair.can_retry());
+        CHECK(session.work->retry_buffer.can_retry());
     }
     SECTION("a write")
     {
         send(query(a_write));
         CHECK(primary.received() == "Q(DELETE FROM t)");
         CHECK(standby.received().empty());
-        CHECK_FALSE(session.work->repair.can_retry());
+        CHECK_FALSE(session.work->retry_buffer.can_retry());
     }
     CHECK_FALSE(session.work->now.is_open_ended());
     CHECK(session.client.unread().empty());

@@ -15,17 +15,17 @@ namespace pgtorii::core {
 ///
 /// Invariant: the client has received no reply to a request that can be retried. Replies are held
 /// until the server is certain to serve the request.
-class repair {
+class retry_buffer {
 public:
     /// Resets the state at the end of a request.
     void forget();
     /// Saves the messages of a request, which makes it retryable.
     void save_request(std::span<const std::byte> messages, bool is_on_primary);
-    bool can_retry() const { return stage_ == stage::possible || stage_ == stage::repeatable; }
+    bool can_retry() const { return stage_ == stage::on_standby || stage_ == stage::on_primary; }
     /// Forbids the retry of a request on the primary that may have had effects.
     void forbid_retry_on_primary()
     {
-        if (stage_ == stage::repeatable) stage_ = stage::none;
+        if (stage_ == stage::on_primary) stage_ = stage::none;
     }
 
     /// Holds back a reply for the client. Returns false if the caller must send it at once.
@@ -50,9 +50,12 @@ public:
     bool is_due() const { return stage_ == stage::due; }
     /// Starts the retry, and returns the messages to send.
     std::span<const std::byte> begin_retry();
-    bool is_retrying() const { return stage_ == stage::again; }
+    bool is_retrying() const { return stage_ == stage::retrying; }
     /// Returns true if a standby rejected the request because it cannot run during recovery.
-    bool was_rejected_as_write() const { return stage_ == stage::again && was_rejected_as_write_; }
+    bool was_rejected_as_write() const
+    {
+        return stage_ == stage::retrying && was_rejected_as_write_;
+    }
     std::string_view messages() const { return messages_; }
     /// Returns the text of the saved Query, or an empty string.
     std::string_view query_text() const;
@@ -60,10 +63,10 @@ public:
 private:
     enum class stage : std::uint8_t {
         none,
-        possible,    // the request runs on a standby
-        repeatable,  // the request runs on the primary
+        on_standby,  // the request runs on a standby
+        on_primary,  // the request runs on the primary
         due,
-        again,
+        retrying,
     };
 
     static void clear(std::string& copy);

@@ -1,5 +1,5 @@
 #include "ha/consensus/consensus_file.hpp"
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 
 #include "test/unit/rounds.hpp"
 
@@ -28,14 +28,14 @@ agreed_state rich_state()
     state.timeline = 3;
     state.switch_lsn = 0x1'5000'0000;
     state.is_closed = true;
-    state.servers = {{.is = agreed_server::attachment::detached,
+    state.servers = {{.attachment_state = agreed_server::attachment::detached,
                       .why = agreed_server::reason::administrator,
                       .requested_by = 2},
                      {}};
     state.plan = {.what = agreed_plan::kind::failover,
                   .target = 0,
                   .evidence = "members 0, 2 can't reach it",
-                  .steps = {{.name = "close", .how = agreed_plan::progress::done},
+                  .steps = {{.name = "close", .step_status = agreed_plan::progress::done},
                             {.name = "promote", .result = "exit code 1"}}};
     return state;
 }
@@ -51,7 +51,7 @@ agreed_state greatest_state()
     return state;
 }
 
-std::vector<member_message::body> all_bodies()
+std::vector<watchdog_message::body> all_bodies()
 {
     const clock::time_point when{12345s};
     server_set some_servers;
@@ -61,27 +61,27 @@ std::vector<member_message::body> all_bodies()
                   .found = server_report::reachability::unreachable,
                   .failure_count = 4,
                   .age = 1500ms};
-    return {
-        member_message::election_request{
-            member_protocol::election_request::kind::vote, when, {1, 2}, 3},
-        member_message::answer{member_protocol::election_request::kind::state_query, when, true,
-                               rich_state()},
-        member_message::heartbeat{when, {1, 2}, 3s, when, 4, true, some_servers, greatest_state()},
-        member_message::heartbeat{.sent_at = when},
-        member_message::heartbeat_answer{when, {1, 2}, true, true, when, reports},
-        member_message::handover{},
-        member_message::proposal_request{9, {.what = proposal::kind::promote, .node = 2}},
-        member_message::proposal_answer{9, "node 2 is not there"},
-        member_message::shutdown_notice{},
-        member_message::order{8, cluster_command::stop_fast},
-        member_message::order_answer{8, "logging_collector is disabled"},
-        member_message::drained_notice{},
-        member_message::status{},
-        member_message::status{true, true, some_servers, 7s},
-        member_message::succession{some_servers, 3s}};
+    return {watchdog_message::election_request{
+                watchdog_protocol::election_request::kind::vote, when, {1, 2}, 3},
+            watchdog_message::answer{watchdog_protocol::election_request::kind::state_query, when,
+                                     true, rich_state()},
+            watchdog_message::heartbeat{
+                when, {1, 2}, 3s, when, 4, true, some_servers, greatest_state()},
+            watchdog_message::heartbeat{.sent_at = when},
+            watchdog_message::heartbeat_answer{when, {1, 2}, true, true, when, reports},
+            watchdog_message::handover{},
+            watchdog_message::proposal_request{9, {.what = proposal::kind::promote, .node = 2}},
+            watchdog_message::proposal_answer{9, "node 2 is not there"},
+            watchdog_message::shutdown_notice{},
+            watchdog_message::order{8, cluster_command::stop_fast},
+            watchdog_message::order_answer{8, "logging_collector is disabled"},
+            watchdog_message::drained_notice{},
+            watchdog_message::status{},
+            watchdog_message::status{true, true, some_servers, 7s},
+            watchdog_message::succession{some_servers, 3s}};
 }
 
-member_message message_with(member_message::body body)
+watchdog_message message_with(watchdog_message::body body)
 {
     return {.from = 1,
             .to = 2,
@@ -96,7 +96,7 @@ member_message message_with(member_message::body body)
 
 std::string cause_of(const bytes& input)
 {
-    const auto found = decode_member_message(input);
+    const auto found = decode_watchdog_message(input);
     return found ? "" : std::string{found.error().cause};
 }
 
@@ -107,14 +107,14 @@ TEST_CASE("Every watchdog message survives encoding and decoding")
     for (const auto& body : all_bodies()) {
         const auto sent = message_with(body);
         const auto encoded = encode(sent);
-        CHECK(encoded.size() <= member_message::bytes_max);
-        const auto decoded = decode_member_message(encoded);
+        CHECK(encoded.size() <= watchdog_message::bytes_max);
+        const auto decoded = decode_watchdog_message(encoded);
         REQUIRE(decoded.has_value());
         CHECK(encode(*decoded) == encoded);
         CHECK(decoded->content.index() == body.index());
     }
     const auto sent = message_with(all_bodies()[1]);
-    CHECK(*decode_member_message(encode(sent)) == sent);
+    CHECK(*decode_watchdog_message(encode(sent)) == sent);
 }
 
 TEST_CASE("A malformed watchdog message is rejected with a reason")
@@ -129,11 +129,11 @@ TEST_CASE("A malformed watchdog message is rejected with a reason")
         longer.push_back(std::byte{0});
         CHECK(cause_of(longer) == "unexpected data after end of message");
     }
-    auto other_version = encode(message_with(member_message::shutdown_notice{}));
+    auto other_version = encode(message_with(watchdog_message::shutdown_notice{}));
     other_version[0] = std::byte{'2'};
     CHECK_THAT(cause_of(other_version),
                Catch::StartsWith("unrecognized message format or version"));
-    CHECK(cause_of(bytes(member_message::bytes_max + 1)) == "message is too long");
+    CHECK(cause_of(bytes(watchdog_message::bytes_max + 1)) == "message is too long");
 }
 
 TEST_CASE("The decoder survives corrupted watchdog messages")
@@ -144,9 +144,9 @@ TEST_CASE("The decoder survives corrupted watchdog messages")
         auto input = encode(message_with(bodies[static_cast<std::size_t>(i) % bodies.size()]));
         for (auto count = random() % 4 + 1; count > 0; --count)
             input[random() % input.size()] = static_cast<std::byte>(random());
-        const auto found = decode_member_message(input);
+        const auto found = decode_watchdog_message(input);
         // An accepted message can be encoded again.
-        if (found.has_value()) CHECK(encode(*found).size() <= member_message::bytes_max);
+        if (found.has_value()) CHECK(encode(*found).size() <= watchdog_message::bytes_max);
     }
 }
 
@@ -212,13 +212,13 @@ TEST_CASE("Texts in the agreed state are limited to one line and a maximum lengt
 
 TEST_CASE("An older watchdog node sees a node that does not serve as ineligible to lead")
 {
-    const auto serving = message_with(member_message::status{true, true});
+    const auto serving = message_with(watchdog_message::status{true, true});
     CHECK(without_availability(serving) == serving);
-    const auto draining = message_with(member_message::status{
+    const auto draining = message_with(watchdog_message::status{
         .can_vote = true, .can_lead = true, .state = availability::draining});
-    CHECK(without_availability(draining) == message_with(member_message::status{true, false}));
+    CHECK(without_availability(draining) == message_with(watchdog_message::status{true, false}));
     auto encoded = encode(draining);
-    CHECK(decode_member_message(encoded).value() == draining);
+    CHECK(decode_watchdog_message(encoded).value() == draining);
     encoded.back() = std::byte{4};
     CHECK(cause_of(encoded) == "malformed node status");
     encoded.pop_back();

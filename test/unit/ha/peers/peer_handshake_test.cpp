@@ -1,4 +1,4 @@
-#include "ha/peers/member_handshake.hpp"
+#include "ha/peers/peer_handshake.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -11,23 +11,22 @@ using namespace pgtorii::ha;
 
 namespace {
 
-using handshake_state = member_handshake::state;
+using handshake_state = peer_handshake::state;
 
-const auto members_key = member_key_of(config::secret{"abracadabra"});
-const auto other_key = member_key_of(config::secret{"sesame"});
+const auto members_key = derive_watchdog_key(config::secret{"abracadabra"});
+const auto other_key = derive_watchdog_key(config::secret{"sesame"});
 
-member_handshake::nonce nonce_of(char letter)
+peer_handshake::nonce nonce_of(char letter)
 {
-    member_handshake::nonce made;
+    peer_handshake::nonce made;
     made.fill(letter);
     return made;
 }
 
 /// A handshake in which watchdog node 1 connects to node 2.
 struct handshake_pair {
-    member_handshake caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'));
-    member_handshake listener =
-        member_handshake::of_listener(members_key, 2, {0, 1, 2}, nonce_of('b'));
+    peer_handshake caller = peer_handshake::of_caller(members_key, 1, 2, nonce_of('a'));
+    peer_handshake listener = peer_handshake::of_listener(members_key, 2, {0, 1, 2}, nonce_of('b'));
     std::string to_caller;
     std::string to_listener;
     /// Can alter each message in transit. Messages are numbered from 0.
@@ -41,11 +40,11 @@ struct handshake_pair {
         while (pass(caller, listener, to_listener) || pass(listener, caller, to_caller)) {
         }
     }
-    bool pass(member_handshake& from, member_handshake& to, std::string& input)
+    bool pass(peer_handshake& from, peer_handshake& to, std::string& input)
     {
         auto sent = from.take_output();
         if (sent.empty()) return false;
-        CHECK(sent.size() <= member_handshake::message_bytes_max);
+        CHECK(sent.size() <= peer_handshake::message_bytes_max);
         in_transit(message_count++, sent);
         for (std::size_t done = 0; done < sent.size(); done += part_bytes) {
             input += sent.substr(done, part_bytes);
@@ -139,31 +138,30 @@ TEST_CASE("Both ends of a failed handshake report the reason")
     std::string caller_cause;
     SECTION("another key")
     {
-        handshake.listener = member_handshake::of_listener(other_key, 2, {1, 2}, nonce_of('b'));
+        handshake.listener = peer_handshake::of_listener(other_key, 2, {1, 2}, nonce_of('b'));
         listener_cause = caller_cause = "wd_authkey does not match";
     }
     SECTION("no key at one end")
     {
-        const auto no_key = member_key_of(config::secret{});
-        handshake.caller = member_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
+        const auto no_key = derive_watchdog_key(config::secret{});
+        handshake.caller = peer_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
         listener_cause = caller_cause = "wd_authkey does not match";
     }
     SECTION("another node than expected")
     {
-        handshake.listener =
-            member_handshake::of_listener(members_key, 3, {1, 2, 3}, nonce_of('b'));
+        handshake.listener = peer_handshake::of_listener(members_key, 3, {1, 2, 3}, nonce_of('b'));
         listener_cause = "remote node expects watchdog node 2 at this address, but this is node 3";
         caller_cause = "remote node is not watchdog node 2";
     }
     SECTION("a node that has connected to itself")
     {
-        handshake.listener = member_handshake::of_listener(members_key, 1, {1, 2}, nonce_of('b'));
+        handshake.listener = peer_handshake::of_listener(members_key, 1, {1, 2}, nonce_of('b'));
         listener_cause = "remote node expects watchdog node 2 at this address, but this is node 1";
         caller_cause = "remote node is not watchdog node 2";
     }
     SECTION("two nodes with the same ID")
     {
-        handshake.caller = member_handshake::of_caller(members_key, 2, 1, nonce_of('a'));
+        handshake.caller = peer_handshake::of_caller(members_key, 2, 1, nonce_of('a'));
         handshake.caller_id = 2;
         handshake.in_transit = [](int number, std::string& sent) {
             if (number == 0) sent[7] = 2;  // its configuration has the ids the other way round
@@ -173,7 +171,7 @@ TEST_CASE("Both ends of a failed handshake report the reason")
     }
     SECTION("an unknown node")
     {
-        handshake.listener = member_handshake::of_listener(members_key, 2, {0, 2}, nonce_of('b'));
+        handshake.listener = peer_handshake::of_listener(members_key, 2, {0, 2}, nonce_of('b'));
         listener_cause = "remote node has pgpool_node_id 1, which is not configured on this node";
         caller_cause = "watchdog node 1 is not configured on the remote node";
     }
@@ -188,14 +186,14 @@ TEST_CASE("Both ends of a failed handshake report the reason")
     }
     SECTION("TLS at the caller alone")
     {
-        handshake.caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
+        handshake.caller = peer_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
         listener_cause = "wd_ssl differs: remote node has on, this node has off";
         caller_cause = "wd_ssl differs: remote node has off, this node has on";
     }
     SECTION("TLS at the listener alone")
     {
         handshake.listener =
-            member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
+            peer_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
         listener_cause = "wd_ssl differs: remote node has off, this node has on";
         caller_cause = "wd_ssl differs: remote node has on, this node has off";
     }
@@ -213,8 +211,8 @@ TEST_CASE("With TLS the handshake continues encrypted, and each certificate must
     const bool is_wrong_at_listener = GENERATE(false, true);
     CAPTURE(is_wrong_at_caller, is_wrong_at_listener);
     handshake_pair handshake;
-    handshake.caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
-    handshake.listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
+    handshake.caller = peer_handshake::of_caller(members_key, 1, 2, nonce_of('a'), true);
+    handshake.listener = peer_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'), true);
     handshake.play();
     REQUIRE(handshake.caller.current_state() == handshake_state::starting_tls);
     REQUIRE(handshake.listener.current_state() == handshake_state::starting_tls);
@@ -237,10 +235,10 @@ TEST_CASE("With TLS the handshake continues encrypted, and each certificate must
 
 TEST_CASE("The handshake also succeeds with an empty wd_authkey on both sides")
 {
-    const auto no_key = member_key_of(config::secret{});
+    const auto no_key = derive_watchdog_key(config::secret{});
     handshake_pair handshake;
-    handshake.caller = member_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
-    handshake.listener = member_handshake::of_listener(no_key, 2, {1, 2}, nonce_of('b'));
+    handshake.caller = peer_handshake::of_caller(no_key, 1, 2, nonce_of('a'));
+    handshake.listener = peer_handshake::of_listener(no_key, 2, {1, 2}, nonce_of('b'));
     handshake.play();
     CHECK(handshake.both_authenticated());
 }
@@ -254,21 +252,21 @@ TEST_CASE("Replayed handshake messages are rejected")
     REQUIRE(first.both_authenticated());
     SECTION("to a listener")
     {
-        auto listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('c'));
+        auto listener = peer_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('c'));
         listener.take(recorded[0]);
         listener.take(recorded[2]);
         CHECK(listener.current_state() == handshake_state::refused);
     }
     SECTION("to a caller")
     {
-        auto caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('c'));
+        auto caller = peer_handshake::of_caller(members_key, 1, 2, nonce_of('c'));
         caller.take(recorded[1]);
         caller.take(recorded[3]);
         CHECK(caller.current_state() == handshake_state::refused);
     }
     SECTION("reflected to their sender")
     {
-        auto caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('c'));
+        auto caller = peer_handshake::of_caller(members_key, 1, 2, nonce_of('c'));
         auto hello = caller.take_output();
         caller.take(hello);
         CHECK(caller.current_state() == handshake_state::refused);
@@ -278,8 +276,8 @@ TEST_CASE("Replayed handshake messages are rejected")
 TEST_CASE("An attacker cannot make a watchdog node answer its own challenge")
 {
     // Node 1 connects to the attacker, who connects back as node 2 and relays all messages.
-    auto caller = member_handshake::of_caller(members_key, 1, 2, nonce_of('a'));
-    auto listener = member_handshake::of_listener(members_key, 1, {1, 2}, nonce_of('b'));
+    auto caller = peer_handshake::of_caller(members_key, 1, 2, nonce_of('a'));
+    auto listener = peer_handshake::of_listener(members_key, 1, {1, 2}, nonce_of('b'));
     auto hello = caller.take_output();
     std::swap(hello[6], hello[7]);
     listener.take(hello);
@@ -298,7 +296,7 @@ TEST_CASE("A peer that uses another protocol is rejected at once, without a repl
         GENERATE(as<std::string>{}, "GET / HTTP/1.1\r\n", "p", std::string(1, '\0'),
                  std::string("pgt\xff"), std::string("\0\0\0\x08\x04\xd2\x16\x2f", 8));
     auto sent = input;
-    auto listener = member_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'));
+    auto listener = peer_handshake::of_listener(members_key, 2, {1, 2}, nonce_of('b'));
     listener.take(sent);
     const bool may_become_a_hello = input == "p";
     CHECK((listener.current_state() == handshake_state::refused) == !may_become_a_hello);
@@ -346,7 +344,7 @@ TEST_CASE("Signed messages arrive in order, unaltered and once, or the connectio
         for (std::size_t offset = 0; offset < first.size(); ++offset) {
             auto input = first;
             input[offset] = static_cast<char>(input[offset] ^ 0x10);
-            input.resize(100 + member_message::bytes_max);  // enough for a length that has grown
+            input.resize(100 + watchdog_message::bytes_max);  // enough for a length that has grown
             message_verifier fresh{members_key};
             CHECK(fresh.open(input).has_error());
         }
@@ -373,7 +371,7 @@ TEST_CASE("Signed messages arrive in order, unaltered and once, or the connectio
     }
     SECTION("a message of the maximum length")
     {
-        const std::string longest(member_message::bytes_max, 'x');
+        const std::string longest(watchdog_message::bytes_max, 'x');
         std::string input;
         message_signer fresh{members_key};
         fresh.sign(plain_bytes(longest), input);

@@ -1,4 +1,4 @@
-#include "ha/peers/member_settings.hpp"
+#include "ha/peers/peer_settings.hpp"
 
 #include "config/parameters/parameter.hpp"
 #include "core/base/always_assert.hpp"
@@ -38,12 +38,12 @@ constexpr std::size_t logged_difference_count_max = 3;
 
 using shared_values = std::map<std::string, std::string, std::less<>>;
 
-std::string fit_for_log(std::string_view text)
+std::string sanitized_for_log(std::string_view text)
 {
-    std::string made{text.substr(0, shared_value_bytes_max)};
+    std::string sanitized{text.substr(0, shared_value_bytes_max)};
     std::ranges::replace_if(
-        made, [](unsigned char each) { return each < ' ' || each == 0x7f; }, '?');
-    return made;
+        sanitized, [](unsigned char each) { return each < ' ' || each == 0x7f; }, '?');
+    return sanitized;
 }
 
 shared_values values_from(std::string_view text)
@@ -54,7 +54,8 @@ shared_values values_from(std::string_view text)
         text.remove_prefix(std::min(line.size() + 1, text.size()));
         const auto equals = line.find('=');
         if (equals == std::string_view::npos) continue;
-        found.emplace(fit_for_log(line.substr(0, equals)), fit_for_log(line.substr(equals + 1)));
+        found.emplace(sanitized_for_log(line.substr(0, equals)),
+                      sanitized_for_log(line.substr(equals + 1)));
     }
     return found;
 }
@@ -83,7 +84,7 @@ std::string shared_settings_of(const config::settings& settings, clock::duration
 {
     std::string text;
     const auto add = [&text](std::string_view name, std::string_view value) {
-        text += fmt::format("{}={}\n", name, fit_for_log(value));
+        text += fmt::format("{}={}\n", name, sanitized_for_log(value));
     };
     // Leases are safe only if all nodes use the same election timeout.
     add("!the time of wd_heartbeat_deadtime",

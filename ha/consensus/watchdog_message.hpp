@@ -2,7 +2,7 @@
 
 #include "core/base/clock.hpp"
 #include "ha/consensus/agreed_state.hpp"
-#include "ha/consensus/member_list.hpp"
+#include "ha/consensus/watchdog_node_list.hpp"
 
 #include <boost/system/result.hpp>
 
@@ -21,7 +21,7 @@
 namespace pgtorii::ha {
 
 /// A set of watchdog nodes, indexed by ID.
-using member_set = std::bitset<member_count_max>;
+using watchdog_node_set = std::bitset<watchdog_node_count_max>;
 
 /// The condition of a node's state file, which holds its term and vote.
 enum class file_condition : std::uint8_t {
@@ -83,7 +83,7 @@ inline bool is_stop(cluster_command what)
 
 /// The bodies of messages between watchdog nodes. A timestamp is echoed in the reply, and is
 /// meaningful only to the node that created it.
-namespace member_protocol {
+namespace watchdog_protocol {
 
 /// Requests a vote, a pre-vote, or only the receiver's term and state.
 struct election_request {
@@ -189,31 +189,31 @@ struct status {
 /// The leader steps down in favor of the receiver. Unlike with `handover`, its write grants stay
 /// valid, and the receiver inherits them.
 struct succession {
-    member_set holders{};            ///< The nodes that may still have a grant.
+    watchdog_node_set holders{};     ///< The nodes that may still have a grant.
     clock::duration grant_length{};  ///< Until the last grant expires, on the sender's clock.
     friend bool operator==(const succession&, const succession&) = default;
 };
 
-}  // namespace member_protocol
+}  // namespace watchdog_protocol
 
 /// A message between two watchdog nodes.
-struct member_message {
+struct watchdog_message {
     static constexpr std::size_t bytes_max = 64 * 1024;
     static constexpr std::size_t refusal_bytes_max = 1000;
 
-    using election_request = member_protocol::election_request;
-    using answer = member_protocol::answer;
-    using heartbeat = member_protocol::heartbeat;
-    using heartbeat_answer = member_protocol::heartbeat_answer;
-    using handover = member_protocol::handover;
-    using proposal_request = member_protocol::proposal_request;
-    using proposal_answer = member_protocol::proposal_answer;
-    using shutdown_notice = member_protocol::shutdown_notice;
-    using order = member_protocol::order;
-    using order_answer = member_protocol::order_answer;
-    using drained_notice = member_protocol::drained_notice;
-    using status = member_protocol::status;
-    using succession = member_protocol::succession;
+    using election_request = watchdog_protocol::election_request;
+    using answer = watchdog_protocol::answer;
+    using heartbeat = watchdog_protocol::heartbeat;
+    using heartbeat_answer = watchdog_protocol::heartbeat_answer;
+    using handover = watchdog_protocol::handover;
+    using proposal_request = watchdog_protocol::proposal_request;
+    using proposal_answer = watchdog_protocol::proposal_answer;
+    using shutdown_notice = watchdog_protocol::shutdown_notice;
+    using order = watchdog_protocol::order;
+    using order_answer = watchdog_protocol::order_answer;
+    using drained_notice = watchdog_protocol::drained_notice;
+    using status = watchdog_protocol::status;
+    using succession = watchdog_protocol::succession;
     using body = std::variant<election_request, answer, heartbeat, heartbeat_answer, handover,
                               proposal_request, proposal_answer, shutdown_notice, order,
                               order_answer, drained_notice, status, succession>;
@@ -227,38 +227,38 @@ struct member_message {
     file_condition memory = file_condition::intact;  ///< The condition of the sender's state file.
     bool is_witness = false;
     body content{};
-    friend bool operator==(const member_message&, const member_message&) = default;
+    friend bool operator==(const watchdog_message&, const watchdog_message&) = default;
 };
 
 /// Returns true for the message types that nodes of the first release cannot read.
-inline bool is_extension(const member_message& message)
+inline bool is_extension(const watchdog_message& message)
 {
-    return std::holds_alternative<member_message::status>(message.content) ||
-           std::holds_alternative<member_message::succession>(message.content);
+    return std::holds_alternative<watchdog_message::status>(message.content) ||
+           std::holds_alternative<watchdog_message::succession>(message.content);
 }
 
 /// Converts a message for an older node that cannot read status::state. A sender that is not
 /// serving then appears ineligible as leader.
-member_message without_availability(member_message message);
+watchdog_message without_availability(watchdog_message message);
 
 /// The reason why a message could not be decoded, for the log.
-struct unreadable {
+struct decode_error {
     std::string_view cause;
 };
 
 /// Boost calls this when a result that holds an error is asked for its value.
-[[noreturn]] inline void throw_exception_from_error(const unreadable& error,
+[[noreturn]] inline void throw_exception_from_error(const decode_error& error,
                                                     const boost::source_location&)
 {
     throw std::logic_error{std::string{error.cause}};
 }
 
-/// Serializes a message into at most member_message::bytes_max bytes.
-std::vector<std::byte> encode(const member_message& message);
+/// Serializes a message into at most watchdog_message::bytes_max bytes.
+std::vector<std::byte> encode(const watchdog_message& message);
 
 /// Reads one message that fills `input`. The sender is not trusted: every length and number is
 /// checked, and nothing beyond the bounds of the types above is allocated.
-boost::system::result<member_message, unreadable>
-decode_member_message(std::span<const std::byte> input);
+boost::system::result<watchdog_message, decode_error>
+decode_watchdog_message(std::span<const std::byte> input);
 
 }  // namespace pgtorii::ha

@@ -1,4 +1,4 @@
-#include "core/session/request/repair.hpp"
+#include "core/session/request/retry_buffer.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-using pgtorii::core::repair;
+using pgtorii::core::retry_buffer;
 
 namespace {
 
@@ -18,11 +18,11 @@ std::span<const std::byte> bytes(std::string_view text)
 /// Collects the replies that reach the client, directly or after being held back.
 struct reply_collector {
     std::string received;
-    void pass(repair& retry_state, std::string_view reply)
+    void pass(retry_buffer& retry_state, std::string_view reply)
     {
         if (!retry_state.try_hold(bytes(reply))) received += reply;
     }
-    void release(repair& retry_state)
+    void release(retry_buffer& retry_state)
     {
         retry_state.release([this](std::span<const std::byte> held) {
             received.append(reinterpret_cast<const char*>(held.data()), held.size());
@@ -34,7 +34,7 @@ struct reply_collector {
 
 TEST_CASE("Replies are held back while a request may still be retried")
 {
-    repair under_test;
+    retry_buffer under_test;
     reply_collector client;
     under_test.save_request(bytes("SELECT"), false);
     client.pass(under_test, "notice,");
@@ -51,8 +51,8 @@ TEST_CASE("Replies are held back while a request may still be retried")
     {
         REQUIRE(under_test.schedule_for_error("25006"));
         client.pass(under_test, "ready");
-        const auto again = under_test.begin_retry();
-        CHECK(std::string_view{reinterpret_cast<const char*>(again.data()), again.size()} ==
+        const auto retrying = under_test.begin_retry();
+        CHECK(std::string_view{reinterpret_cast<const char*>(retrying.data()), retrying.size()} ==
               "SELECT");
         client.pass(under_test, "row");
         CHECK(client.received == "row");
@@ -76,7 +76,7 @@ TEST_CASE("Replies are held back while a request may still be retried")
 
 TEST_CASE("A read on the primary is retried after a lost connection, but not after an error")
 {
-    repair under_test;
+    retry_buffer under_test;
     under_test.save_request(bytes("SELECT"), true);
     CHECK_FALSE(under_test.schedule_for_error("25006"));
     SECTION("the request turns out to do more than read")
@@ -96,7 +96,7 @@ TEST_CASE("A read on the primary is retried after a lost connection, but not aft
 
 TEST_CASE("A request on a standby can be retried whatever its effects are")
 {
-    repair under_test;
+    retry_buffer under_test;
     under_test.save_request(bytes("SELECT"), false);
     under_test.forbid_retry_on_primary();
     CHECK(under_test.can_retry());

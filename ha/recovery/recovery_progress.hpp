@@ -1,7 +1,7 @@
 #pragma once
 
 #include "ha/recovery/recovery_plan.hpp"
-#include "ha/view/board.hpp"
+#include "ha/view/synchronized_value.hpp"
 
 #include <chrono>
 #include <string>
@@ -19,6 +19,6 @@ struct recovery_progress {
 };
 
 /// Shares that progress between threads.
-using recovery_board = board<recovery_progress>;
+using shared_recovery_progress = synchronized_value<recovery_progress>;
 
 }  // namespace pgtorii::ha

@@ -1,4 +1,4 @@
-#include "core/session/request/repair.hpp"
+#include "core/session/request/retry_buffer.hpp"
 
 #include "core/session/request/standby_error.hpp"
 #include "protocol/message.hpp"
@@ -8,17 +8,17 @@ namespace pgtorii::core {
 namespace {
 
 /// Larger buffers are freed instead of being reused for the next request.
-constexpr std::size_t kept_copy_bytes_max = 1024;
+constexpr std::size_t reused_buffer_bytes_max = 1024;
 
 }  // namespace
 
-void repair::clear(std::string& copy)
+void retry_buffer::clear(std::string& copy)
 {
     copy.clear();
-    if (copy.capacity() > kept_copy_bytes_max) copy.shrink_to_fit();
+    if (copy.capacity() > reused_buffer_bytes_max) copy.shrink_to_fit();
 }
 
-void repair::forget()
+void retry_buffer::forget()
 {
     stage_ = stage::none;
     was_rejected_as_write_ = false;
@@ -26,25 +26,25 @@ void repair::forget()
     clear(held_);
 }
 
-void repair::save_request(std::span<const std::byte> messages, bool is_on_primary)
+void retry_buffer::save_request(std::span<const std::byte> messages, bool is_on_primary)
 {
     always_assert(held_.empty());
     messages_.assign(reinterpret_cast<const char*>(messages.data()), messages.size());
-    stage_ = is_on_primary ? stage::repeatable : stage::possible;
+    stage_ = is_on_primary ? stage::on_primary : stage::on_standby;
     was_rejected_as_write_ = false;
 }
 
-bool repair::try_hold(std::span<const std::byte> reply)
+bool retry_buffer::try_hold(std::span<const std::byte> reply)
 {
-    if (stage_ == stage::none || stage_ == stage::again) return false;
+    if (stage_ == stage::none || stage_ == stage::retrying) return false;
     if (stage_ != stage::due)
         held_.append(reinterpret_cast<const char*>(reply.data()), reply.size());
     return true;
 }
 
-bool repair::schedule_for_error(std::string_view sqlstate, std::string_view routine)
+bool retry_buffer::schedule_for_error(std::string_view sqlstate, std::string_view routine)
 {
-    if (stage_ != stage::possible) return false;
+    if (stage_ != stage::on_standby) return false;
     const auto kind = classify_standby_error(sqlstate, routine);
     if (kind == standby_error::none) return false;
     was_rejected_as_write_ = kind == standby_error::refusal;
@@ -52,17 +52,17 @@ bool repair::schedule_for_error(std::string_view sqlstate, std::string_view rout
     return true;
 }
 
-std::string_view repair::query_text() const
+std::string_view retry_buffer::query_text() const
 {
     if (!messages_.starts_with('Q')) return {};
     const auto body = messages().substr(protocol::frame_header::size);
     return body.substr(0, body.find('\0'));
 }
 
-std::span<const std::byte> repair::begin_retry()
+std::span<const std::byte> retry_buffer::begin_retry()
 {
     always_assert(stage_ == stage::due);
-    stage_ = stage::again;
+    stage_ = stage::retrying;
     clear(held_);
     return std::as_bytes(std::span{messages_});
 }

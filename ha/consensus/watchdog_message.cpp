@@ -1,7 +1,7 @@
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 
 #include "core/base/always_assert.hpp"
-#include "ha/consensus/member_list.hpp"
+#include "ha/consensus/watchdog_node_list.hpp"
 
 #include <algorithm>
 #include <bit>
@@ -139,15 +139,15 @@ private:
     std::string_view cause_;
 };
 
-using message = member_message;
-constexpr std::string_view bad_question = "malformed election request";
+using message = watchdog_message;
+constexpr std::string_view bad_election_request = "malformed election request";
 constexpr std::string_view bad_answer = "malformed election response";
 constexpr std::string_view bad_heartbeat = "malformed heartbeat";
 constexpr std::string_view bad_report = "malformed server report";
 constexpr std::string_view bad_proposal = "malformed proposal";
 constexpr std::string_view bad_status = "malformed node status";
 constexpr std::string_view bad_succession = "malformed leader handover";
-constexpr std::string_view bad_order = "malformed cluster-wide command";
+constexpr std::string_view bad_command = "malformed cluster-wide command";
 
 void put_set(writer& out, server_set which)
 {
@@ -172,10 +172,10 @@ void put(writer& out, const message::election_request& body)
 }
 void take(reader& in, message::election_request& body)
 {
-    body.what = in.enumerator(bad_question, message::election_request::kind::vote);
-    body.asked_at = in.time(bad_question);
-    body.newest = in.id(bad_question);
-    body.released_term = in.number<std::uint64_t>(bad_question);
+    body.what = in.enumerator(bad_election_request, message::election_request::kind::vote);
+    body.asked_at = in.time(bad_election_request);
+    body.newest = in.id(bad_election_request);
+    body.released_term = in.number<std::uint64_t>(bad_election_request);
 }
 
 void put(writer& out, const message::answer& body)
@@ -290,8 +290,8 @@ void put(writer& out, const message::order& body)
 }
 void take(reader& in, message::order& body)
 {
-    body.number = in.number<std::uint64_t>(bad_order);
-    body.what = in.enumerator(bad_order, cluster_command::stop_immediate);
+    body.number = in.number<std::uint64_t>(bad_command);
+    body.what = in.enumerator(bad_command, cluster_command::stop_immediate);
 }
 
 void put(writer& out, const message::order_answer& body)
@@ -301,8 +301,8 @@ void put(writer& out, const message::order_answer& body)
 }
 void take(reader& in, message::order_answer& body)
 {
-    body.number = in.number<std::uint64_t>(bad_order);
-    body.refusal = in.text(bad_order, message::refusal_bytes_max);
+    body.number = in.number<std::uint64_t>(bad_command);
+    body.refusal = in.text(bad_command, message::refusal_bytes_max);
 }
 
 void put(writer&, const message::drained_notice&) {}
@@ -351,16 +351,16 @@ message::body take_body(reader& in, std::size_t index, std::index_sequence<Index
 
 }  // namespace
 
-member_message without_availability(member_message message)
+watchdog_message without_availability(watchdog_message message)
 {
-    if (auto* const status = std::get_if<member_message::status>(&message.content)) {
+    if (auto* const status = std::get_if<watchdog_message::status>(&message.content)) {
         status->can_lead = status->can_lead && status->state == availability::serving;
         status->state = availability::serving;
     }
     return message;
 }
 
-std::vector<std::byte> encode(const member_message& message)
+std::vector<std::byte> encode(const watchdog_message& message)
 {
     writer out;
     out.put(magic);
@@ -375,34 +375,34 @@ std::vector<std::byte> encode(const member_message& message)
     out.put(static_cast<std::uint8_t>(message.content.index()));
     std::visit([&out](const auto& body) { put(out, body); }, message.content);
     auto bytes = out.take();
-    always_assert(bytes.size() <= member_message::bytes_max);
+    always_assert(bytes.size() <= watchdog_message::bytes_max);
     return bytes;
 }
 
-boost::system::result<member_message, unreadable>
-decode_member_message(std::span<const std::byte> input)
+boost::system::result<watchdog_message, decode_error>
+decode_watchdog_message(std::span<const std::byte> input)
 {
-    constexpr std::string_view bad_head = "malformed message header";
-    constexpr int id_max = static_cast<int>(member_count_max) - 1;
-    if (input.size() > member_message::bytes_max) return unreadable{"message is too long"};
+    constexpr std::string_view bad_header = "malformed message header";
+    constexpr int id_max = static_cast<int>(watchdog_node_count_max) - 1;
+    if (input.size() > watchdog_message::bytes_max) return decode_error{"message is too long"};
     reader in{input};
     if (in.number<std::uint32_t>("message is truncated") != magic)
         in.fail("unrecognized message format or version");
-    member_message found;
-    found.from = in.bounded_int(bad_head, 0, id_max);
-    found.to = in.bounded_int(bad_head, 0, id_max);
-    found.cluster = in.number<std::uint64_t>(bad_head);
-    found.members = in.number<std::uint64_t>(bad_head);
-    found.term = in.number<std::uint64_t>(bad_head);
-    if (found.term > term_max) in.fail(bad_head);
-    found.priority = in.number<std::int32_t>(bad_head);
-    found.memory = in.enumerator(bad_head, file_condition::lost);
-    found.is_witness = in.flag(bad_head);
-    const auto index = in.number<std::uint8_t>(bad_head);
-    constexpr auto all = std::make_index_sequence<std::variant_size_v<member_message::body>>{};
+    watchdog_message found;
+    found.from = in.bounded_int(bad_header, 0, id_max);
+    found.to = in.bounded_int(bad_header, 0, id_max);
+    found.cluster = in.number<std::uint64_t>(bad_header);
+    found.members = in.number<std::uint64_t>(bad_header);
+    found.term = in.number<std::uint64_t>(bad_header);
+    if (found.term > term_max) in.fail(bad_header);
+    found.priority = in.number<std::int32_t>(bad_header);
+    found.memory = in.enumerator(bad_header, file_condition::lost);
+    found.is_witness = in.flag(bad_header);
+    const auto index = in.number<std::uint8_t>(bad_header);
+    constexpr auto all = std::make_index_sequence<std::variant_size_v<watchdog_message::body>>{};
     found.content = take_body(in, index, all);
     if (in.left() > 0) in.fail("unexpected data after end of message");
-    if (!in.cause().empty()) return unreadable{in.cause()};
+    if (!in.cause().empty()) return decode_error{in.cause()};
     return found;
 }
 

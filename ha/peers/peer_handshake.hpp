@@ -1,7 +1,7 @@
 #pragma once
 
 #include "config/text/secret.hpp"
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 #include "protocol/scram_keys.hpp"
 
 #include <array>
@@ -35,7 +35,7 @@ namespace pgtorii::ha {
 
 /// Derives the shared key from wd_authkey. Throws std::runtime_error if the cryptographic library
 /// has no SHA-256.
-protocol::scram_key member_key_of(const config::secret& authkey);
+protocol::scram_key derive_watchdog_key(const config::secret& authkey);
 
 /// Signs the messages of one direction of a connection. A signed message consists of the length (4
 /// bytes), a sequence number (8 bytes), the payload, and an HMAC-SHA-256 over all of these.
@@ -43,8 +43,8 @@ class message_signer {
 public:
     explicit message_signer(const protocol::scram_key& key) : key_(key) {}
 
-    /// Appends a signed message to `out`. The payload has at most member_message::bytes_max bytes;
-    /// an empty one is a keepalive.
+    /// Appends a signed message to `out`. The payload has at most watchdog_message::bytes_max
+    /// bytes; an empty one is a keepalive.
     void sign(std::span<const std::byte> message, std::string& out);
 
 private:
@@ -59,7 +59,7 @@ public:
 
     /// Consumes the next message from `input`. Returns nullopt if it is incomplete. After an error
     /// the connection must be closed.
-    boost::system::result<std::optional<std::vector<std::byte>>, unreadable>
+    boost::system::result<std::optional<std::vector<std::byte>>, decode_error>
     open(std::string& input);
 
 private:
@@ -68,7 +68,7 @@ private:
 };
 
 /// The state machine of one end of the handshake.
-class member_handshake {
+class peer_handshake {
 public:
     static constexpr std::uint8_t version = 1;
     /// The longest handshake message; parsing never needs more input than this.
@@ -76,12 +76,12 @@ public:
     using nonce = std::array<char, 16>;  ///< Random, and never used twice.
 
     /// Creates the end that has opened a connection to `peer`.
-    static member_handshake of_caller(const protocol::scram_key& key, int self, int peer,
-                                      const nonce& random, bool uses_tls = false);
+    static peer_handshake of_caller(const protocol::scram_key& key, int self, int peer,
+                                    const nonce& random, bool uses_tls = false);
     /// Creates the end that has accepted a connection. It admits only the IDs in `members`.
-    static member_handshake of_listener(const protocol::scram_key& key, int self,
-                                        std::vector<int> members, const nonce& random,
-                                        bool uses_tls = false);
+    static peer_handshake of_listener(const protocol::scram_key& key, int self,
+                                      std::vector<int> members, const nonce& random,
+                                      bool uses_tls = false);
 
     /// Consumes complete handshake messages from `input`. Signed messages that follow them are left
     /// there.
@@ -98,7 +98,7 @@ public:
     state current_state() const { return state_; }
     /// Continues the handshake inside TLS. `check_certificate` returns why the peer's certificate
     /// does not belong to the given node, or an empty string if it does.
-    void on_encrypted(std::function<std::string(int member)> check_certificate);
+    void on_encrypted(std::function<std::string(int peer_id)> check_certificate);
     bool is_caller() const { return is_caller_; }
     /// Returns the peer's ID, or -1 if it has sent none. The ID is unverified until the handshake
     /// has succeeded.
@@ -116,7 +116,7 @@ private:
     enum class refusal : char;
     enum class purpose : char;
 
-    member_handshake(const protocol::scram_key& key, int self, const nonce& random, bool uses_tls);
+    peer_handshake(const protocol::scram_key& key, int self, const nonce& random, bool uses_tls);
 
     void send_hello();
 

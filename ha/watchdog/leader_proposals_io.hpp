@@ -15,11 +15,11 @@ namespace pgtorii::ha {
 
 /// Forwards administrators' requests about servers to the leader, and answers such requests when
 /// this node is the leader. Control thread only.
-class member_proposals {
+class leader_proposals {
 public:
     /// `flush` processes the output of the consensus after each call to it. The consensus must
     /// outlive this object.
-    member_proposals(runtime::executor home, consensus& members, std::function<void()> flush);
+    leader_proposals(runtime::executor home, consensus& machine, std::function<void()> flush);
 
     using decider = std::function<runtime::awaitable<outcome>(proposal wanted)>;
     /// Sets the handler of proposals. Call it before the first answer().

@@ -1,4 +1,4 @@
-#include "ha/peers/member_settings.hpp"
+#include "ha/peers/peer_settings.hpp"
 
 #include "config/load/load.hpp"
 

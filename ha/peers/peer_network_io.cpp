@@ -1,11 +1,11 @@
-#include "ha/peers/member_network_io.hpp"
+#include "ha/peers/peer_network_io.hpp"
 
 #include "core/base/always_assert.hpp"
 #include "core/runtime/log/log.hpp"
 #include "core/runtime/tls/tls_stream.hpp"
 #include "ha/client/address_source_io.hpp"
-#include "ha/peers/member_settings.hpp"
 #include "ha/peers/peer_connection_io.hpp"
+#include "ha/peers/peer_settings.hpp"
 #include "protocol/byte_reader.hpp"
 
 #include <fmt/format.h>
@@ -28,20 +28,22 @@ constexpr std::chrono::milliseconds reconnect_delay_min{100};
 constexpr std::chrono::milliseconds reconnect_delay_max{2000};
 /// A connection that has lasted this long resets the delay.
 constexpr std::chrono::seconds stable_connection_age{10};
-constexpr std::chrono::seconds member_lookup_timeout{5};
+constexpr std::chrono::seconds peer_lookup_timeout{5};
 
-void log_member(config::message_level level, std::string_view message, std::string_view hint = {})
+void log_peer_network(config::message_level level, std::string_view message,
+                      std::string_view hint = {})
 {
     runtime::log::write(level, {.application = "watchdog", .process_kind = "WATCHDOG"},
                         {.message = message, .hint = hint});
 }
 
-member_handshake::nonce fresh_nonce()
+peer_handshake::nonce fresh_nonce()
 {
-    member_handshake::nonce made;
-    if (::getrandom(made.data(), made.size(), 0) != static_cast<ssize_t>(made.size()))
+    peer_handshake::nonce generated;
+    if (::getrandom(generated.data(), generated.size(), 0) !=
+        static_cast<ssize_t>(generated.size()))
         throw std::runtime_error{"could not generate random nonce"};
-    return made;
+    return generated;
 }
 
 // The first byte of payloads that are not consensus messages, which begin with a different byte.
@@ -68,8 +70,8 @@ remote_end remote_end_of(const runtime::descriptor& socket)
 }  // namespace
 
 /// The connections to another watchdog node.
-struct member_network::peer {
-    peer(runtime::executor home, const member_address& where)
+struct peer_network::peer {
+    peer(runtime::executor home, const watchdog_node_address& where)
         : id(where.id),
           port(where.port),
           wake(home)
@@ -93,16 +95,16 @@ struct member_network::peer {
 };
 
 /// The result of one attempt to connect to a peer.
-struct member_network::connect_result {
+struct peer_network::connect_result {
     bool was_connected = false;  ///< The peer authenticated, and its settings are compatible.
     std::string cause;           ///< Why the connection failed or ended.
 };
 
-member_network::member_network(boost::asio::io_context& control, member_network_config config,
-                               std::function<void(member_message)> receive)
+peer_network::peer_network(boost::asio::io_context& control, peer_network_config config,
+                           std::function<void(watchdog_message)> receive)
     : home_(control.get_executor()),
       self_(config.self),
-      key_(member_key_of(config.key)),
+      key_(derive_watchdog_key(config.key)),
       has_authkey_(!config.key.empty()),
       settings_(std::move(config.settings)),
       receive_(std::move(receive)),
@@ -113,17 +115,17 @@ member_network::member_network(boost::asio::io_context& control, member_network_
     }
 }
 
-member_network::~member_network() = default;
+peer_network::~peer_network() = default;
 
-void member_network::start()
+void peer_network::start()
 {
     connect_to_peers();
     tasks_.spawn([this] { return keep_alive(); });
 }
 
-void member_network::set_key(const config::secret& authkey)
+void peer_network::set_key(const config::secret& authkey)
 {
-    const auto key = member_key_of(authkey);
+    const auto key = derive_watchdog_key(authkey);
     if (protocol::is_equal(key, key_)) return;
     key_ = key;
     has_authkey_ = !authkey.empty();
@@ -131,10 +133,10 @@ void member_network::set_key(const config::secret& authkey)
     connect_to_peers();
 }
 
-void member_network::connect_to_peers()
+void peer_network::connect_to_peers()
 {
     if (!has_authkey_ && !tls_) {
-        log_member(
+        log_peer_network(
             config::message_level::warning,
             "wd_authkey is empty: any host that can reach wd_port can act as a watchdog node",
             "Set the same wd_authkey on all watchdog nodes, or enable wd_ssl.");
@@ -145,7 +147,7 @@ void member_network::connect_to_peers()
     }
 }
 
-void member_network::stop()
+void peer_network::stop()
 {
     tasks_.stop();
     for (const auto& each : peers_) {
@@ -157,7 +159,7 @@ void member_network::stop()
     unauthenticated_.clear();
 }
 
-void member_network::accept_connection(runtime::descriptor socket)
+void peer_network::accept_connection(runtime::descriptor socket)
 {
     const auto from = remote_end_of(socket);
     // Evicted connections stay in the list until their tasks end, so the hard limit is higher.
@@ -179,8 +181,8 @@ void member_network::accept_connection(runtime::descriptor socket)
         const boost::asio::generic::stream_protocol protocol{from.family, 0};
         stream.assign(protocol, socket.get());
         static_cast<void>(socket.release());
-        auto handshake = member_handshake::of_listener(key_, self_, std::move(members),
-                                                       fresh_nonce(), tls_ != nullptr);
+        auto handshake = peer_handshake::of_listener(key_, self_, std::move(members), fresh_nonce(),
+                                                     tls_ != nullptr);
         const auto connection = std::make_shared<peer_connection>(
             std::move(stream), std::move(handshake), connection_tls());
         unauthenticated_.push_back(connection);
@@ -193,7 +195,7 @@ void member_network::accept_connection(runtime::descriptor socket)
     }
 }
 
-void member_network::send(const member_message& message)
+void peer_network::send(const watchdog_message& message)
 {
     const auto* const to = find(message.to);
     always_assert(to != nullptr && message.from == self_);
@@ -206,9 +208,9 @@ void member_network::send(const member_message& message)
     }
 }
 
-void member_network::send_text(int member, std::string_view text)
+void peer_network::send_text(int peer_id, std::string_view text)
 {
-    const auto* const to = find(member);
+    const auto* const to = find(peer_id);
     always_assert(to != nullptr);
     for (const auto& connection : {to->outgoing, to->incoming}) {
         if (connection && !connection->has_ended())
@@ -216,55 +218,54 @@ void member_network::send_text(int member, std::string_view text)
     }
 }
 
-std::string member_network::connection_error(int member) const
+std::string peer_network::connection_error(int peer_id) const
 {
-    const auto* const found = find(member);
+    const auto* const found = find(peer_id);
     if (!found) return "it is not configured";
     return found->outgoing || found->incoming ? "" : found->last_error;
 }
 
-member_network::peer* member_network::find(int member) const
+peer_network::peer* peer_network::find(int peer_id) const
 {
     const auto found =
-        std::ranges::find_if(peers_, [member](const auto& each) { return each->id == member; });
+        std::ranges::find_if(peers_, [peer_id](const auto& each) { return each->id == peer_id; });
     return found == peers_.end() ? nullptr : found->get();
 }
 
 /// Logs the same text at most once a minute.
-void member_network::log_throttled(log_throttle& limiter, config::message_level level,
-                                   const std::string& text)
+void peer_network::log_throttled(log_throttle& limiter, config::message_level level,
+                                 const std::string& text)
 {
-    if (limiter.should_log(text, clock::now())) log_member(level, text);
+    if (limiter.should_log(text, clock::now())) log_peer_network(level, text);
 }
 
-void member_network::warn(const std::string& text)
+void peer_network::warn(const std::string& text)
 {
     log_throttled(peer_log_, config::message_level::warning, text);
 }
 
 /// Logs a cause once for each peer, although incompatible nodes find it in both directions.
 /// Unauthenticated clients have their own `limiter`, so that they cannot suppress other messages.
-void member_network::warn_about_peer(int member, const std::string& cause, log_throttle& limiter,
-                                     const std::string& text)
+void peer_network::warn_about_peer(int peer_id, const std::string& cause, log_throttle& limiter,
+                                   const std::string& text)
 {
     const auto now = clock::now();
-    const auto what = fmt::format("{}: {}", member, cause);
+    const auto what = fmt::format("{}: {}", peer_id, cause);
     if (peer_log_.has(what, now) || unauthenticated_log_.has(what, now)) return;
-    if (limiter.should_log(what, now)) log_member(config::message_level::warning, text);
+    if (limiter.should_log(what, now)) log_peer_network(config::message_level::warning, text);
 }
 
-peer_connection_tls member_network::connection_tls() const
+peer_connection_tls peer_network::connection_tls() const
 {
     if (!tls_) return {};
-    return {.context = tls_, .name_of = [this](int member) {
-                const auto* const found = find(member);
+    return {.context = tls_, .name_of = [this](int peer_id) {
+                const auto* const found = find(peer_id);
                 return found && !found->hosts.empty() ? found->hosts.front() : std::string{};
             }};
 }
 
 /// Exchanges the settings, as the first signed message. Returns false if the connection has ended.
-runtime::awaitable<bool> member_network::compare_settings_with(peer& other,
-                                                               connection_ptr connection)
+runtime::awaitable<bool> peer_network::compare_settings_with(peer& other, connection_ptr connection)
 {
     connection->send_text(settings_mark + settings_);
     const auto first = co_await connection->receive();
@@ -291,7 +292,7 @@ runtime::awaitable<bool> member_network::compare_settings_with(peer& other,
 }
 
 /// Keeps reconnecting to a peer, until set_key() starts a new task for that.
-runtime::awaitable<void> member_network::keep_connected(peer* target)
+runtime::awaitable<void> peer_network::keep_connected(peer* target)
 {
     clock::duration pause = reconnect_delay_min;
     const auto key_number = key_change_count_;
@@ -321,21 +322,20 @@ runtime::awaitable<void> member_network::keep_connected(peer* target)
 }
 
 /// Connects to one host name of a peer, and receives messages until the connection ends.
-runtime::awaitable<member_network::connect_result> member_network::connect_to(peer& target,
-                                                                              std::size_t host)
+runtime::awaitable<peer_network::connect_result> peer_network::connect_to(peer& target,
+                                                                          std::size_t host)
 {
     const auto name =
         fmt::format("watchdog node {} at {}:{}", target.id, target.hosts[host], target.port);
     const auto key_number = key_change_count_;
-    const auto found =
-        co_await target.addresses[host]->resolve(clock::now() + member_lookup_timeout);
+    const auto found = co_await target.addresses[host]->resolve(clock::now() + peer_lookup_timeout);
     connect_result outcome;
     if (!found) outcome.cause = found.error().message();
     const auto addresses = found ? *found : std::vector<socket_address>();
     bool has_answered = false;
     for (const auto& address : addresses) {
         auto handshake =
-            member_handshake::of_caller(key_, self_, target.id, fresh_nonce(), tls_ != nullptr);
+            peer_handshake::of_caller(key_, self_, target.id, fresh_nonce(), tls_ != nullptr);
         const auto connection = std::make_shared<peer_connection>(
             peer_connection::socket(home_), std::move(handshake), connection_tls());
         const bool answers = co_await connection->connect(address);
@@ -362,8 +362,8 @@ runtime::awaitable<member_network::connect_result> member_network::connect_to(pe
 }
 
 /// Authenticates an incoming connection, and then receives its messages until it ends.
-runtime::awaitable<void> member_network::serve_incoming(connection_ptr connection,
-                                                        std::string address)
+runtime::awaitable<void> peer_network::serve_incoming(connection_ptr connection,
+                                                      std::string address)
 {
     const bool is_authenticated = co_await connection->shake_hands();
     unauthenticated_.remove(connection);
@@ -399,7 +399,7 @@ runtime::awaitable<void> member_network::serve_incoming(connection_ptr connectio
     }
 }
 
-runtime::awaitable<void> member_network::receive_from(const peer& from, connection_ptr connection)
+runtime::awaitable<void> peer_network::receive_from(const peer& from, connection_ptr connection)
 {
     for (;;) {
         const auto bytes = co_await connection->receive();
@@ -409,13 +409,13 @@ runtime::awaitable<void> member_network::receive_from(const peer& from, connecti
 }
 
 /// Dispatches a payload that is verified to come from this peer.
-void member_network::dispatch(const peer& from, std::span<const std::byte> bytes)
+void peer_network::dispatch(const peer& from, std::span<const std::byte> bytes)
 {
     if (protocol::as_text(bytes).starts_with(text_mark)) {
         for (const auto& each : listeners_) each(from.id, protocol::as_text(bytes).substr(1));
         return;
     }
-    auto message = decode_member_message(bytes);
+    auto message = decode_watchdog_message(bytes);
     if (message.has_error()) {
         warn(fmt::format("ignoring message from watchdog node {}: {}", from.id,
                          message.error().cause));
@@ -433,7 +433,7 @@ void member_network::dispatch(const peer& from, std::span<const std::byte> bytes
     }
 }
 
-runtime::awaitable<void> member_network::keep_alive()
+runtime::awaitable<void> peer_network::keep_alive()
 {
     runtime::timer beat{home_};
     for (;;) {

@@ -1,8 +1,8 @@
-#include "ha/peers/member_network_io.hpp"
+#include "ha/peers/peer_network_io.hpp"
 
 #include "ha/peers/log_throttle.hpp"
-#include "ha/peers/member_queue.hpp"
 #include "ha/peers/peer_connection_io.hpp"
+#include "ha/peers/peer_send_queue.hpp"
 #include "test/unit/core/tls_files.hpp"
 
 #include <catch2/catch.hpp>
@@ -39,20 +39,20 @@ public:
     watchdog_host(const watchdog_host&) = delete;
     watchdog_host& operator=(const watchdog_host&) = delete;
 
-    member_address place() const
+    watchdog_node_address place() const
     {
         return {.id = id_, .hosts = {"127.0.0.1"}, .port = port_.local_endpoint().port()};
     }
-    void begin(std::vector<member_address> members, std::string_view key = "abracadabra",
+    void begin(std::vector<watchdog_node_address> members, std::string_view key = "abracadabra",
                runtime::tls_context_ptr tls = nullptr, std::string settings = {})
     {
-        network = std::make_unique<member_network>(
+        network = std::make_unique<peer_network>(
             control_,
-            member_network_config{.self = id_,
-                                  .members = std::move(members),
-                                  .key = config::secret{key},
-                                  .settings = std::move(settings)},
-            [this](const member_message& message) { received.push_back(message); });
+            peer_network_config{.self = id_,
+                                .members = std::move(members),
+                                .key = config::secret{key},
+                                .settings = std::move(settings)},
+            [this](const watchdog_message& message) { received.push_back(message); });
         network->use_tls(std::move(tls));
         network->listen([this](int, std::string_view payload) { received_text = payload; });
         network->start();
@@ -75,7 +75,7 @@ public:
     {
         network->send({.from = id_,
                        .to = to,
-                       .content = member_message::proposal_answer{
+                       .content = watchdog_message::proposal_answer{
                            .number = number, .refusal = std::string(1000, 'x')}});
     }
     /// Returns whether a message from this node has arrived.
@@ -85,8 +85,8 @@ public:
                                    [member](const auto& each) { return each.from == member; });
     }
 
-    std::unique_ptr<member_network> network;
-    std::vector<member_message> received;
+    std::unique_ptr<peer_network> network;
+    std::vector<watchdog_message> received;
     std::string received_text;
 
 private:
@@ -133,23 +133,23 @@ bool reaches(boost::asio::io_context& control, const watchdog_host& from, watchd
 
 TEST_CASE("A new heartbeat replaces a queued one, and a full queue drops its oldest messages")
 {
-    member_queue queue;
-    member_message beat{.from = 1, .to = 2, .content = member_message::heartbeat{}};
-    member_message request{.from = 1, .to = 2, .content = member_message::proposal_request{}};
+    peer_send_queue queue;
+    watchdog_message beat{.from = 1, .to = 2, .content = watchdog_message::heartbeat{}};
+    watchdog_message request{.from = 1, .to = 2, .content = watchdog_message::proposal_request{}};
     beat.term = 1;
     queue.push(beat);
     queue.push(request);
     beat.term = 2;
     queue.push(beat);
-    CHECK(*decode_member_message(*queue.pop()) == request);
-    CHECK(*decode_member_message(*queue.pop()) == beat);
+    CHECK(*decode_watchdog_message(*queue.pop()) == request);
+    CHECK(*decode_watchdog_message(*queue.pop()) == beat);
     CHECK_FALSE(queue.pop().has_value());
 
     for (std::uint64_t term = 0; term < 100; ++term) {
         request.term = term;
         queue.push(request);
     }
-    CHECK(decode_member_message(*queue.pop())->term == 100 - member_queue::count_max);
+    CHECK(decode_watchdog_message(*queue.pop())->term == 100 - peer_send_queue::count_max);
 }
 
 TEST_CASE("A connection error is logged once a minute, and the number of distinct ones is limited")
@@ -181,14 +181,14 @@ TEST_CASE("Two watchdog nodes exchange messages, including the last one before a
     two.send(1, 8);
     REQUIRE(
         run_until_true(control, [&] { return !one.received.empty() && !two.received.empty(); }));
-    CHECK(std::get<member_message::proposal_answer>(one.received[0].content).number == 8);
-    CHECK(std::get<member_message::proposal_answer>(two.received[0].content).number == 7);
+    CHECK(std::get<watchdog_message::proposal_answer>(one.received[0].content).number == 8);
+    CHECK(std::get<watchdog_message::proposal_answer>(two.received[0].content).number == 7);
 
     two.received.clear();
-    one.network->send({.from = 1, .to = 2, .content = member_message::shutdown_notice{}});
+    one.network->send({.from = 1, .to = 2, .content = watchdog_message::shutdown_notice{}});
     one.end();
     REQUIRE(run_until_true(control, [&] { return !two.received.empty(); }));
-    CHECK(std::holds_alternative<member_message::shutdown_notice>(two.received[0].content));
+    CHECK(std::holds_alternative<watchdog_message::shutdown_notice>(two.received[0].content));
     REQUIRE(run_until_true(control, [&] { return !is_connected(two, 1); }));
 }
 
@@ -264,7 +264,7 @@ TEST_CASE("Watchdog nodes connect over TLS only with valid certificates")
         for (std::uint64_t number = 1; number <= count; ++number) one.send(2, number);
         CHECK(run_until_true(control, [&] {
             const auto& last =
-                std::get<member_message::proposal_answer>(two.received.back().content);
+                std::get<watchdog_message::proposal_answer>(two.received.back().content);
             return last.number == count;
         }));
     }
@@ -352,10 +352,9 @@ TEST_CASE("A watchdog node cannot impersonate another")
     boost::asio::io_context control{1};
     watchdog_host one{control, 1};
     one.begin({one.place(), {.id = 2, .hosts = {}, .port = 0}, {.id = 3, .hosts = {}, .port = 0}});
-    const auto key = member_key_of(config::secret{"abracadabra"});
-    const auto two =
-        std::make_shared<peer_connection>(peer_connection::socket{control.get_executor()},
-                                          member_handshake::of_caller(key, 2, 1, {}));
+    const auto key = derive_watchdog_key(config::secret{"abracadabra"});
+    const auto two = std::make_shared<peer_connection>(
+        peer_connection::socket{control.get_executor()}, peer_handshake::of_caller(key, 2, 1, {}));
     runtime::task_group tasks{control.get_executor()};
     bool has_authenticated = false;
     // NOLINTNEXTLINE: the task group keeps the closure alive
@@ -366,9 +365,9 @@ TEST_CASE("A watchdog node cannot impersonate another")
         if (has_authenticated) two->send_text("s");  // the settings message
     });
     REQUIRE(run_until_true(control, [&] { return has_authenticated && is_connected(one, 2); }));
-    two->send({.from = 3, .to = 1, .content = member_message::shutdown_notice{}});
-    two->send({.from = 2, .to = 3, .content = member_message::shutdown_notice{}});
-    two->send({.from = 2, .to = 1, .content = member_message::shutdown_notice{}});
+    two->send({.from = 3, .to = 1, .content = watchdog_message::shutdown_notice{}});
+    two->send({.from = 2, .to = 3, .content = watchdog_message::shutdown_notice{}});
+    two->send({.from = 2, .to = 1, .content = watchdog_message::shutdown_notice{}});
     REQUIRE(run_until_true(control, [&] { return !one.received.empty(); }));
     CHECK(one.received.size() == 1);
     CHECK(one.received[0].from == 2);
@@ -422,7 +421,7 @@ TEST_CASE("A hung watchdog node blocks no sender, loses its oldest messages, and
     for (std::uint64_t number = 1; number <= count; ++number) one.send(2, number);
     const auto newest = [&]() -> std::uint64_t {
         if (two.received.empty()) return 0;
-        return std::get<member_message::proposal_answer>(two.received.back().content).number;
+        return std::get<watchdog_message::proposal_answer>(two.received.back().content).number;
     };
     REQUIRE(run_until_true(control, [&] {
         other_control.poll();

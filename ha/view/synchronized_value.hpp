@@ -7,7 +7,7 @@ namespace pgtorii::ha {
 
 /// Holds the latest value that a driver has published, for SHOW. Thread-safe.
 template <class Value>
-class board {
+class synchronized_value {
 public:
     void set(Value now)
     {

@@ -6,7 +6,7 @@
 #include "core/runtime/control/task_group.hpp"
 #include "core/runtime/loop/descriptor.hpp"
 #include "core/runtime/tls/tls_context.hpp"
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 #include "ha/peers/log_throttle.hpp"
 #include "protocol/scram_keys.hpp"
 
@@ -30,15 +30,15 @@ class peer_connection;
 struct peer_connection_tls;
 
 /// The network addresses of a watchdog node.
-struct member_address {
+struct watchdog_node_address {
     int id = 0;                      ///< The N of hostnameN.
     std::vector<std::string> hosts;  ///< Tried in order: hostnameN, then heartbeat_hostnameN.
     std::uint16_t port = 0;          ///< wd_portN.
 };
 
-struct member_network_config {
+struct peer_network_config {
     int self = 0;
-    std::vector<member_address> members;  ///< May name `self`, too.
+    std::vector<watchdog_node_address> members;  ///< May name `self`, too.
     config::secret key;      ///< wd_authkey; if it is empty, any host can authenticate.
     std::string settings{};  ///< The settings to compare with each peer, as text.
 };
@@ -48,19 +48,19 @@ struct member_network_config {
 ///
 /// Each node connects to all others, and every connection is bidirectional, so two nodes
 /// communicate as long as either can reach the other. A connection carries messages only after
-/// member_handshake has succeeded and both ends have compared their settings.
-class member_network {
+/// peer_handshake has succeeded and both ends have compared their settings.
+class peer_network {
 public:
     /// The limit on unauthenticated connections. A further one evicts the oldest.
     static constexpr std::size_t unauthenticated_count_max = 32;
 
     /// `receive` gets messages whose sender has authenticated as message.from. It may call send()
     /// and stop(). Throws std::runtime_error if the cryptographic library has no SHA-256.
-    member_network(boost::asio::io_context& control, member_network_config config,
-                   std::function<void(member_message)> receive);
-    ~member_network();
-    member_network(const member_network&) = delete;
-    member_network& operator=(const member_network&) = delete;
+    peer_network(boost::asio::io_context& control, peer_network_config config,
+                 std::function<void(watchdog_message)> receive);
+    ~peer_network();
+    peer_network(const peer_network&) = delete;
+    peer_network& operator=(const peer_network&) = delete;
 
     /// Sets the TLS context for new connections (wd_ssl). Without one they are unencrypted.
     void use_tls(runtime::tls_context_ptr tls) { tls_ = std::move(tls); }
@@ -76,17 +76,17 @@ public:
     void accept_connection(runtime::descriptor socket);
 
     /// Sends to message.to without blocking. The message is dropped if there is no connection.
-    void send(const member_message& message);
+    void send(const watchdog_message& message);
     /// Sends a text to the peer's listeners, outside the consensus. The text is also dropped if the
     /// connection is busy.
-    void send_text(int member, std::string_view text);
+    void send_text(int peer_id, std::string_view text);
     /// Adds a listener for the texts that peers send.
-    void listen(std::function<void(int member, std::string_view text)> listener)
+    void listen(std::function<void(int peer_id, std::string_view text)> listener)
     {
         listeners_.push_back(std::move(listener));
     }
     /// Returns why a peer is not connected, or an empty string. SHOW, REST and the log display it.
-    std::string connection_error(int member) const;
+    std::string connection_error(int peer_id) const;
 
     /// Closes all connections. Earlier messages, such as a shutdown notice, are still delivered
     /// unless the peer is slow. Call join() before destroying this object.
@@ -109,9 +109,9 @@ private:
     peer_connection_tls connection_tls() const;
     void log_throttled(log_throttle& limiter, config::message_level level, const std::string& text);
     void warn(const std::string& text);
-    void warn_about_peer(int member, const std::string& cause, log_throttle& limiter,
+    void warn_about_peer(int peer_id, const std::string& cause, log_throttle& limiter,
                          const std::string& text);
-    peer* find(int member) const;
+    peer* find(int peer_id) const;
 
     runtime::executor home_;
     int self_;
@@ -123,7 +123,7 @@ private:
     runtime::tls_context_ptr tls_;
     std::uint64_t cluster_ = 0;  // the cluster ID in the last message that was sent
     std::vector<std::unique_ptr<peer>> peers_;
-    std::function<void(member_message)> receive_;
+    std::function<void(watchdog_message)> receive_;
     std::vector<std::function<void(int, std::string_view)>> listeners_;
     std::list<connection_ptr> unauthenticated_;  // the oldest first
     log_throttle peer_log_;                      // for messages about peers

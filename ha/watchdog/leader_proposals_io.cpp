@@ -1,4 +1,4 @@
-#include "ha/watchdog/member_proposals_io.hpp"
+#include "ha/watchdog/leader_proposals_io.hpp"
 
 #include "ha/view/boot_clock.hpp"
 
@@ -18,15 +18,15 @@ constexpr clock::duration proposal_poll_period = 5ms;
 
 }  // namespace
 
-member_proposals::member_proposals(runtime::executor home, consensus& members,
+leader_proposals::leader_proposals(runtime::executor home, consensus& machine,
                                    std::function<void()> flush)
     : home_(std::move(home)),
-      consensus_(members),
+      consensus_(machine),
       flush_(std::move(flush))
 {
 }
 
-awaitable<outcome> member_proposals::propose(proposal wanted, clock::duration limit)
+awaitable<outcome> leader_proposals::propose(proposal wanted, clock::duration limit)
 {
     const auto error = std::make_shared<std::optional<std::string>>();
     const auto now = boot_now();
@@ -42,13 +42,13 @@ awaitable<outcome> member_proposals::propose(proposal wanted, clock::duration li
     co_return refusal{.message = "watchdog cluster did not confirm the request", .detail = **error};
 }
 
-void member_proposals::end(const consensus_event& event)
+void leader_proposals::end(const consensus_event& event)
 {
     const auto entry = waiting_.extract(event.number);
     if (const auto slot = entry.empty() ? nullptr : entry.mapped().lock()) *slot = event.text;
 }
 
-awaitable<void> member_proposals::answer(consensus_event event)
+awaitable<void> leader_proposals::answer(consensus_event event)
 {
     const auto failure = co_await decide_(event.wanted);
     std::string refused;

@@ -1,8 +1,8 @@
-#include "ha/peers/member_handshake.hpp"
+#include "ha/peers/peer_handshake.hpp"
 
 #include "core/base/always_assert.hpp"
 #include "core/runtime/tls/tls_stream.hpp"
-#include "ha/consensus/member_list.hpp"
+#include "ha/consensus/watchdog_node_list.hpp"
 
 #include <fmt/format.h>
 
@@ -15,7 +15,7 @@ namespace pgtorii::ha {
 
 /// The message type, which follows the version byte. These values, the format of a refusal, and the
 /// two IDs that begin the caller's first message are the same in all versions.
-enum class member_handshake::kind : char {
+enum class peer_handshake::kind : char {
     tls = 't',
     hello = 'h',
     challenge = 'c',
@@ -24,18 +24,18 @@ enum class member_handshake::kind : char {
     refusal = 'r',
 };
 
-enum class member_handshake::refusal : char {
+enum class peer_handshake::refusal : char {
     other_version = 'v',
-    other_member = 'o',    // the caller expects a different node
-    same_member = 's',     // the caller has the id of the listener
-    unknown_member = 'u',  // the caller is not in the listener's configuration
+    wrong_node_id = 'o',      // the caller expects a different node
+    duplicate_node_id = 's',  // the caller has the id of the listener
+    unknown_node_id = 'u',    // the caller is not in the listener's configuration
     wrong_key = 'k',
     no_tls = 't',      // wd_ssl is off at the listener, and on at the caller
     no_plain = 'p',    // wd_ssl is on at the listener, and off at the caller
     other_name = 'n',  // the caller's certificate does not match its host name
 };
 
-enum class member_handshake::purpose : char {
+enum class peer_handshake::purpose : char {
     proof_of_caller = 1,
     proof_of_listener = 2,
     messages_of_caller = 3,
@@ -58,15 +58,15 @@ constexpr auto other_tls_text = "wd_ssl differs: remote node has {}, this node h
 std::string other_version_text(int peer_version)
 {
     return fmt::format("watchdog protocol version is {} on the remote node, but {} on this node",
-                       peer_version, member_handshake::version);
+                       peer_version, peer_handshake::version);
 }
-static_assert(member_count_max <= 256, "an id is one byte");
+static_assert(watchdog_node_count_max <= 256, "an id is one byte");
 
 // The header of a signed message has its length and its sequence number.
 constexpr std::size_t signed_header_bytes = 12;
 constexpr std::size_t signed_length_bytes = 4;
 
-/// HMAC fails only if SHA-256 is unavailable, which member_key_of() has ruled out.
+/// HMAC fails only if SHA-256 is unavailable, which derive_watchdog_key() has ruled out.
 scram_key mac_of(const scram_key& key, std::string_view text)
 {
     const auto made = protocol::hmac_sha_256(key.bytes(), text);
@@ -90,7 +90,7 @@ bool is_same_mac(const scram_key& made, std::string_view given)
 
 }  // namespace
 
-scram_key member_key_of(const config::secret& authkey)
+scram_key derive_watchdog_key(const config::secret& authkey)
 {
     constexpr std::string_view purpose = "pgtorii: members of a watchdog";
     const std::span salt{reinterpret_cast<const unsigned char*>(purpose.data()), purpose.size()};
@@ -101,7 +101,7 @@ scram_key member_key_of(const config::secret& authkey)
 
 void message_signer::sign(std::span<const std::byte> message, std::string& out)
 {
-    always_assert(message.size() <= member_message::bytes_max);
+    always_assert(message.size() <= watchdog_message::bytes_max);
     const auto begin = out.size();
     const auto length = static_cast<std::uint32_t>(message.size());
     const auto number = count_++;
@@ -112,7 +112,7 @@ void message_signer::sign(std::span<const std::byte> message, std::string& out)
     out += chars_of(mac);
 }
 
-boost::system::result<std::optional<std::vector<std::byte>>, unreadable>
+boost::system::result<std::optional<std::vector<std::byte>>, decode_error>
 message_verifier::open(std::string& input)
 {
     using found = std::optional<std::vector<std::byte>>;
@@ -120,15 +120,15 @@ message_verifier::open(std::string& input)
     std::uint64_t number = 0;
     if (input.size() < sizeof length) return found{};
     std::memcpy(&length, input.data(), sizeof length);
-    if (length > member_message::bytes_max) return unreadable{"message is too long"};
+    if (length > watchdog_message::bytes_max) return decode_error{"message is too long"};
     const auto protected_bytes = signed_header_bytes + length;
     if (input.size() < protected_bytes + scram_key::size) return found{};
     const std::string_view all{input};
     if (!is_same_mac(mac_of(key_, all.substr(0, protected_bytes)),
                      all.substr(protected_bytes, scram_key::size)))
-        return unreadable{"message was altered in transit, or belongs to another connection"};
+        return decode_error{"message was altered in transit, or belongs to another connection"};
     std::memcpy(&number, input.data() + signed_length_bytes, sizeof number);
-    if (number != count_) return unreadable{"message is out of sequence"};
+    if (number != count_) return decode_error{"message is out of sequence"};
     ++count_;
     const auto body = std::as_bytes(std::span{input}).subspan(signed_header_bytes, length);
     found message{std::in_place, body.begin(), body.end()};
@@ -136,22 +136,21 @@ message_verifier::open(std::string& input)
     return message;
 }
 
-member_handshake::member_handshake(const scram_key& key, int self, const nonce& random,
-                                   bool uses_tls)
+peer_handshake::peer_handshake(const scram_key& key, int self, const nonce& random, bool uses_tls)
     : key_(key),
       self_(self),
       uses_tls_(uses_tls),
       nonce_(random),
       awaited_(uses_tls ? kind::tls : kind::hello)
 {
-    always_assert(self >= 0 && self < static_cast<int>(member_count_max));
+    always_assert(self >= 0 && self < static_cast<int>(watchdog_node_count_max));
 }
 
-member_handshake member_handshake::of_caller(const scram_key& key, int self, int peer,
-                                             const nonce& random, bool uses_tls)
+peer_handshake peer_handshake::of_caller(const scram_key& key, int self, int peer,
+                                         const nonce& random, bool uses_tls)
 {
-    always_assert(peer >= 0 && peer < static_cast<int>(member_count_max) && peer != self);
-    member_handshake made{key, self, random, uses_tls};
+    always_assert(peer >= 0 && peer < static_cast<int>(watchdog_node_count_max) && peer != self);
+    peer_handshake made{key, self, random, uses_tls};
     made.is_caller_ = true;
     made.peer_ = peer;
     made.transcript_ = {static_cast<char>(self), static_cast<char>(peer)};
@@ -162,30 +161,29 @@ member_handshake member_handshake::of_caller(const scram_key& key, int self, int
     return made;
 }
 
-void member_handshake::send_hello()
+void peer_handshake::send_hello()
 {
     transcript_.append(nonce_.begin(), nonce_.end());
     send(kind::hello, transcript_);
     awaited_ = kind::challenge;
 }
 
-member_handshake member_handshake::of_listener(const scram_key& key, int self,
-                                               std::vector<int> members, const nonce& random,
-                                               bool uses_tls)
+peer_handshake peer_handshake::of_listener(const scram_key& key, int self, std::vector<int> members,
+                                           const nonce& random, bool uses_tls)
 {
-    member_handshake made{key, self, random, uses_tls};
+    peer_handshake made{key, self, random, uses_tls};
     made.members_ = std::move(members);
     return made;
 }
 
-void member_handshake::take(std::string& input)
+void peer_handshake::take(std::string& input)
 {
     while (state_ == state::in_progress && take_message(input)) {
     }
 }
 
 /// Returns false if the message is incomplete or unexpected.
-bool member_handshake::take_message(std::string& input)
+bool peer_handshake::take_message(std::string& input)
 {
     const auto marked = std::min(input.size(), handshake_mark.size());
     if (input.compare(0, marked, handshake_mark, 0, marked) != 0) {
@@ -226,7 +224,7 @@ bool member_handshake::take_message(std::string& input)
 }
 
 /// Reads the caller's ID from its first message. Returns false if more input is needed.
-bool member_handshake::read_caller_id(std::string_view input, kind what)
+bool peer_handshake::read_caller_id(std::string_view input, kind what)
 {
     if (is_caller_ || peer_ >= 0 || (what != kind::hello && what != kind::tls)) return true;
     if (input.size() < handshake_head_bytes + handshake_ids_bytes) return false;
@@ -234,12 +232,12 @@ bool member_handshake::read_caller_id(std::string_view input, kind what)
     return true;
 }
 
-void member_handshake::on_other_version(std::uint8_t peer_version)
+void peer_handshake::on_other_version(std::uint8_t peer_version)
 {
     refuse(refusal::other_version, other_version_text(peer_version));
 }
 
-void member_handshake::on_other_kind(kind what)
+void peer_handshake::on_other_kind(kind what)
 {
     if (!is_caller_ && awaited_ == kind::tls && what == kind::hello)
         return refuse(refusal::no_plain, fmt::format(other_tls_text, "off", "on"));
@@ -251,28 +249,28 @@ void member_handshake::on_other_kind(kind what)
 }
 
 /// Validates the caller's ID, and the ID that it expects this node to have.
-bool member_handshake::accepts_ids(std::string_view ids)
+bool peer_handshake::accepts_ids(std::string_view ids)
 {
     peer_ = static_cast<std::uint8_t>(ids[0]);
     const int wanted = static_cast<std::uint8_t>(ids[1]);
     if (wanted != self_) {
         refuse(
-            refusal::other_member,
+            refusal::wrong_node_id,
             fmt::format("remote node expects watchdog node {} at this address, but this is node {}",
                         wanted, self_));
     } else if (peer_ == self_) {
-        refuse(refusal::same_member,
+        refuse(refusal::duplicate_node_id,
                fmt::format("remote node has the same pgpool_node_id {} as this node", peer_));
     } else if (std::ranges::find(members_, peer_) == members_.end()) {
         refuse(
-            refusal::unknown_member,
+            refusal::unknown_node_id,
             fmt::format("remote node has pgpool_node_id {}, which is not configured on this node",
                         peer_));
     }
     return state_ == state::in_progress;
 }
 
-void member_handshake::on_tls(std::string_view ids)
+void peer_handshake::on_tls(std::string_view ids)
 {
     if (!is_caller_) {
         if (!accepts_ids(ids)) return;
@@ -281,7 +279,7 @@ void member_handshake::on_tls(std::string_view ids)
     state_ = state::starting_tls;
 }
 
-void member_handshake::on_encrypted(std::function<std::string(int member)> check_certificate)
+void peer_handshake::on_encrypted(std::function<std::string(int peer_id)> check_certificate)
 {
     always_assert(state_ == state::starting_tls);
     state_ = state::in_progress;
@@ -295,7 +293,7 @@ void member_handshake::on_encrypted(std::function<std::string(int member)> check
     send_hello();
 }
 
-void member_handshake::on_hello(std::string_view body)
+void peer_handshake::on_hello(std::string_view body)
 {
     if (!accepts_ids(body)) return;
     if (auto mismatch = check_certificate_ ? check_certificate_(peer_) : std::string{};
@@ -307,14 +305,14 @@ void member_handshake::on_hello(std::string_view body)
     awaited_ = kind::proof;
 }
 
-void member_handshake::on_challenge(std::string_view body)
+void peer_handshake::on_challenge(std::string_view body)
 {
     transcript_ += body;
     send(kind::proof, chars_of(derive(purpose::proof_of_caller)));
     awaited_ = kind::acceptance;
 }
 
-void member_handshake::on_proof(std::string_view body)
+void peer_handshake::on_proof(std::string_view body)
 {
     if (!is_same_mac(derive(purpose::proof_of_caller), body))
         return refuse(refusal::wrong_key, other_key_text);
@@ -322,22 +320,22 @@ void member_handshake::on_proof(std::string_view body)
     state_ = state::authenticated;
 }
 
-void member_handshake::on_acceptance(std::string_view body)
+void peer_handshake::on_acceptance(std::string_view body)
 {
     if (!is_same_mac(derive(purpose::proof_of_listener), body)) return fail(other_key_text);
     state_ = state::authenticated;
 }
 
 /// A refusal is not authenticated, so it only selects the message for the log.
-void member_handshake::on_refusal(refusal why, int peer_version)
+void peer_handshake::on_refusal(refusal why, int peer_version)
 {
     switch (why) {
     case refusal::other_version: return fail(other_version_text(peer_version));
-    case refusal::other_member:
+    case refusal::wrong_node_id:
         return fail(fmt::format("remote node is not watchdog node {}", peer_));
-    case refusal::same_member:
+    case refusal::duplicate_node_id:
         return fail(fmt::format("remote node has the same pgpool_node_id {} as this node", self_));
-    case refusal::unknown_member:
+    case refusal::unknown_node_id:
         return fail(fmt::format("watchdog node {} is not configured on the remote node", self_));
     case refusal::wrong_key: return fail(other_key_text);
     case refusal::no_tls: return fail(fmt::format(other_tls_text, "off", "on"));
@@ -349,7 +347,7 @@ void member_handshake::on_refusal(refusal why, int peer_version)
     fail("remote node rejected the connection");
 }
 
-void member_handshake::send(kind what, std::string_view body)
+void peer_handshake::send(kind what, std::string_view body)
 {
     output_ += handshake_mark;
     output_ += static_cast<char>(version);
@@ -357,7 +355,7 @@ void member_handshake::send(kind what, std::string_view body)
     output_ += body;
 }
 
-void member_handshake::refuse(refusal why, std::string cause)
+void peer_handshake::refuse(refusal why, std::string cause)
 {
     // Only the listener sends a refusal, because only the caller expects one.
     const char code = static_cast<char>(why);
@@ -365,13 +363,13 @@ void member_handshake::refuse(refusal why, std::string cause)
     fail(std::move(cause));
 }
 
-void member_handshake::fail(std::string cause)
+void peer_handshake::fail(std::string cause)
 {
     state_ = state::refused;
     cause_ = std::move(cause);
 }
 
-scram_key member_handshake::derive(purpose what) const
+scram_key peer_handshake::derive(purpose what) const
 {
     std::string text{handshake_mark};
     text += static_cast<char>(version);
@@ -380,14 +378,14 @@ scram_key member_handshake::derive(purpose what) const
     return mac_of(key_, text);
 }
 
-message_signer member_handshake::signer() const
+message_signer peer_handshake::signer() const
 {
     always_assert(state_ == state::authenticated);
     return message_signer{
         derive(is_caller_ ? purpose::messages_of_caller : purpose::messages_of_listener)};
 }
 
-message_verifier member_handshake::verifier() const
+message_verifier peer_handshake::verifier() const
 {
     always_assert(state_ == state::authenticated);
     return message_verifier{

@@ -1,6 +1,6 @@
 #pragma once
 
-#include "ha/consensus/member_message.hpp"
+#include "ha/consensus/watchdog_message.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -14,14 +14,14 @@ namespace pgtorii::ha {
 
 /// The send queue for one peer. It favors recent messages: a heartbeat replaces the queued one, and
 /// a full queue drops its oldest message.
-class member_queue {
+class peer_send_queue {
 public:
     static constexpr std::size_t count_max = 32;
 
-    void push(const member_message& message)
+    void push(const watchdog_message& message)
     {
         const bool is_heartbeat =
-            std::holds_alternative<member_message::heartbeat>(message.content);
+            std::holds_alternative<watchdog_message::heartbeat>(message.content);
         if (is_heartbeat)
             std::erase_if(waiting_, [](const auto& each) { return each.is_heartbeat; });
         if (waiting_.size() == count_max) waiting_.pop_front();

@@ -9,9 +9,9 @@
 #include "core/session/request/pipeline.hpp"
 #include "core/session/request/process_id_state.hpp"
 #include "core/session/request/read_history.hpp"
-#include "core/session/request/repair.hpp"
 #include "core/session/request/request_analysis.hpp"
 #include "core/session/request/request_progress.hpp"
+#include "core/session/request/retry_buffer.hpp"
 #include "core/session/request/write_set.hpp"
 #include "core/statistics/statement_timer.hpp"
 #include "protocol/pg_error.hpp"
@@ -67,14 +67,14 @@ struct own_work {
 
 /// What a session keeps of a unit while it serves it. It is the worker's, and a session without
 /// work has none: there are as many as units under way, however many clients are idle.
-struct unit_at_work {
-    unit_at_work() = default;
-    ~unit_at_work() { stop_resting(); }
-    unit_at_work(const unit_at_work&) = delete;
-    unit_at_work& operator=(const unit_at_work&) = delete;
+struct current_request {
+    current_request() = default;
+    ~current_request() { stop_resting(); }
+    current_request(const current_request&) = delete;
+    current_request& operator=(const current_request&) = delete;
 
     /// Its session goes idle and leaves it in this place, where others may take it away.
-    void rest_at(std::unique_ptr<unit_at_work>*& place, std::unique_ptr<unit_at_work>& owner)
+    void rest_at(std::unique_ptr<current_request>*& place, std::unique_ptr<current_request>& owner)
     {
         place = &owner;
         resting_place_ = &place;
@@ -88,7 +88,7 @@ struct unit_at_work {
     routing_state way;
     request_progress now;
     std::unique_ptr<core::pipeline> pipeline;  ///< Null unless requests are sent ahead.
-    core::repair repair;
+    core::retry_buffer retry_buffer;
     own_work own;
     statement_timer timer;
     // These three last as long as the transaction.
@@ -152,11 +152,11 @@ struct unit_at_work {
     void clear();
 
 private:
-    std::unique_ptr<unit_at_work>** resting_place_ = nullptr;
+    std::unique_ptr<current_request>** resting_place_ = nullptr;
 };
 
 /// Returns true if requests have been sent behind the current one.
-inline bool has_queued(const unit_at_work& work)
+inline bool has_queued(const current_request& work)
 {
     return work.pipeline && !work.pipeline->queued().empty();
 }
