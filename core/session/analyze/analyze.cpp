@@ -117,7 +117,7 @@ bool read_single_statement(analysis_access session, std::size_t length,
     return !items.empty() && items.back().type == 'S';
 }
 
-analyzed_request analyze_query(const client& client, session_record& record, current_request& work,
+analyzed_request analyze_query(const client& client, session_record& record, unit_at_work& work,
                                const unit& request)
 {
     if (!request.is_whole) {
@@ -200,15 +200,14 @@ std::optional<std::string_view> analyze_ahead(analysis_access session, const uni
     return statement.text;
 }
 
-const routing::query_facts_ptr& analyze(const client& client, current_request& work,
+const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
                                         std::string_view sql)
 {
     work.facts = client.home.facts.find_or_analyze(sql, client.text_rules);
     return work.facts;
 }
 
-void require_statements_of_query(const client& client, session_record& record,
-                                 current_request& work)
+void require_statements_of_query(const client& client, session_record& record, unit_at_work& work)
 {
     const auto buffered = client.input.bytes();
     const auto header = protocol::peek_header(buffered);

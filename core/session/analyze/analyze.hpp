@@ -9,13 +9,13 @@
 
 namespace pgtorii::core {
 
-/// The result of analyze_request(). The details are in the session's current_request.
+/// The result of analyze_request(). The details are in the session's unit_at_work.
 struct analyzed_request {
     enum class kind : std::uint8_t {
-        query,       ///< A Query. current_request::facts describes `sql`.
+        query,       ///< A Query. unit_at_work::facts describes `sql`.
         long_query,  ///< A Query that is longer than long_statement_size_max.
         /// One self-contained statement, as drivers send it: [Parse] Bind [Describe]
-        /// Execute Sync with the unnamed portal. Its messages are in current_request::items.
+        /// Execute Sync with the unnamed portal. Its messages are in unit_at_work::items.
         single_statement,
         /// Other extended messages. The router decodes them one by one, because their routes
         /// decide where the segment ends.
@@ -28,15 +28,14 @@ struct analyzed_request {
 /// Analyzes a request, or the next segment of the current one. May be called again after a wait.
 analyzed_request analyze_request(analysis_access session, const unit& request);
 /// Analyzes a complete request that follows the current one into the empty `items`, `facts` and
-/// `way` of current_request. Returns its text, or nullopt unless it is a Query or a single
+/// `way` of unit_at_work. Returns its text, or nullopt unless it is a Query or a single
 /// statement.
 std::optional<std::string_view> analyze_ahead(analysis_access session, const unit& request);
 
 /// Parses SQL, or finds its cached analysis, and stores the result in the current request.
-const routing::query_facts_ptr& analyze(const client& client, current_request& work,
+const routing::query_facts_ptr& analyze(const client& client, unit_at_work& work,
                                         std::string_view sql);
 /// Records the prepared statements that a Query inside an extended request names, for replay.
-void require_statements_of_query(const client& client, session_record& record,
-                                 current_request& work);
+void require_statements_of_query(const client& client, session_record& record, unit_at_work& work);
 
 }  // namespace pgtorii::core

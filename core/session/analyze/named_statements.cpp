@@ -36,7 +36,7 @@ std::uint64_t content_of(const client& client, const session_record& record,
 }
 
 /// Returns the session's prepared statements at this point of the request, in order of creation.
-std::vector<prepared_ptr> all_statements(const session_record& record, const current_request& work)
+std::vector<prepared_ptr> all_statements(const session_record& record, const unit_at_work& work)
 {
     auto all = work.names.all(record.prepared);
     std::erase_if(all, [](const prepared_ptr& each) { return each->is_cut || each->is_command(); });
@@ -46,7 +46,7 @@ std::vector<prepared_ptr> all_statements(const session_record& record, const cur
 
 }  // namespace
 
-prepared_ptr statement_named(const session_record& record, const current_request& work,
+prepared_ptr statement_named(const session_record& record, const unit_at_work& work,
                              std::string_view name)
 {
     return work.names.find(std::string{significant_part(name)}, record.prepared);
@@ -73,7 +73,7 @@ bool names_statements(const request_message& item)
            first.lists_statements;
 }
 
-void for_each_nested_statement(const session_record& record, const current_request& work,
+void for_each_nested_statement(const session_record& record, const unit_at_work& work,
                                const routing::statement_facts& facts,
                                const statement_visitor& visit, int depth)
 {
@@ -160,7 +160,7 @@ prepared_ptr statement_of(const client& client, session_record& record, const le
     return statement;
 }
 
-void require_named_statements(const client& client, session_record& record, current_request& work,
+void require_named_statements(const client& client, session_record& record, unit_at_work& work,
                               const routing::statement_facts& facts)
 {
     if (facts.lists_statements) {
@@ -188,7 +188,7 @@ void require_named_statements(const client& client, session_record& record, curr
     }
 }
 
-void require_sql_prepared_statements(const session_record& record, current_request& work)
+void require_sql_prepared_statements(const session_record& record, unit_at_work& work)
 {
     record.prepared.for_each_named([&](const prepared_ptr& each) {
         if (each->is_sql) work.needed_statements.push_back(each);
@@ -240,7 +240,7 @@ void note_closed(session_record& record, const lease& lease, const prepared_stat
     close_everywhere(lease, closed.name);
 }
 
-void forget_statements(session_record& record, const lease& lease, current_request& work,
+void forget_statements(session_record& record, const lease& lease, unit_at_work& work,
                        server_link& link, const std::string& name)
 {
     const auto forget = [&](const std::string& each) {

@@ -15,7 +15,7 @@ namespace pgtorii::core {
 /// the client's input after the message, as far as it has arrived.
 bool needs_internal_describe(const request_message& item, std::span<const std::byte> following);
 /// Sends an internal Describe for the statement's parameter types, as part of the client's request.
-void send_internal_describe(session_home& home, current_request& work, server_link& link,
+void send_internal_describe(session_home& home, unit_at_work& work, server_link& link,
                             const prepared_ptr& statement);
 /// Records whether a Bind sends binary values for parameters whose types the server has inferred.
 /// The statement may be null.

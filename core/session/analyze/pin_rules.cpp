@@ -423,7 +423,7 @@ bool may_check_primary(const session_record& record, const transaction& transact
 }
 
 std::vector<std::string> foreign_statements(const session_record& record, const lease& lease,
-                                            const current_request& work, const server_link& link,
+                                            const unit_at_work& work, const server_link& link,
                                             const routing::query_facts& facts)
 {
     std::vector<std::string> found;

@@ -52,7 +52,7 @@ bool may_check_primary(const session_record& record, const transaction& transact
                        const lease& lease);
 /// Returns the names of other sessions' statements on `link` that this text may name or list.
 std::vector<std::string> foreign_statements(const session_record& record, const lease& lease,
-                                            const current_request& work, const server_link& link,
+                                            const unit_at_work& work, const server_link& link,
                                             const routing::query_facts& facts);
 
 /// Pins the session for state that a completed statement has left on this server only.

@@ -40,7 +40,7 @@ std::string text_with_process_ids(const session_record& record, const routing::q
     return routing::inline_arguments(sql, prepared->query());
 }
 
-void look_up_sessions(const client& client, current_request& work,
+void look_up_sessions(const client& client, unit_at_work& work,
                       const routing::process_id_uses& uses, process_arguments& arguments)
 {
     const auto look_up = [&](const routing::integer_operand& operand) {
@@ -55,7 +55,7 @@ void look_up_sessions(const client& client, current_request& work,
     for (const auto& each : uses.filters) look_up(each.process);
 }
 
-void look_up_for_query(const client& client, const session_record& record, current_request& work,
+void look_up_for_query(const client& client, const session_record& record, unit_at_work& work,
                        std::string_view sql)
 {
     process_arguments arguments;
@@ -67,7 +67,7 @@ void look_up_for_query(const client& client, const session_record& record, curre
     if (awaits_session_lookup(work)) work.question = work.facts;
 }
 
-void look_up_for_bind(const client& client, current_request& work, request_message& item,
+void look_up_for_bind(const client& client, unit_at_work& work, request_message& item,
                       std::span<const std::byte> body)
 {
     const auto& statement = *item.statement;
@@ -87,7 +87,7 @@ void look_up_for_bind(const client& client, current_request& work, request_messa
     portals[item.bound_statement()].arguments = std::move(arguments);
 }
 
-bool awaits_session_lookup(const current_request& work)
+bool awaits_session_lookup(const unit_at_work& work)
 {
     return work.process_ids && std::ranges::any_of(work.process_ids->lookups, [](const auto& each) {
                return !each.second->is_answered;

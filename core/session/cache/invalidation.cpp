@@ -43,7 +43,7 @@ void for_each_written(const client& client, const routing::verdict& verdict, Use
 }
 
 /// Returns the facts of the statements that the request runs. An unknown statement yields null.
-std::vector<routing::query_facts_ptr> texts_of_request(const current_request& work,
+std::vector<routing::query_facts_ptr> texts_of_request(const unit_at_work& work,
                                                        const unit& request)
 {
     if (request.type == unit::kind::query) return {work.facts};

@@ -26,7 +26,7 @@ bool contains_begin(const routing::query_facts_ptr& facts)
 
 /// Returns true if the request runs in a transaction block. Statements before a BEGIN in the same
 /// request belong to that block.
-bool is_in_transaction(const transaction& transaction, const current_request& work)
+bool is_in_transaction(const transaction& transaction, const unit_at_work& work)
 {
     return transaction.status() != 'I' || contains_begin(work.facts) ||
            std::ranges::any_of(work.items, [](const request_message& item) {
@@ -36,7 +36,7 @@ bool is_in_transaction(const transaction& transaction, const current_request& wo
 
 /// Returns true if the request leaves a portal open, which cannot be moved to another connection.
 /// An unnamed portal that has run to completion does not count.
-bool leaves_portal(const current_request& work)
+bool leaves_portal(const unit_at_work& work)
 {
     bool is_open = false;
     for (const auto& item : work.items) {
@@ -51,7 +51,7 @@ bool leaves_portal(const current_request& work)
 }
 
 /// Returns true if the request uses a portal that an earlier request has opened.
-bool uses_earlier_portal(const current_request& work)
+bool uses_earlier_portal(const unit_at_work& work)
 {
     const auto& items = work.items;
     const auto first = std::ranges::find_if(
@@ -120,7 +120,7 @@ task<> confirm_names_on(replay_access session, server_link& link)
 
 }  // namespace
 
-bool cannot_see_custom_settings(const transaction& transaction, const current_request& work)
+bool cannot_see_custom_settings(const transaction& transaction, const unit_at_work& work)
 {
     const bool has_begun = is_in_transaction(transaction, work);
     // Without the catalog's facts, set_config() pins the transaction to its connection.
@@ -163,7 +163,7 @@ bool has_run_only_settings(inspection_access session, const server_link& link)
            !record.settings.has_savepoint() && !record.tracker.modes().has_snapshot;
 }
 
-bool needs_portal_on(const current_request& work, int node)
+bool needs_portal_on(const unit_at_work& work, int node)
 {
     return work.portals.has_named_on(node) || uses_earlier_portal(work);
 }

@@ -9,7 +9,7 @@ namespace pgtorii::core {
 // all names that it has defined, and no others.
 
 /// Returns true if the current request cannot observe which custom settings a server has defined.
-bool cannot_see_custom_settings(const transaction& transaction, const current_request& work);
+bool cannot_see_custom_settings(const transaction& transaction, const unit_at_work& work);
 /// Returns true if the current request only sets local settings, from tables or functions that the
 /// catalog shows to read no setting.
 bool only_defines_custom_settings(analysis_access session);
@@ -26,7 +26,7 @@ bool may_have_state(const session_record& record, const lease& lease, const pinn
 bool has_run_only_settings(inspection_access session, const server_link& link);
 /// Returns true if the client may use a portal on a standby that has run only settings. The unnamed
 /// portal of such a statement has run to its end.
-bool needs_portal_on(const current_request& work, int node);
+bool needs_portal_on(const unit_at_work& work, int node);
 /// Returns true if the custom settings defined on `link` suit the current request as they are.
 bool has_suitable_custom_settings(inspection_access session, const server_link& link);
 /// Defines the session's custom settings on a connection that is outside a transaction. Errors are

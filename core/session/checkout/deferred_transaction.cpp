@@ -30,7 +30,7 @@ bool is_unstarted_transaction(const session_record& record, const transaction& t
            });
 }
 
-bool has_deferral_expired(client& client, const transaction& transaction, current_request& work)
+bool has_deferral_expired(client& client, const transaction& transaction, unit_at_work& work)
 {
     if (work.deferral_limit && !work.deferral_limit->has_passed()) return false;
     const bool is_for_standby =

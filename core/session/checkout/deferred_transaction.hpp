@@ -17,7 +17,7 @@ bool has_sent_begin(const server_link& primary);
 
 /// Returns true once the transaction is too old to stay deferred; until then, keeps a timer armed.
 /// The limit bounds the delay of now() and of the server's timeouts.
-bool has_deferral_expired(client& client, const transaction& transaction, current_request& work);
+bool has_deferral_expired(client& client, const transaction& transaction, unit_at_work& work);
 
 /// Sends BEGIN without waiting if the deferral expires while a standby runs a request, so that
 /// idle_session_timeout does not apply. The transaction's settings follow after the request.

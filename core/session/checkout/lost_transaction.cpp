@@ -25,7 +25,7 @@ constexpr std::string_view failing_statement =
 
 /// Returns true if the request commits and has further statements. It must then fail as a whole,
 /// because an error cannot be inserted between the server's replies.
-bool continues_after_commit(const current_request& work)
+bool continues_after_commit(const unit_at_work& work)
 {
     const auto commits = [](const routing::statement_facts& facts) {
         return ends_transaction(facts) && facts.kind != statement_kind::rollback;

@@ -23,7 +23,7 @@ bool has_replayed_ddl(const client& client, server_link& link, clock::time_point
 
 }  // namespace
 
-bool must_discard_plans(const client& client, const lease& lease, const current_request& work,
+bool must_discard_plans(const client& client, const lease& lease, const unit_at_work& work,
                         server_link& link)
 {
     const auto hidden_at = client.catalog().name_hidden_at();

@@ -105,7 +105,7 @@ std::optional<prepared_statement> rewrite_for_bind(analysis_access session, cons
     return replacement;
 }
 
-void send_signal_checks(session_home& home, const current_request& work, server_link& link,
+void send_signal_checks(session_home& home, const unit_at_work& work, server_link& link,
                         const request_message& item)
 {
     if (!work.process_ids) return;

@@ -26,7 +26,7 @@ bool is_statement_error(std::string_view sqlstate)
 
 /// Returns true if a healthy server has rejected the replay of the session's state.
 bool has_refused_state(const transaction& transaction, const pinning& pinning,
-                       const current_request& work, const server_link& link)
+                       const unit_at_work& work, const server_link& link)
 {
     return work.own.error && is_statement_error(work.own.error->sqlstate) &&
            transaction.status() == 'I' && !link.is_broken() && !pinning.is_pinned() &&
@@ -35,7 +35,7 @@ bool has_refused_state(const transaction& transaction, const pinning& pinning,
 
 /// Returns true if the request only resets these settings. An empty list stands for the role and
 /// the session authorization.
-bool only_resets_settings(const current_request& work, const std::vector<std::string>& names)
+bool only_resets_settings(const unit_at_work& work, const std::vector<std::string>& names)
 {
     using routing::setting_change;
     const auto is_reset = [&names](const routing::query_facts_ptr& facts) {
@@ -58,7 +58,7 @@ bool only_resets_settings(const current_request& work, const std::vector<std::st
 /// Handles a setting that can no longer be replayed. Returns true if the request resets it anyway.
 /// Otherwise the client receives an error and continues without the setting, but never under
 /// another role than it has chosen.
-bool is_served_without_setting(client& client, session_record& record, const current_request& work)
+bool is_served_without_setting(client& client, session_record& record, const unit_at_work& work)
 {
     auto error = *work.own.error;
     error.severity = "ERROR";

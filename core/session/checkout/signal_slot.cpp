@@ -19,7 +19,7 @@ bool only_signals(const routing::query_facts_ptr& facts, std::string_view sql)
            uses.backend_pid_calls.empty();
 }
 
-bool is_signal_request(const client& client, const current_request& work, const unit& request)
+bool is_signal_request(const client& client, const unit_at_work& work, const unit& request)
 {
     if (!request.is_whole || !request.has_end) return false;
     if (request.type == unit::kind::query) {

@@ -363,7 +363,7 @@ state_prefetch due_state_queries(state_check_access session, const server_link& 
     return due;
 }
 
-void save_state_rows(current_request& work, server_link& link, state_prefetch sent,
+void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows)
 {
     using enum listed_settings::source;
@@ -387,7 +387,7 @@ void save_state_rows(current_request& work, server_link& link, state_prefetch se
     work.own.prefetched.emplace_back(std::move(sent.full_query), std::move(results.front()));
 }
 
-bool expects_more_ddl(client& client, current_request& work)
+bool expects_more_ddl(client& client, unit_at_work& work)
 {
     const auto pause = fixed_limits.ddl_pause;
     if (!work.deferral_limit)

@@ -17,7 +17,7 @@ namespace pgtorii::core {
 bool is_state_check_due(inspection_access session);
 /// Returns true for a moment after each request of a restore or migration, which keeps its
 /// connections and so needs one state check for many statements. Arms a timer.
-bool expects_more_ddl(client& client, current_request& work);
+bool expects_more_ddl(client& client, unit_at_work& work);
 /// Queries that answer a session state check ahead of time, in the round trip of the check for
 /// catalog changes.
 struct state_prefetch {
@@ -29,7 +29,7 @@ struct state_prefetch {
 /// Returns no queries unless a session state check will run on `link` after the current request.
 state_prefetch due_state_queries(state_check_access session, const server_link& link);
 /// Saves the rows of the prefetched queries for the session state check.
-void save_state_rows(current_request& work, server_link& link, state_prefetch sent,
+void save_state_rows(unit_at_work& work, server_link& link, state_prefetch sent,
                      std::span<const std::string> rows);
 /// Checks the session's servers, and ends the pin if they hold only recorded state.
 runtime::task<> check_session_state(state_check_access session);

@@ -34,7 +34,7 @@ bool is_left_in_transaction(const transaction& transaction, const lease& lease,
 /// SERIALIZABLE. With REPEATABLE READ, a transaction or request that continues elsewhere would see
 /// two snapshots.
 bool is_standby_ready(const session_record& record, const transaction& transaction,
-                      const current_request& work, const server_link& link)
+                      const unit_at_work& work, const server_link& link)
 {
     if (transaction.status() != 'I') {
         return link.residue.has(residue::read_transaction) &&
@@ -47,7 +47,7 @@ bool is_standby_ready(const session_record& record, const transaction& transacti
 /// Returns true if the primary must take a snapshot before the request changes the transaction's
 /// characteristics. PostgreSQL rejects that after the first query (25001), but the earlier queries
 /// ran elsewhere.
-bool must_take_snapshot(const transaction& transaction, const current_request& work)
+bool must_take_snapshot(const transaction& transaction, const unit_at_work& work)
 {
     if (transaction.status() != 'T' || transaction.has_snapshot() || !work.facts) return false;
     const auto& first = work.facts->first();

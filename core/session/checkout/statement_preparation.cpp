@@ -20,7 +20,7 @@ namespace {
 using statement_id_list = std::vector<std::uint64_t>;
 
 /// Returns true if the request also has a Describe for the statement of this Bind.
-bool is_described_in_request(const current_request& work, const request_message& bind)
+bool is_described_in_request(const unit_at_work& work, const request_message& bind)
 {
     return std::ranges::any_of(work.items, [&bind](const request_message& item) {
         return item.type == 'D' && item.statement && item.statement->name == bind.statement->name;
@@ -30,7 +30,7 @@ bool is_described_in_request(const current_request& work, const request_message&
 /// Returns a statement of the request whose result type on `link` may differ from the description
 /// that the client received, or null. `renewed` lists the statements already prepared again for
 /// this request.
-const prepared_statement* find_changed_result_type(const current_request& work,
+const prepared_statement* find_changed_result_type(const unit_at_work& work,
                                                    const server_link& link,
                                                    const statement_id_list& renewed)
 {
@@ -51,8 +51,7 @@ const prepared_statement* find_changed_result_type(const current_request& work,
 /// Returns a statement whose result type must be verified on `link`, or null. That includes a
 /// described statement that `link` lacks, because preparing it again may change its result type.
 const prepared_statement* find_unverified_result_type(session_record& record,
-                                                      const current_request& work,
-                                                      server_link& link,
+                                                      const unit_at_work& work, server_link& link,
                                                       const statement_id_list& renewed = {})
 {
     for (const auto& item : work.items) {

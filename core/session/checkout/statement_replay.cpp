@@ -176,7 +176,7 @@ bool lacks_statement(session_record& record, server_link& link, const prepared_s
     return false;
 }
 
-bool lacks_statements(session_record& record, const current_request& work, server_link& link)
+bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link)
 {
     return std::ranges::any_of(work.needed_statements, [&](const prepared_ptr& each) {
         return lacks_statement(record, link, *each, each->name);
@@ -228,8 +228,8 @@ void replay_in_request(session_home& home, session_record& record, const transac
     link.note_brought(wanted.name);
 }
 
-void close_stale_names(session_home& home, const session_record& record,
-                       const current_request& work, server_link& link)
+void close_stale_names(session_home& home, const session_record& record, const unit_at_work& work,
+                       server_link& link)
 {
     bool is_closed = false;
     for (const auto& each : work.facts->statements) {

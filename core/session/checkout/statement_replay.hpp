@@ -22,7 +22,7 @@ inline bool needs_only_name(const routing::query_facts& facts)
 bool lacks_statement(session_record& record, server_link& link, const prepared_statement& wanted,
                      const std::string& name);
 /// Returns true if `link` lacks a statement that the current request names.
-bool lacks_statements(session_record& record, const current_request& work, server_link& link);
+bool lacks_statements(session_record& record, const unit_at_work& work, server_link& link);
 /// Returns true if the request reads pg_prepared_statements and a statement is missing. All are
 /// then prepared again, so that they appear in the order of their creation.
 bool must_replay_all(session_record& record, server_link& link,
@@ -35,8 +35,8 @@ settings_switch settings_switch_for(session_record& record, const transaction& t
 void replay_in_request(session_home& home, session_record& record, const transaction& transaction,
                        server_link& link, const prepared_statement& wanted);
 /// Closes the statements on `link` whose names a Query uses but the session does not know.
-void close_stale_names(session_home& home, const session_record& record,
-                       const current_request& work, server_link& link);
+void close_stale_names(session_home& home, const session_record& record, const unit_at_work& work,
+                       server_link& link);
 /// Closes the statements that the session has dropped, before a request. The Close messages join an
 /// extended request; before a Query they need their own Sync.
 void close_dropped_statements(session_home& home, const session_record& record, server_link& link,

@@ -64,7 +64,7 @@ task<bool> fail_transaction(replay_access session)
 /// Returns true if the client has received all replies and expects none, so that an error would be
 /// unsolicited.
 bool is_answered_already(const client& client, const client_stream& stream,
-                         const current_request& work, const server_link& link)
+                         const unit_at_work& work, const server_link& link)
 {
     return work.now.is_open_ended() && stream.streaming_bytes() == 0 &&
            !link.ledger.is_copying_in() && link.ledger.is_settled() &&
@@ -171,7 +171,7 @@ task<> fail_after_local_error(failure_access session)
     }
 }
 
-const routing::statement_facts* transaction_end_of_query(const current_request& work)
+const routing::statement_facts* transaction_end_of_query(const unit_at_work& work)
 {
     const auto& facts = work.facts;
     if (!facts || !facts->is_parsed || facts->is_multi()) return nullptr;
@@ -283,7 +283,7 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
     co_return true;
 }
 
-const routing::statement_facts* transaction_end_of_request(const current_request& work)
+const routing::statement_facts* transaction_end_of_request(const unit_at_work& work)
 {
     if (work.items.empty()) return transaction_end_of_query(work);
     if (std::ranges::count(work.items, 'E', &request_message::type) != 1) return nullptr;

@@ -35,10 +35,10 @@ runtime::task<bool> ensure_transaction_failed(failure_access session);
 /// Fails the transaction after an error from pgtorii, as an error from a server would.
 runtime::task<> fail_after_local_error(failure_access session);
 /// Returns the current statement if it is alone in its text and only ends a transaction, or null.
-const routing::statement_facts* transaction_end_of_query(const current_request& work);
+const routing::statement_facts* transaction_end_of_query(const unit_at_work& work);
 /// Returns the request's only statement, in either protocol, if it ends a transaction without AND
 /// CHAIN. Otherwise returns null.
-const routing::statement_facts* transaction_end_of_request(const current_request& work);
+const routing::statement_facts* transaction_end_of_request(const unit_at_work& work);
 /// Reports the loss of the request's connection to the client. Returns false if the session is
 /// over.
 runtime::task<bool> handle_connection_loss(connection_access session, server_link& link);

@@ -21,7 +21,7 @@ const protocol::pg_error shutting_down_in_doubt{
 
 /// After pg_terminate_backend(), PostgreSQL always sends 57P01. resolve_commits still promises
 /// 08007 for an unknown outcome.
-bool is_terminated_by_sql(const current_request& work)
+bool is_terminated_by_sql(const unit_at_work& work)
 {
     return work.process_ids && work.process_ids->is_terminated && !work.commit.is_enabled();
 }

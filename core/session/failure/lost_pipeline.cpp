@@ -8,7 +8,7 @@
 
 namespace pgtorii::core {
 
-void return_queued_to_input(client& client, current_request& work, server_link& link)
+void return_queued_to_input(client& client, unit_at_work& work, server_link& link)
 {
     if (has_queued(work)) {
         link.residue.add(residue::lost);

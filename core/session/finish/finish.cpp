@@ -72,7 +72,7 @@ std::uint64_t microseconds_of(clock::duration length)
 }
 
 /// Counts for SHOW STATS and the metrics of databases.
-void count_query(const client& client, const transaction& transaction, current_request& work,
+void count_query(const client& client, const transaction& transaction, unit_at_work& work,
                  clock::time_point began, bool was_in_transaction)
 {
     auto& figures = *client.figures;
@@ -156,7 +156,7 @@ request_outcome close_request(session_state& session, server_link* link)
     return request_outcome::answered;
 }
 
-bool finish_request(client& client, const transaction& transaction, current_request& work,
+bool finish_request(client& client, const transaction& transaction, unit_at_work& work,
                     request_result& result)
 {
     using enum request_outcome;

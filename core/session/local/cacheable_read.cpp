@@ -26,7 +26,7 @@ namespace {
 /// Returns the read of an extended request, or nullopt unless the request runs exactly one
 /// statement without a row limit.
 std::optional<cacheable_read> read_of_extended_request(const client& client,
-                                                       const current_request& work)
+                                                       const unit_at_work& work)
 {
     cacheable_read found;
     found.wants_description = false;
@@ -83,7 +83,7 @@ std::optional<cacheable_read> read_of_extended_request(const client& client,
 }
 
 /// Returns the only statement of a complete request, or nullopt.
-std::optional<cacheable_read> read_of(const client& client, const current_request& work,
+std::optional<cacheable_read> read_of(const client& client, const unit_at_work& work,
                                       const unit& request)
 {
     if (!request.is_whole || !request.has_end) return std::nullopt;
@@ -155,7 +155,7 @@ void update_portals(local_answer_access session, const cacheable_read& read)
 }
 
 /// Appends the replies that a server would have sent.
-void add_answer(session_home& home, session_record& record, const current_request& work,
+void add_answer(session_home& home, session_record& record, const unit_at_work& work,
                 const cacheable_read& read, const cached_result& cached)
 {
     auto& out = home.replies;
@@ -186,7 +186,7 @@ void add_answer(session_home& home, session_record& record, const current_reques
 
 }  // namespace
 
-std::optional<cacheable_read> cacheable_read_of(const client& client, const current_request& work,
+std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
                                                 const unit& request)
 {
     auto read = read_of(client, work, request);
@@ -258,7 +258,7 @@ std::string_view cache_key_of(analysis_access session, const cacheable_read& rea
     return key.add(is_known ? pool.cache_version.load() : 0).text();
 }
 
-void add_parameter_types(const current_request& work, cached_result& result)
+void add_parameter_types(const unit_at_work& work, cached_result& result)
 {
     if (work.items.empty() || result.description.starts_with('t')) return;
     const auto& first = work.items.front();

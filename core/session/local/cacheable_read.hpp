@@ -24,7 +24,7 @@ struct cacheable_read {
 };
 
 /// Returns nullopt unless the current request is a single SELECT that fetches all its rows.
-std::optional<cacheable_read> cacheable_read_of(const client& client, const current_request& work,
+std::optional<cacheable_read> cacheable_read_of(const client& client, const unit_at_work& work,
                                                 const unit& request);
 /// Returns `none` if the cache key covers all session state that the result depends on, else the
 /// reason.
@@ -36,7 +36,7 @@ routing::cache_refusal check_session_cacheable(local_answer_access session,
 std::string_view cache_key_of(analysis_access session, const cacheable_read& read);
 /// Adds the types from an internal Describe to the result of the current request, so that a Parse
 /// that is answered from the cache learns them, too.
-void add_parameter_types(const current_request& work, cached_result& result);
+void add_parameter_types(const unit_at_work& work, cached_result& result);
 /// Builds the reply that a server would send. Returns false if a wanted description is not cached.
 bool build_cached_reply(local_answer_access session, const cacheable_read& read,
                         const cached_result& cached);

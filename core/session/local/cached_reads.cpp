@@ -97,7 +97,7 @@ void note_catalog_versions(local_answer_access session)
     work.replayed_at_begin = {node, replayed};
 }
 
-bool had_all_ddl_at_begin(const client& client, const current_request& work, int node)
+bool had_all_ddl_at_begin(const client& client, const unit_at_work& work, int node)
 {
     const auto all = client.cluster().cache->tables.of({}, {});
     if (work.versions_at_begin != std::pair{client.catalog().altered_at(), all->now()})
@@ -237,7 +237,7 @@ bool awaits_replay(const cache_state& caching)
     return caching.recorded && caching.recorded->awaited_ticket;
 }
 
-runtime::task<> wait_for_replay(client& client, cache_state& caching, current_request& work)
+runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_work& work)
 {
     auto& cluster = client.cluster();
     auto& loop = client.home.loop;
@@ -316,7 +316,7 @@ std::string explain_caching(local_answer_access session, const routing::query_fa
     return std::string{routing::text_of(refusal)};
 }
 
-void store_recorded_result(const client& client, cache_state& caching, const current_request& work,
+void store_recorded_result(const client& client, cache_state& caching, const unit_at_work& work,
                            const server_link& link)
 {
     const auto recorded = std::exchange(caching.recorded, nullptr);

@@ -20,9 +20,9 @@ runtime::task<> wait_for_snapshot(local_answer_access session, const unit& reque
 bool awaits_replay(const cache_state& caching);
 /// Waits up to causal_reads_timeout until the standby is known to have the last writes to the
 /// tables of the read. Otherwise the answer is not recorded.
-runtime::task<> wait_for_replay(client& client, cache_state& caching, current_request& work);
+runtime::task<> wait_for_replay(client& client, cache_state& caching, unit_at_work& work);
 /// Caches the recorded answer of a completed request, if `link` is to the expected node.
-void store_recorded_result(const client& client, cache_state& caching, const current_request& work,
+void store_recorded_result(const client& client, cache_state& caching, const unit_at_work& work,
                            const server_link& link);
 /// Returns why a query's result does or does not come from the cache, for EXPLAIN (ROUTE).
 std::string explain_caching(local_answer_access session, const routing::query_facts_ptr& facts,

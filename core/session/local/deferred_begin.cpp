@@ -33,7 +33,7 @@ struct sole_statement {
 };
 
 /// Accepts a Query, or [Parse] Bind [Describe] Execute Sync with the unnamed portal.
-std::optional<sole_statement> sole_statement_of(const client& client, const current_request& work,
+std::optional<sole_statement> sole_statement_of(const client& client, const unit_at_work& work,
                                                 const unit& request)
 {
     constexpr auto header_bytes = protocol::frame_header::size;

@@ -19,7 +19,7 @@ namespace {
 /// Runs a command in the admin module. PGPOOL SET takes effect from the next statement on, even if
 /// the transaction is rolled back.
 std::optional<protocol::pg_error> run_admin_command(client& client, const lease& lease,
-                                                    const current_request& work,
+                                                    const unit_at_work& work,
                                                     protocol::message_buffer& out,
                                                     const census* snapshot)
 {

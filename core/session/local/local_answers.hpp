@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-// Answers requests that need no server. The command is in current_request::facts: SHOW POOL_*,
+// Answers requests that need no server. The command is in unit_at_work::facts: SHOW POOL_*,
 // PGPOOL ... or EXPLAIN (ROUTE).
 
 using command_error = std::optional<protocol::pg_error>;

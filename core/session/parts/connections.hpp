@@ -15,7 +15,7 @@ inline bool has_unmovable_state(const lease& lease, const pinning& pinning)
 }
 
 /// Closes a server connection of the session, whose portals are then lost.
-inline void drop_connection(client& client, lease& lease, current_request& work, server_link& link)
+inline void drop_connection(client& client, lease& lease, unit_at_work& work, server_link& link)
 {
     portal_loss loss{.node = link.node()};
     if (const auto server_error = std::move(work.lost_error)) {

@@ -103,7 +103,7 @@ void close_server_statement(session_home& home, server_link& link, const std::st
     link.ledger.expect(protocol::expected_kind::close, internal_tag, true);
 }
 
-void send_flush(session_home& home, current_request& work, server_link& link)
+void send_flush(session_home& home, unit_at_work& work, server_link& link)
 {
     if (!work.now.take_flush()) return;
     home.replies.flush();

@@ -49,7 +49,7 @@ void replay_portal(session_home& home, server_link& link, const prepared_stateme
 /// Closes a prepared statement, as part of an extended request.
 void close_server_statement(session_home& home, server_link& link, const std::string& name);
 /// Sends a Flush, so that the server sends the replies that it has buffered.
-void send_flush(session_home& home, current_request& work, server_link& link);
+void send_flush(session_home& home, unit_at_work& work, server_link& link);
 /// Rolls back a standby's part of a transaction that has ended on the primary, without waiting.
 /// Settings that the transaction has committed are replayed there later.
 void roll_back_on_standby(session_home& home, server_link& link);

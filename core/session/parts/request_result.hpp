@@ -2,7 +2,7 @@
 
 #include "core/base/always_assert.hpp"
 #include "core/base/clock.hpp"
-#include "core/session/request/current_request.hpp"
+#include "core/session/request/unit_at_work.hpp"
 #include "core/statistics/session_stats.hpp"
 
 #include <cstdint>
@@ -37,7 +37,7 @@ constexpr std::string_view name_of(request_outcome outcome)
 }
 
 /// Holds the outcome of a request, for the statistics and the log. The analysis of its SQL is in
-/// current_request::facts, and the SQLSTATE is client::last_sqlstate().
+/// unit_at_work::facts, and the SQLSTATE is client::last_sqlstate().
 struct request_result {
     request_outcome outcome = request_outcome::pending;
     unit_route route;

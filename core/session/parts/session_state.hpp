@@ -11,7 +11,7 @@
 #include "core/session/parts/session_record.hpp"
 #include "core/session/parts/transaction.hpp"
 #include "core/session/request/client_stream.hpp"
-#include "core/session/request/current_request.hpp"
+#include "core/session/request/unit_at_work.hpp"
 #include "core/session/worker/session_home.hpp"
 
 #include <cstdint>
@@ -52,7 +52,7 @@ struct session_state {
     client_stream stream;
     core::pending_effects effects;
     /// The current request. Null only while the session waits for one.
-    std::unique_ptr<current_request> work;
+    std::unique_ptr<unit_at_work> work;
     cache_state caching;
 
     session_home& home() const { return client.home; }

@@ -54,7 +54,7 @@ public:
     auto& stream() const { return part<core::client_stream>(session_->stream); }
     auto& effects() const { return part<core::pending_effects>(session_->effects); }
     auto& caching() const { return part<core::cache_state>(session_->caching); }
-    auto& work() const { return part<core::current_request>(*session_->work); }
+    auto& work() const { return part<core::unit_at_work>(*session_->work); }
     reply_reader replies() const
     {
         static_assert(grants<reply_reader, Parts...>, "this view may not read replies");

@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-void log_replies(client& client, const current_request& work, server_link& link,
+void log_replies(client& client, const unit_at_work& work, server_link& link,
                  std::span<const std::byte> bytes)
 {
     const auto verbosity = client.settings->log_backend_messages;
@@ -32,7 +32,7 @@ void log_replies(client& client, const current_request& work, server_link& link,
     }
 }
 
-void write_node_statement(client& client, const current_request& work, const server_link& link,
+void write_node_statement(client& client, const unit_at_work& work, const server_link& link,
                           std::string_view prefix, std::string_view text)
 {
     std::string beginning;

@@ -162,7 +162,7 @@ void record_statements(client& client, statement_timer& timer)
 }
 
 statement_timer::statement make_timed_prepared(const client& client, const session_record& record,
-                                               current_request& work, const prepared_ptr& statement,
+                                               unit_at_work& work, const prepared_ptr& statement,
                                                statement_target target)
 {
     const bool is_known = statement && statement->facts;
@@ -184,7 +184,7 @@ bool is_begin(std::string_view sql)
 
 }  // namespace
 
-void time_query(const client& client, const session_record& record, current_request& work,
+void time_query(const client& client, const session_record& record, unit_at_work& work,
                 std::string_view sql, statement_target target)
 {
     for (const auto& each : work.facts->statements)
@@ -198,14 +198,14 @@ void time_query(const client& client, const session_record& record, current_requ
         work.timer.query_text = sql;
 }
 
-void time_execute(const client& client, const session_record& record, current_request& work,
+void time_execute(const client& client, const session_record& record, unit_at_work& work,
                   const prepared_ptr& statement, statement_target target)
 {
     work.timer.add(make_timed_prepared(client, record, work, statement, target),
                    client.home.loop.now());
 }
 
-void time_message(const client& client, const session_record& record, current_request& work,
+void time_message(const client& client, const session_record& record, unit_at_work& work,
                   const request_message& item, int node, int main_node)
 {
     if (item.type == 'B') work.timer.forget_portal(item.portal_hash);
@@ -230,7 +230,7 @@ void note_ready(client& client, statement_timer& timer)
     record_statements(client, timer);
 }
 
-void note_completion(client& client, current_request& work, std::uint64_t rows)
+void note_completion(client& client, unit_at_work& work, std::uint64_t rows)
 {
     auto& timer = work.timer;
     const auto now = client.home.loop.now();
@@ -241,7 +241,7 @@ void note_completion(client& client, current_request& work, std::uint64_t rows)
     if (work.now.is_open_ended() && !timer.next()) record_statements(client, timer);
 }
 
-void note_failure(client& client, const session_record& record, current_request& work,
+void note_failure(client& client, const session_record& record, unit_at_work& work,
                   const prepared_ptr* subject)
 {
     auto& timer = work.timer;
@@ -254,7 +254,7 @@ void note_failure(client& client, const session_record& record, current_request&
     timer.record();
 }
 
-void record_without_server(client& client, const session_record& record, current_request& work,
+void record_without_server(client& client, const session_record& record, unit_at_work& work,
                            std::string_view sql, execution_kind kind, std::uint64_t rows)
 {
     if (!times_statements(client)) return;
@@ -296,7 +296,7 @@ void end_timing(client& client, statement_timer& timer, bool has_failed)
     timer.discard();
 }
 
-std::string unanswered_text(const current_request& work)
+std::string unanswered_text(const unit_at_work& work)
 {
     const auto pending = work.timer.pending();
     if (pending.empty() || !pending.back().prepared) return std::string{work.running_statement()};

@@ -22,7 +22,7 @@ namespace {
 
 /// Returns true if all input of an unfinished request has been forwarded, and the client must send
 /// more. As in Pgpool-II, the idle limits do not apply to COPY data.
-bool is_waiting_for_client(const client_stream& stream, const current_request& work,
+bool is_waiting_for_client(const client_stream& stream, const unit_at_work& work,
                            const server_link& link)
 {
     return work.now.is_open_ended() && stream.streaming_bytes() == 0 &&

@@ -25,7 +25,7 @@ using runtime::task;
 
 namespace {
 
-std::string_view text_of_retried(const current_request& work)
+std::string_view text_of_retried(const unit_at_work& work)
 {
     if (work.now.is_query()) return work.retry_buffer.query_text();
     const auto executed = std::ranges::find(work.items, 'E', &request_message::type);
@@ -46,7 +46,7 @@ void clean_up_standby(connection_access session, server_link& standby)
 }
 
 /// Records the Bind and Close messages of the request again, for `node`.
-void move_portals(current_request& work, int node)
+void move_portals(unit_at_work& work, int node)
 {
     work.portals.forget_journal();
     for (auto& item : work.items) {
@@ -92,8 +92,7 @@ void end_failed_retry(connection_access session, std::span<const std::byte> mess
 
 }  // namespace
 
-task<bool> may_retry_after_loss(client& client, lease& lease, current_request& work,
-                                server_link& link)
+task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work, server_link& link)
 {
     // A recovery conflict may have been reported right after the replies to the previous request.
     if (work.lost_error) (void)work.retry_buffer.schedule_for_error(work.lost_error->sqlstate);
@@ -165,8 +164,7 @@ task<server_link*> retry_on_primary(connection_access session, const unit& reque
     co_return link;
 }
 
-void remember_refusal(const client& client, const session_record& record,
-                      const current_request& work)
+void remember_refusal(const client& client, const session_record& record, const unit_at_work& work)
 {
     if (!work.now.has_failed() && !client.is_over())
         remember_write(client, record, text_of_retried(work));

@@ -79,7 +79,7 @@ bool inspect_commit_reply(reply_access session, std::span<const std::byte> earli
     return true;
 }
 
-void end_unconfirmed(client& client, current_request& work)
+void end_unconfirmed(client& client, unit_at_work& work)
 {
     work.unconfirmed_replies = std::string{};
     const auto error = unconfirmed_commit_error();

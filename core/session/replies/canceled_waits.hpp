@@ -27,6 +27,6 @@ bool inspect_commit_reply(reply_access session, std::span<const std::byte> earli
                           std::span<const std::byte> message, const protocol::step& reply);
 
 /// Discards the held replies, and ends the session with SQLSTATE 08007.
-void end_unconfirmed(client& client, current_request& work);
+void end_unconfirmed(client& client, unit_at_work& work);
 
 }  // namespace pgtorii::core

@@ -12,13 +12,13 @@
 namespace pgtorii::core {
 
 /// Sends the held replies. The request can then no longer be retried.
-inline void release_held_replies(client& client, current_request& work)
+inline void release_held_replies(client& client, unit_at_work& work)
 {
     work.retry_buffer.release([&](std::span<const std::byte> held) { client.send(held); });
 }
 
 /// Sends replies to the client, or holds them while a retry is possible.
-inline void pass(client& client, cache_state& caching, current_request& work,
+inline void pass(client& client, cache_state& caching, unit_at_work& work,
                  std::span<const std::byte> bytes)
 {
     auto& retry_buffer = work.retry_buffer;
@@ -36,7 +36,7 @@ inline void pass(client& client, cache_state& caching, current_request& work,
 }
 
 /// Replaces the current reply by the error that the transaction was lost with this node.
-inline void report_rollback(client& client, current_request& work, int node)
+inline void report_rollback(client& client, unit_at_work& work, int node)
 {
     const auto error = rolled_back_error(node);
     work.tell_instead(error);

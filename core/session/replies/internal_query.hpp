@@ -7,7 +7,7 @@
 
 namespace pgtorii::core {
 
-// Runs internal queries on an idle server connection. The results are in current_request::own.
+// Runs internal queries on an idle server connection. The results are in unit_at_work::own.
 
 /// Waits for all internal replies. Returns false if a query has failed or the connection is lost.
 runtime::task<bool> finish_internal(internal_query_access session, server_link& link,

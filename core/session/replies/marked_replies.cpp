@@ -11,7 +11,7 @@ namespace {
 /// The size of PostgreSQL's output buffer.
 constexpr std::size_t held_results_max = 8192;
 
-void send_results(client& client, cache_state& caching, current_request& work)
+void send_results(client& client, cache_state& caching, unit_at_work& work)
 {
     if (work.held_results.empty()) return;
     pass(client, caching, work, std::as_bytes(std::span{work.held_results}));
@@ -20,7 +20,7 @@ void send_results(client& client, cache_state& caching, current_request& work)
 
 /// Completes the transaction ID query when its row arrives, or at any error, after which the server
 /// may skip it.
-void note_mark(current_request& work, server_link& link, char type, std::span<const std::byte> body,
+void note_mark(unit_at_work& work, server_link& link, char type, std::span<const std::byte> body,
                const protocol::step& reply)
 {
     const bool is_mark = reply.tag == mark_tag;
@@ -63,7 +63,7 @@ bool take_marked_reply(reply_access session, server_link& link, std::span<const 
     return is_for_client;
 }
 
-void send_results_before_error(client& client, cache_state& caching, current_request& work)
+void send_results_before_error(client& client, cache_state& caching, unit_at_work& work)
 {
     send_results(client, caching, work);
     work.now.has_commit_mark = false;

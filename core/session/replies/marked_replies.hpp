@@ -16,6 +16,6 @@ bool take_marked_reply(reply_access session, server_link& link, std::span<const 
                        const protocol::step& reply, bool is_for_client);
 
 /// Sends the held replies before an error, without the CommandComplete that it replaces.
-void send_results_before_error(client& client, cache_state& caching, current_request& work);
+void send_results_before_error(client& client, cache_state& caching, unit_at_work& work);
 
 }  // namespace pgtorii::core

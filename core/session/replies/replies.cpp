@@ -57,7 +57,7 @@ constexpr bool prevents_retry(char type)
 }
 
 /// Returns true if the client receives the notice.
-bool on_notice(client& client, current_request& work, std::span<const std::byte> body,
+bool on_notice(client& client, unit_at_work& work, std::span<const std::byte> body,
                const protocol::step& reply, bool is_internal_reply)
 {
     const auto notice = protocol::read_error(body);
@@ -92,7 +92,7 @@ constexpr bool is_inspected(char type)
 }
 
 /// Saves the first column of a row of an internal query.
-void note_internal_value(current_request& work, std::span<const std::byte> body)
+void note_internal_value(unit_at_work& work, std::span<const std::byte> body)
 {
     if (work.own.rows) work.own.rows->emplace_back(protocol::as_text(body));
     if (body.size() < 6) return;
@@ -102,7 +102,7 @@ void note_internal_value(current_request& work, std::span<const std::byte> body)
 }
 
 /// Records the result type from a RowDescription or NoData.
-void note_described(current_request& work, server_link& link, char type,
+void note_described(unit_at_work& work, server_link& link, char type,
                     std::span<const std::byte> body, const protocol::step& reply)
 {
     using protocol::expected_kind;
@@ -129,7 +129,7 @@ void note_described(current_request& work, server_link& link, char type,
 
 /// Returns true if a RESET has caused this ParameterStatus for application_name. PostgreSQL 13
 /// sends it while the statement runs, later versions at the end of the request.
-bool reports_reset(current_request& work, const protocol::step& reply)
+bool reports_reset(unit_at_work& work, const protocol::step& reply)
 {
     using routing::setting_change;
     const routing::statement_facts* running = nullptr;
@@ -149,8 +149,8 @@ bool reports_reset(current_request& work, const protocol::step& reply)
 /// Handles a ParameterStatus for application_name, which is not kept in session_settings. On a
 /// shared connection RESET restores the name of the client that opened it, and the server reports
 /// every change anyway. Returns true to forward the message.
-bool on_application_name(client& client, const lease& lease, current_request& work,
-                         server_link& link, std::string_view value, const protocol::step& reply)
+bool on_application_name(client& client, const lease& lease, unit_at_work& work, server_link& link,
+                         std::string_view value, const protocol::step& reply)
 {
     link.application_name = value;
     if (work.own.is_at_work || &link != lease.main_connection()) return false;
@@ -169,7 +169,7 @@ bool on_application_name(client& client, const lease& lease, current_request& wo
 
 /// Gives a session's own notifications the process ID that its client received at login. Returns
 /// true to forward the message unchanged.
-bool on_notification(const client& client, current_request& work, const server_link& link,
+bool on_notification(const client& client, unit_at_work& work, const server_link& link,
                      std::span<const std::byte> body)
 {
     if (body.size() < sizeof link.backend_pid) return true;
@@ -389,7 +389,7 @@ bool on_reply(reply_access session, server_link& link, char type, std::span<cons
 
 /// Forwards replies when log_backend_messages is on or notices are held. Notices must precede
 /// ReadyForQuery, after which the client reads nothing until its next request.
-void forward_and_log(client& client, cache_state& caching, current_request& work, server_link& link,
+void forward_and_log(client& client, cache_state& caching, unit_at_work& work, server_link& link,
                      std::span<const std::byte> passed, std::span<const std::byte> logged)
 {
     constexpr std::string_view ready_header{"Z\0\0\0\5", 5};
@@ -407,7 +407,7 @@ void forward_and_log(client& client, cache_state& caching, current_request& work
 }
 
 /// Returns true if the connection's next reply belongs to a request that is still queued.
-bool is_between_requests(const current_request& work, const server_link& link)
+bool is_between_requests(const unit_at_work& work, const server_link& link)
 {
     return has_queued(work) && link.node() == work.pipeline->node() && link.ledger.is_idle();
 }

@@ -9,8 +9,8 @@ namespace pgtorii::core {
 namespace {
 
 /// Remembers the statement that a standby has refused or, if that is not known, all candidates.
-void remember_refused(const client& client, const session_record& record,
-                      const current_request& work, const prepared_ptr* statement)
+void remember_refused(const client& client, const session_record& record, const unit_at_work& work,
+                      const prepared_ptr* statement)
 {
     const bool is_known = statement && *statement;
     const auto facts = is_known ? (*statement)->facts : work.facts;
@@ -36,7 +36,7 @@ void remember_refused(const client& client, const session_record& record,
 /// Handles a cursor that the primary cannot find because it is open on a standby. Only FETCH, MOVE
 /// and CLOSE are routed there, not WHERE CURRENT OF or functions that take a cursor name. The
 /// cursor's query goes to the primary from now on, and the client gets a retryable error.
-void report_cursor_on_standby(client& client, const session_record& record, current_request& work,
+void report_cursor_on_standby(client& client, const session_record& record, unit_at_work& work,
                               const server_link& link, const protocol::error_fields& fields)
 {
     const auto standby_statements = work.portals.statements_on_other_nodes(link.node());
@@ -53,9 +53,8 @@ void report_cursor_on_standby(client& client, const session_record& record, curr
 
 }  // namespace
 
-void report_as_retryable(client& client, current_request& work,
-                         const protocol::error_fields& fields, std::string_view detail,
-                         std::string_view hint)
+void report_as_retryable(client& client, unit_at_work& work, const protocol::error_fields& fields,
+                         std::string_view detail, std::string_view hint)
 {
     auto error = fields.to_error();
     error.sqlstate = "40001";
@@ -66,14 +65,14 @@ void report_as_retryable(client& client, current_request& work,
 }
 
 void remember_interrupted_fetch(const client& client, const session_record& record,
-                                const current_request& work)
+                                const unit_at_work& work)
 {
     if (work.way.reason == routing::reason::portal_place)
         remember_writes(client, record,
                         work.portals.statements_on_other_nodes(client.cluster().view->primary));
 }
 
-void report_standby_error(client& client, const session_record& record, current_request& work,
+void report_standby_error(client& client, const session_record& record, unit_at_work& work,
                           const protocol::error_fields& fields, const prepared_ptr* statement)
 {
     const auto kind =
@@ -98,7 +97,7 @@ void report_standby_error(client& client, const session_record& record, current_
                         "Retry the transaction. The statement will then run on the primary.");
 }
 
-void report_missing_portal(client& client, const session_record& record, current_request& work,
+void report_missing_portal(client& client, const session_record& record, unit_at_work& work,
                            const server_link& primary, const protocol::error_fields& fields)
 {
     const auto lost = work.portals.lost_statements(!work.now.is_query());

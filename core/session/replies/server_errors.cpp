@@ -33,7 +33,7 @@ std::string with_client_name(std::span<const std::byte> error, const prepared_st
 }
 
 /// Returns the statement of a Parse or Bind, or null.
-const prepared_ptr* statement_of_reply(current_request& work, const protocol::step& reply)
+const prepared_ptr* statement_of_reply(unit_at_work& work, const protocol::step& reply)
 {
     if (reply.kind == protocol::expected_kind::parse) return work.parses.find(reply.tag);
     return reply.kind == protocol::expected_kind::bind ? work.bound.find(reply.tag) : nullptr;
@@ -96,7 +96,7 @@ void note_names_before_failure(reply_access session, const protocol::step& reply
 
 /// Handles a transaction ID query of resolve_commits that has failed because its privilege was
 /// revoked or its prepared statement was dropped.
-void report_refused_mark(client& client, current_request& work, server_link& link,
+void report_refused_mark(client& client, unit_at_work& work, server_link& link,
                          const protocol::error_fields& fields)
 {
     link.run.reset();
@@ -106,8 +106,7 @@ void report_refused_mark(client& client, current_request& work, server_link& lin
                         "Run the transaction again.");
 }
 
-void report_refused_signal(client& client, current_request& work,
-                           const protocol::error_fields& fields)
+void report_refused_signal(client& client, unit_at_work& work, const protocol::error_fields& fields)
 {
     const auto refusal = signal_refusal(fields.message.value_or(""));
     if (!refusal) return;
@@ -115,7 +114,7 @@ void report_refused_signal(client& client, current_request& work,
     client.note_error(refusal->sqlstate);
 }
 
-void on_primary_error(client& client, const session_record& record, current_request& work,
+void on_primary_error(client& client, const session_record& record, unit_at_work& work,
                       const server_link& link, const protocol::error_fields& fields)
 {
     // The supposed primary may be in recovery, so probe it. The cause may also be a write that the

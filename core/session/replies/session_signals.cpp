@@ -9,7 +9,7 @@ namespace pgtorii::core {
 
 namespace {
 
-std::vector<planned_signal>* signals_of(current_request& work, std::size_t index)
+std::vector<planned_signal>* signals_of(unit_at_work& work, std::size_t index)
 {
     // A Query inside an extended request is not rewritten.
     if (!work.process_ids || !work.facts || !work.facts->uses_process_ids ||
@@ -19,14 +19,14 @@ std::vector<planned_signal>* signals_of(current_request& work, std::size_t index
     return found == work.process_ids->query_signals.end() ? nullptr : &found->second;
 }
 
-std::vector<planned_signal>* signals_of(current_request& work, const prepared_ptr& statement)
+std::vector<planned_signal>* signals_of(unit_at_work& work, const prepared_ptr& statement)
 {
     if (!work.process_ids) return nullptr;
     const auto found = work.process_ids->portals.find(statement);
     return found == work.process_ids->portals.end() ? nullptr : &found->second.signals;
 }
 
-void send_signal(const client& client, current_request& work, planned_signal signal)
+void send_signal(const client& client, unit_at_work& work, planned_signal signal)
 {
     auto& sent = work.process_ids->sent;
     if (!work.now.has_signaled()) sent.clear();
@@ -41,7 +41,7 @@ void send_signal(const client& client, current_request& work, planned_signal sig
     sent.push_back({std::move(signal), std::move(receipt)});
 }
 
-void send_signals(const client& client, current_request& work, std::vector<planned_signal>* signals,
+void send_signals(const client& client, unit_at_work& work, std::vector<planned_signal>* signals,
                   std::string_view tag)
 {
     if (!signals) return;
@@ -52,19 +52,19 @@ void send_signals(const client& client, current_request& work, std::vector<plann
 
 }  // namespace
 
-void signal_for_query(const client& client, current_request& work, std::size_t index,
+void signal_for_query(const client& client, unit_at_work& work, std::size_t index,
                       std::string_view tag)
 {
     send_signals(client, work, signals_of(work, index), tag);
 }
 
-void signal_for_portal(const client& client, current_request& work, const prepared_ptr& statement,
+void signal_for_portal(const client& client, unit_at_work& work, const prepared_ptr& statement,
                        std::string_view tag)
 {
     send_signals(client, work, signals_of(work, statement), tag);
 }
 
-bool signal_for_warning(const client& client, current_request& work,
+bool signal_for_warning(const client& client, unit_at_work& work,
                         const protocol::error_fields& notice, const protocol::step& reply)
 {
     if (notice.routine != "pg_signal_backend" || notice.context || reply.swallowed) return false;

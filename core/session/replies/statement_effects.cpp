@@ -17,8 +17,8 @@ using routing::statement_kind;
 namespace {
 
 /// Handles a completed FETCH, MOVE or CLOSE. An empty name means all cursors.
-void note_cursor(session_home& home, const lease& lease, current_request& work,
-                 std::string_view name, std::string_view tag)
+void note_cursor(session_home& home, const lease& lease, unit_at_work& work, std::string_view name,
+                 std::string_view tag)
 {
     if (!tag.starts_with("CLOSE")) return;
     if (!name.empty()) return work.portals.close(significant_part(name));

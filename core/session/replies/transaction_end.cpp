@@ -18,7 +18,7 @@ struct transaction_outcome {
     bool is_main;
 };
 
-void end_for_portals_and_settings(session_settings& settings, current_request& work)
+void end_for_portals_and_settings(session_settings& settings, unit_at_work& work)
 {
     work.portals.close_all();
     if (work.now.has_failed())

@@ -174,7 +174,7 @@ place read_segment(routing_access session, unit& request, bool& has_work)
 
 /// Gives each Execute in a segment for the primary the reason of its Bind, for the statistics. A
 /// read that could be balanced follows the other statements of its request.
-void assign_execute_reasons(current_request& work, bool is_first)
+void assign_execute_reasons(unit_at_work& work, bool is_first)
 {
     const bool has_others = (!is_first && work.now.has_executed) ||
                             std::ranges::count(work.items, 'E', &request_message::type) > 1;

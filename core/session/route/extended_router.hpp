@@ -7,7 +7,7 @@ namespace pgtorii::core {
 
 // Chooses the node for each segment of an extended request.
 
-/// Decodes a segment into current_request::items and routes it to one node, which is a standby only
+/// Decodes a segment into unit_at_work::items and routes it to one node, which is a standby only
 /// if every statement allows that. Cuts the segment where a single node cannot serve it.
 unit_route route_extended(routing_access session, unit& request);
 }  // namespace pgtorii::core

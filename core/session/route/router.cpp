@@ -189,13 +189,13 @@ bool must_wait(routing_access session, const unit_route& route)
                                         session.work().way.may_wait_for_replay));
 }
 
-bool must_answer_locally(const current_request& work, const unit_route& route)
+bool must_answer_locally(const unit_at_work& work, const unit_route& route)
 {
     return work.facts && work.facts->first().kind == routing::statement_kind::explain_route &&
            route.choice.target != routing::target::local;
 }
 
-bool is_still_failed(const transaction& transaction, const current_request& work)
+bool is_still_failed(const transaction& transaction, const unit_at_work& work)
 {
     if (transaction.status() != 'E' ||
         (transaction.is_in_request() && work.now.may_end_failed_state))
@@ -204,8 +204,7 @@ bool is_still_failed(const transaction& transaction, const current_request& work
     return execute == work.items.end() || &*execute == &work.items.back();
 }
 
-int node_of_cursor(const lease& lease, const current_request& work,
-                   const routing::query_facts& facts)
+int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts)
 {
     int node = -1;
     for (const auto& each : facts.statements) {

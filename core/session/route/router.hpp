@@ -32,15 +32,14 @@ bool must_check_state(analysis_access session, const unit_route& route);
 /// Returns true if the route may change after a state check, catalog lookup or wait for a standby.
 bool must_wait(routing_access session, const unit_route& route);
 /// Returns true for an EXPLAIN (ROUTE) that must be answered although facts are still missing.
-bool must_answer_locally(const current_request& work, const unit_route& route);
+bool must_answer_locally(const unit_at_work& work, const unit_route& route);
 /// Returns true if the transaction has failed, and no earlier message of the request can end it.
 /// Only the primary is sure to know of the failure: a standby would keep running its portals.
-bool is_still_failed(const transaction& transaction, const current_request& work);
+bool is_still_failed(const transaction& transaction, const unit_at_work& work);
 /// Returns the standby that has the portals named by FETCH, MOVE, CLOSE or DECLARE (which fails
 /// there as a duplicate). Returns -1, meaning the primary, if any of them was not opened by a Bind
 /// that has been sent.
-int node_of_cursor(const lease& lease, const current_request& work,
-                   const routing::query_facts& facts);
+int node_of_cursor(const lease& lease, const unit_at_work& work, const routing::query_facts& facts);
 /// Routes the Query that has been analyzed.
 unit_route route_query(routing_access session, std::string_view sql);
 /// Returns the lines of EXPLAIN (ROUTE): the route of the inner statement, rule by rule.

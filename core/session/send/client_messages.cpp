@@ -72,7 +72,7 @@ void count_statements(cluster_context& cluster, const server_link& link,
 /// transaction modes or must run alone. PostgreSQL must reject such a statement after a query
 /// (25001).
 bool must_emulate_earlier_reads(const transaction& transaction, const lease& lease,
-                                const current_request& work, const server_link& link)
+                                const unit_at_work& work, const server_link& link)
 {
     if (lease.links.size() < 2 || transaction.status() != 'I' || link.node() != lease.main_node() ||
         link.ledger.awaits_sync()) {
@@ -101,7 +101,7 @@ bool must_emulate_earlier_reads(const transaction& transaction, const lease& lea
 /// standbys, and no more. In PostgreSQL the Parse of a query takes the snapshot, but only an
 /// Execute begins a pipeline.
 void emulate_earlier_reads(session_home& home, const transaction& transaction,
-                           const current_request& work, server_link& link)
+                           const unit_at_work& work, server_link& link)
 {
     const auto* const sql = transaction.has_read_elsewhere() ? "SELECT 1" : "SHOW port";
     if (work.now.has_executed)
@@ -310,7 +310,7 @@ void note_sent(send_access session, server_link& link, const routing::query_fact
     if (session.effects().may_have_temporary()) note_temporary_ddl(session.record(), *facts);
 }
 
-void enter_request(current_request& work)
+void enter_request(unit_at_work& work)
 {
     work.parses.clear();
     work.executes.clear();

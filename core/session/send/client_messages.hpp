@@ -15,7 +15,7 @@ void note_sent(send_access session, server_link& link, const routing::query_fact
 void record_effects(send_access session, server_link& link, const routing::verdict& verdict);
 
 /// Clears the state of the previous request.
-void enter_request(current_request& work);
+void enter_request(unit_at_work& work);
 /// Scans the next part of a Query that is too long to buffer. Its effects are unknown unless it
 /// consists only of INSERT or similar statements.
 void read_long_text(send_access session, std::span<const std::byte> part);
@@ -33,7 +33,7 @@ void write_renamed(session_home& home, server_link& link, const request_message&
 /// the session's writes go to another connection.
 void note_message_sent(send_access session, server_link& link, const request_message& item,
                        bool is_on_standby);
-/// Sends the messages in current_request::items.
+/// Sends the messages in unit_at_work::items.
 void send_extended(send_access session, server_link& link, std::span<const std::byte> bytes);
 
 }  // namespace pgtorii::core

@@ -41,8 +41,7 @@ commit_tracker::step next_step(send_access session, const server_link& link, boo
                      : commit.before_sync(!tracker.unit_is_open() && tracker.unit_may_commit());
 }
 
-void send_mark(session_home& home, current_request& work, server_link& link,
-               commit_tracker::step step)
+void send_mark(session_home& home, unit_at_work& work, server_link& link, commit_tracker::step step)
 {
     const bool withholds = step == commit_tracker::step::mark_and_withhold;
     using enum protocol::expected_kind;

@@ -19,7 +19,7 @@ namespace pgtorii::core {
 namespace {
 
 /// Returns true if the request changes nothing, so that another server may run it again.
-bool is_retryable(const lease& lease, const pinning& pinning, const current_request& work)
+bool is_retryable(const lease& lease, const pinning& pinning, const unit_at_work& work)
 {
     if (has_unmovable_state(lease, pinning)) return false;
     const auto is_harmless = [](const routing::query_facts_ptr& facts) {
@@ -34,7 +34,7 @@ bool is_retryable(const lease& lease, const pinning& pinning, const current_requ
 }
 
 /// Returns true for a complete request of bounded size with one Query, or at most one Execute.
-bool is_small_request(const client& client, const current_request& work, const unit& request)
+bool is_small_request(const client& client, const unit_at_work& work, const unit& request)
 {
     if (std::cmp_greater(request.bytes, client.settings->repair_bytes_max) || !request.is_whole ||
         !request.has_end)
@@ -93,7 +93,7 @@ void queue_begin(send_access session, server_link& link)
     session.cluster().counters.count(link.node(), routing::statement_class::other);
 }
 
-void record_portal(const transaction& transaction, current_request& work, int node)
+void record_portal(const transaction& transaction, unit_at_work& work, int node)
 {
     if (transaction.status() != 'I' || !work.facts->is_plain_read)
         work.portals.open_unnamed(work.items[work.items.size() - 2].statement, node);

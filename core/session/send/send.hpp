@@ -14,7 +14,7 @@ void send_request(send_access session, server_link& link, const unit& request);
 void queue_begin(send_access session, server_link& link);
 
 /// Records the portal of a single statement, if it may outlive the request.
-void record_portal(const transaction& transaction, current_request& work, int node);
+void record_portal(const transaction& transaction, unit_at_work& work, int node);
 
 /// Initializes the state of a new request. Outside a transaction, saves a read for a retry.
 void begin_sending(send_access session, const server_link& link, const unit& request,

@@ -25,7 +25,7 @@ namespace {
 /// Their results are in `later` afterwards.
 class scoped_analysis {
 public:
-    scoped_analysis(current_request& work, queued_request& later) : work_(work), later_(later)
+    scoped_analysis(unit_at_work& work, queued_request& later) : work_(work), later_(later)
     {
         exchange();
     }
@@ -42,7 +42,7 @@ private:
         std::swap(work_.question, question_);
     }
 
-    current_request& work_;
+    unit_at_work& work_;
     queued_request& later_;
     routing::query_facts_ptr question_;
 };
@@ -164,7 +164,7 @@ bool has_only_own_custom_settings(inspection_access session, const server_link& 
 }
 
 /// Returns true if the extended request runs `work.facts` once, and creates nothing with a name.
-bool runs_one_statement(const current_request& work)
+bool runs_one_statement(const unit_at_work& work)
 {
     if (work.way.is_single_statement) return true;
     std::string types;

@@ -5,7 +5,7 @@
 namespace pgtorii::core {
 
 /// Sends the requests in the client's input that follow `current`, which runs on `link`, until one
-/// depends on an outstanding reply. They are then queued in current_request::pipeline.
+/// depends on an outstanding reply. They are then queued in unit_at_work::pipeline.
 void send_ahead(local_answer_access session, server_link& link, const unit& current);
 
 }  // namespace pgtorii::core

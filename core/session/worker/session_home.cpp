@@ -52,15 +52,15 @@ bool session_home::is_load_balancer(std::string_view host) const
            });
 }
 
-std::unique_ptr<current_request> session_home::take_work()
+std::unique_ptr<unit_at_work> session_home::take_work()
 {
-    if (spare_work_.empty()) return std::make_unique<current_request>();
+    if (spare_work_.empty()) return std::make_unique<unit_at_work>();
     auto spare = std::move(spare_work_.back());
     spare_work_.pop_back();
     return spare;
 }
 
-void session_home::return_work(std::unique_ptr<current_request> done)
+void session_home::return_work(std::unique_ptr<unit_at_work> done)
 {
     done->stop_resting();
     if (spare_work_.size() == spare_work_count_max) return;

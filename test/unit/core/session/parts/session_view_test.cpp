@@ -22,7 +22,7 @@ static_assert(std::is_convertible_v<const session_state&, session_view<const cli
 static_assert(!std::is_constructible_v<wide, const session_state&>);
 static_assert(std::is_same_v<decltype(std::declval<wide>().client()), client&>);
 static_assert(std::is_same_v<decltype(std::declval<wide>().lease()), const lease&>);
-static_assert(std::is_same_v<decltype(std::declval<session_view<const current_request>>().work()),
-                             const current_request&>);
+static_assert(std::is_same_v<decltype(std::declval<session_view<const unit_at_work>>().work()),
+                             const unit_at_work&>);
 
 }  // namespace pgtorii::core::session_view_test

@@ -1,4 +1,4 @@
-#include "core/session/request/current_request.hpp"
+#include "core/session/request/unit_at_work.hpp"
 
 #include "core/statistics/census.hpp"
 #include "protocol/message.hpp"
@@ -53,14 +53,14 @@ bool place::narrow(const place& wish)
     return wish.what == balanced;
 }
 
-void current_request::tell_instead(const protocol::pg_error& error)
+void unit_at_work::tell_instead(const protocol::pg_error& error)
 {
     protocol::message_buffer out;
     out.error_response(error);
     told_instead.assign(reinterpret_cast<const char*>(out.bytes().data()), out.size());
 }
 
-void current_request::clear()
+void unit_at_work::clear()
 {
     way = {};
     now = {};
@@ -98,7 +98,7 @@ void current_request::clear()
     is_timeout_suspended = false;
 }
 
-std::string_view current_request::running_statement() const
+std::string_view unit_at_work::running_statement() const
 {
     std::string_view text;
     if (now.is_query()) {

@@ -67,14 +67,14 @@ struct own_work {
 
 /// What a session keeps of a unit while it serves it. It is the worker's, and a session without
 /// work has none: there are as many as units under way, however many clients are idle.
-struct current_request {
-    current_request() = default;
-    ~current_request() { stop_resting(); }
-    current_request(const current_request&) = delete;
-    current_request& operator=(const current_request&) = delete;
+struct unit_at_work {
+    unit_at_work() = default;
+    ~unit_at_work() { stop_resting(); }
+    unit_at_work(const unit_at_work&) = delete;
+    unit_at_work& operator=(const unit_at_work&) = delete;
 
     /// Its session goes idle and leaves it in this place, where others may take it away.
-    void rest_at(std::unique_ptr<current_request>*& place, std::unique_ptr<current_request>& owner)
+    void rest_at(std::unique_ptr<unit_at_work>*& place, std::unique_ptr<unit_at_work>& owner)
     {
         place = &owner;
         resting_place_ = &place;
@@ -152,11 +152,11 @@ struct current_request {
     void clear();
 
 private:
-    std::unique_ptr<current_request>** resting_place_ = nullptr;
+    std::unique_ptr<unit_at_work>** resting_place_ = nullptr;
 };
 
 /// Returns true if requests have been sent behind the current one.
-inline bool has_queued(const current_request& work)
+inline bool has_queued(const unit_at_work& work)
 {
     return work.pipeline && !work.pipeline->queued().empty();
 }
