@@ -118,7 +118,7 @@ public:
     /// Sends a cluster-wide command to all peers, and waits for the live ones to answer.
     runtime::awaitable<outcome> broadcast_command(cluster_command command)
     {
-        return commands_.broadcast(handlers);
+        return commands_.broadcast(command);
     }
     /// In a cluster-wide shutdown, waits until the peers have no clients left.
     runtime::awaitable<void> wait_for_others() { return commands_.wait_for_others(); }
