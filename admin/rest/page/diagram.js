@@ -10,9 +10,9 @@ function lagOf(server) {
 }
 
 function toneOf(server, problems) {
-  const own = problems.filter((each) => each.node === server.id);
-  if (!isUp(server) || own.some((each) => each.severity === "error")) return "wrong";
-  return own.length || server.streaming === false ? "mild" : "good";
+  const serverProblems = problems.filter((each) => each.node === server.id);
+  if (!isUp(server) || serverProblems.some((each) => each.severity === "error")) return "wrong";
+  return serverProblems.length || server.streaming === false ? "mild" : "good";
 }
 
 function clientBox({clients}, {address, has_address, address_trouble, leader, members}) {
@@ -35,10 +35,10 @@ function proxyBoxes({ready}, {is_on, address, leader, members}) {
   return [...members].sort((a, b) => a.id - b.id).map((member) => {
     const isLeader = member.id === leader;
     const isSettled = isLeader || member.state === "STANDBY";
-    const isGone = ["DEAD", "LOST", "SHUTDOWN"].includes(member.state);
-    const serves = !member.is_witness && !isGone;
+    const isDown = ["DEAD", "LOST", "SHUTDOWN"].includes(member.state);
+    const serves = !member.is_witness && !isDown;
     return {key: `watchdog-${member.id}`, depth: 1, title: member.host, isMain: isLeader, serves, detail: member.trouble,
-      tone: isGone || (member.is_local && !ready) ? "wrong" : isSettled && !member.trouble ? "good" : "mild",
+      tone: isDown || (member.is_local && !ready) ? "wrong" : isSettled && !member.trouble ? "good" : "mild",
       lines: [`${member.is_witness ? "witness" : "pgtorii"} ${member.id}${member.is_local ? " · this node" : ""}`,
         `${isSettled ? "watchdog " : ""}${member.state.toLowerCase()}`],
       inputs: (address ? isLeader : serves) ? [fromClients] : []};
@@ -82,8 +82,8 @@ function layOutColumns(boxes, width, count) {
     let free = 0;
     column.forEach((box, i) => {
       // A cascading standby is level with its source if there is room. The other columns are centered.
-      const wanted = depth > 3 ? boxes.find((each) => each.key === box.inputs[0].from).row : (rows - column.length) / 2;
-      const row = Math.min(Math.max(wanted, free), rows - column.length + i);
+      const preferredRow = depth > 3 ? boxes.find((each) => each.key === box.inputs[0].from).row : (rows - column.length) / 2;
+      const row = Math.min(Math.max(preferredRow, free), rows - column.length + i);
       Object.assign(box, {row, x: depth * (width - boxWidth) / (count - 1), y: row * rowHeight, width: boxWidth});
       free = row + 1;
     });

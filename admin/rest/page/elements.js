@@ -5,11 +5,11 @@ const $ = (id) => document.getElementById(id);
 // Strings from servers and clients become text nodes, and are never parsed as HTML.
 function make(name, options = {}, ...children) {
   const {className, ...rest} = options;
-  const made = document.createElement(name);
-  if (className) made.className = className;
-  Object.assign(made, rest);
-  made.append(...children.map((each) => each instanceof Node ? each : String(each)));
-  return made;
+  const element = document.createElement(name);
+  if (className) element.className = className;
+  Object.assign(element, rest);
+  element.append(...children.map((each) => each instanceof Node ? each : String(each)));
+  return element;
 }
 
 function factList(facts) {
@@ -25,10 +25,10 @@ function table(columns, rows) {
 }
 
 function shape(name, attributes, ...children) {
-  const made = document.createElementNS("http://www.w3.org/2000/svg", name);
-  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
-  made.append(...children);
-  return made;
+  const element = document.createElementNS("http://www.w3.org/2000/svg", name);
+  for (const [key, value] of Object.entries(attributes)) element.setAttribute(key, value);
+  element.append(...children);
+  return element;
 }
 
 function bytes(count) {

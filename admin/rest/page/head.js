@@ -23,9 +23,9 @@ function showHead({version, ready, degraded, paused, problems}) {
   document.title = `pgtorii: ${state}`;
   $("inside").classList.remove("stale");
   // An unchanged list is kept, so that the user can select a command in it.
-  const listed = JSON.stringify(problems);
-  if (listed !== shownProblems) $("problems").replaceChildren(...problems.map(problemItem));
-  shownProblems = listed;
+  const serialized = JSON.stringify(problems);
+  if (serialized !== shownProblems) $("problems").replaceChildren(...problems.map(problemItem));
+  shownProblems = serialized;
 }
 
 function showStale(cause, updatedAt) {

@@ -3,19 +3,19 @@
 const period = 2000;
 const staleAfter = 3 * period;
 let updatedAt = null;
-let isAsking = false;
+let isRefreshing = false;
 let sessionLimit = 25;
 
-async function ask(path, body) {
+async function callApi(path, body) {
   const headers = {Authorization: sessionStorage.getItem("credentials") ?? ""};
   if (body) headers["Content-Type"] = "application/json";
   const options = {headers, credentials: "omit", method: body ? "POST" : "GET"};
   if (body) options.body = JSON.stringify(body);
   else options.signal = AbortSignal.timeout(15000);
   const response = await fetch(path, options);
-  const told = await response.json();
-  if (response.ok) return told;
-  const error = new Error([told.error, told.detail].filter(Boolean).join(": "));
+  const payload = await response.json();
+  if (response.ok) return payload;
+  const error = new Error([payload.error, payload.detail].filter(Boolean).join(": "));
   error.status = response.status;
   throw error;
 }
@@ -29,11 +29,11 @@ function confirmed(question) {
   }).finally(() => $("question").close());
 }
 
-async function act(question, path, body = {}) {
+async function confirmAndPost(question, path, body = {}) {
   if (!await confirmed(question)) return;
   $("trouble").textContent = "";
   try {
-    await ask(path, body);
+    await callApi(path, body);
   } catch (error) {
     $("trouble").textContent = error.message;
   }
@@ -48,14 +48,14 @@ function tick() {
 }
 
 async function refresh() {
-  if (isAsking || document.hidden) return;
-  isAsking = true;
+  if (isRefreshing || document.hidden) return;
+  isRefreshing = true;
   const credentials = sessionStorage.getItem("credentials");
   try {
     const paths = ["overview", "servers", "watchdog", "samples", "pools", `sessions?order=pool&limit=${sessionLimit}`,
       `queries?order=${$("order").value}&limit=15`, "events"];
     const [overview, {servers}, watchdog, samples, pools, sessions, queries, events] = await Promise.all(
-      paths.map((each) => ask(`/api/${each}`)));
+      paths.map((each) => callApi(`/api/${each}`)));
     $("door").hidden = true;
     $("inside").hidden = $("leave").hidden = false;
     updatedAt = Date.now();
@@ -72,20 +72,20 @@ async function refresh() {
   } catch (error) {
     // The user has logged in meanwhile, and this error says nothing about the new credentials.
     if (credentials !== sessionStorage.getItem("credentials")) {
-      isAsking = false;
+      isRefreshing = false;
       return refresh();
     }
-    const isStranger = error.status === 401;
-    if (isStranger) {
+    const isUnauthorized = error.status === 401;
+    if (isUnauthorized) {
       if (credentials) $("denied").textContent = "Authentication failed.";
       sessionStorage.removeItem("credentials");
     }
-    $("door").hidden = !isStranger;
-    if (isStranger) $("inside").hidden = $("leave").hidden = true;
-    if (isStranger) updatedAt = null;
-    showStale(isStranger ? "" : error.status ? error.message : "no response", updatedAt);
+    $("door").hidden = !isUnauthorized;
+    if (isUnauthorized) $("inside").hidden = $("leave").hidden = true;
+    if (isUnauthorized) updatedAt = null;
+    showStale(isUnauthorized ? "" : error.status ? error.message : "no response", updatedAt);
   }
-  isAsking = false;
+  isRefreshing = false;
 }
 
 $("login").onsubmit = (event) => {
@@ -105,12 +105,12 @@ $("more").onclick = () => {
   refresh();
 };
 $("order").onchange = refresh;
-$("reset").onclick = () => act("Reset the query statistics of all users?", "/api/queries/reset");
+$("reset").onclick = () => confirmAndPost("Reset the query statistics of all users?", "/api/queries/reset");
 $("explain").onsubmit = async (event) => {
   event.preventDefault();
   $("answer").hidden = false;
   try {
-    $("answer").textContent = (await ask("/api/route", {sql: $("sql").value})).lines.join("\n");
+    $("answer").textContent = (await callApi("/api/route", {sql: $("sql").value})).lines.join("\n");
   } catch (error) {
     $("answer").textContent = error.message;
   }

@@ -1,9 +1,9 @@
 // Plots the series of /api/samples.
 
 // Returns a round upper end for an axis. `base` is 1024 for bytes.
-function axisTop(most, base = 1000) {
-  const unit = base ** Math.floor(Math.log(most) / Math.log(base));
-  return [1, 2, 4, 6, 10, 20, 40, 60, 100, 200, 400, 600, base].find((each) => each * unit >= most) * unit;
+function axisTop(maximum, base = 1000) {
+  const unit = base ** Math.floor(Math.log(maximum) / Math.log(base));
+  return [1, 2, 4, 6, 10, 20, 40, 60, 100, 200, 400, 600, base].find((each) => each * unit >= maximum) * unit;
 }
 
 // Returns the line and its area in a square of 100 units. A null value leaves a gap.
@@ -29,7 +29,7 @@ function plot(samples, {name, title, series, format, least, base}) {
   const top = axisTop(Math.max(peak, least), base);
   const current = series.map((each) => each.values.at(-1)).filter(Number.isFinite);
   const color = (i) => `var(--series-${i % 7})`;
-  const made = make("figure", {className: "card plot"},
+  const element = make("figure", {className: "card plot"},
     make("figcaption", {}, make("span", {className: "note"}, title),
       make("b", {}, current.length ? format(Math.max(...current)) : "–")),
     make("div", {className: "axis"}, make("span", {}, format(top)),
@@ -39,8 +39,8 @@ function plot(samples, {name, title, series, format, least, base}) {
     make("div", {className: "axis"}, make("span", {}, `${samples.window_seconds / 60} min ago`), make("span", {}, "now")),
     make("div", {className: "legend"}, ...series.flatMap((each, i) =>
       each.label ? [make("span", {}, make("i", {style: `background: ${color(i)}`}), each.label)] : [])));
-  made.dataset.plot = name;
-  return made;
+  element.dataset.plot = name;
+  return element;
 }
 
 function showPlots(samples, servers) {

@@ -14,22 +14,22 @@ function card(server, samples, problems) {
   ];
   const path = `/api/servers/${server.id}`;
   const button = (text, question, verb) =>
-    make("button", {onclick: () => act(question, `${path}/${verb}`)}, text);
+    make("button", {onclick: () => confirmAndPost(question, `${path}/${verb}`)}, text);
   const actions = make("div", {className: "actions"});
   if (isUp(server) && server.role === "standby")
     actions.append(button("Promote", `Promote ${name} to primary? Clients stay connected.` +
       ($("blocked").textContent ? " Commits that it has not received will be lost." : ""), "promote"));
   if (isUp(server)) actions.append(button("Detach", `Detach ${name}? Clients will stop using it.`, "detach"));
   if (!isUp(server)) actions.append(button("Attach", `Attach ${name}? Clients will use it again.`, "attach"));
-  const made = make("article", {className: `card ${server.role}`},
+  const element = make("article", {className: `card ${server.role}`},
     make("h3", {}, make("span", {className: `dot ${toneOf(server, problems)}`}), `Node ${server.id}`,
       make("span", {className: "tag"}, server.role)),
     plotArea("load", "Statements per second", curve(samples, load, Math.max(...load, 1), "var(--blue)")),
     factList(facts),
     actions);
-  made.dataset.id = server.id;
-  made.dataset.role = server.role;
-  return made;
+  element.dataset.id = server.id;
+  element.dataset.role = server.role;
+  return element;
 }
 
 function showOverview(seen) {
@@ -38,10 +38,10 @@ function showOverview(seen) {
     queries: seen.queries};
   $("clients").replaceChildren(...Object.entries(numbers).map(([name, count]) =>
     make("div", {}, make("b", {}, count.toLocaleString()), make("span", {}, name))));
-  const most = Math.max(...seen.routes.map((each) => each.queries), 1);
+  const maximum = Math.max(...seen.routes.map((each) => each.queries), 1);
   const rows = seen.routes.sort((a, b) => b.queries - a.queries).slice(0, 8).map((each) => {
     const bar = make("div", {className: "bar"});
-    bar.style.width = `${each.queries / most * 100}%`;
+    bar.style.width = `${each.queries / maximum * 100}%`;
     return [each.why, each.queries.toLocaleString(), bar];
   });
   $("routes").replaceChildren(rows.length ? table([["reason"], ["queries", "n"], [""]], rows)
@@ -70,7 +70,7 @@ function poolUse(session) {
 function sessionRow(session) {
   const name = `session ${session.pid} of user "${session.user}" from ${session.client}`;
   const button = (text, question, verb) =>
-    make("button", {className: verb, onclick: () => act(question, `/api/sessions/${session.pid}/${verb}`)}, text);
+    make("button", {className: verb, onclick: () => confirmAndPost(question, `/api/sessions/${session.pid}/${verb}`)}, text);
   const actions = make("span");
   if (session.pid) actions.append(button("Terminate", `Terminate ${name}?` +
     " Its statement is canceled, and an open transaction is rolled back unless it is committing.", "terminate"));
@@ -118,7 +118,7 @@ function showEvents({events}) {
   $("paused").replaceChildren(...pauses.map((each) =>
     make("p", {className: "card"}, make("b", {className: "wrong"}, "Automatic failover is paused. "),
       `${each.detail} `,
-      make("button", {onclick: () => act("Resume automatic failover?", "/api/failover/resume")}, "Resume"))));
+      make("button", {onclick: () => confirmAndPost("Resume automatic failover?", "/api/failover/resume")}, "Resume"))));
   $("blocked").replaceChildren(...events.filter((each) => each.outcome === "blocked").map((each) =>
     make("p", {className: "card"}, make("b", {className: "wrong"}, `Blocked: ${each.kind}. `),
       `${each.detail} ${each.hint}`)));
