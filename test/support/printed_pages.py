@@ -208,7 +208,7 @@ def test_authentication(cluster):
 
 
 def test_pooling(cluster):
-    settings, show, limits, pins, tenant, signals = blocks_of(ROOT / "docs/pooling.md")
+    settings, show, limits, pins, sessions, tenant, signals = blocks_of(ROOT / "docs/pooling.md")
     machine = Machine(cluster)
     machine.play(f"{settings}\n{limits}")
     with machine.served():
@@ -217,6 +217,8 @@ def test_pooling(cluster):
         assert machine.run(show).count("pool_pid") == 2
         assert "(0 rows)" in machine.run(pins)
         assert "(1 row)" in machine.run(pins.replace("-c", "-c 'CREATE TEMP TABLE pinning ()' -c"))
+        listed = machine.run("psql -X", f"CREATE TEMP TABLE pinning ();\n\\! {sessions} -sSf\n")
+        assert re.search(r'"pin_reason": ?"temporary', listed), listed
         assert machine.play(tenant) == "17\n"
         # The session terminates itself.
         own = "SELECT pg_backend_pid() AS id \\gset\n" + re.sub(r"\d+", ":id", signals)
@@ -281,10 +283,12 @@ def test_operating(cluster):
 def test_load_balancers(cluster):
     """haproxy.py runs the configuration of HAProxy."""
     machine = Machine(cluster)
-    *_, restart = blocks_of(ROOT / "docs/load-balancers.md")
+    settings, *_, restart = blocks_of(ROOT / "docs/load-balancers.md")
+    machine.write("pgpool_node_id", "0\n")
+    machine.play(settings)
     probe = "curl -sf http://localhost:9990/readyz/instance"
     with machine.served():
-        assert machine.does(probe)
+        harness.wait_until(lambda: machine.does(probe), "the instance is ready")
         machine.run(restart.splitlines()[0])
         assert not machine.does(probe)
 
@@ -450,13 +454,15 @@ def test_route(cluster):
 
 def test_failover_and_maintenance(cluster):
     """The last one: it changes the primary."""
-    automatic, rehearse, synchronous, resolve, history, promote, script = blocks_of(ROOT / "docs/failover.md")
+    (superuser, rehearse, automatic, synchronous, resolve, history, promote,
+     script) = blocks_of(ROOT / "docs/failover.md")
     switchover, restart, detach, pause, _, added, drop_slot, upgrade = blocks_of(ROOT / "docs/maintenance.md")
     machine = Machine(cluster, automatic)
     for settings in (synchronous, resolve, script, restart, added):
         machine.play(settings)
     cluster.run("SELECT pg_create_physical_replication_slot('db4')")
     cluster.run(drop_slot)
+    cluster.run(f"BEGIN; CREATE ROLE rehearsed; {superuser.replace('pgtorii', 'rehearsed')} ROLLBACK")
     for server in cluster.servers:  # the rehearsal compares their rules
         server.write_hba()
     dry_run, switch = switchover.splitlines()
