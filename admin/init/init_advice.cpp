@@ -56,6 +56,12 @@ void print_failover_advice(const plan& setup, std::ostream& terminal)
         return;
     }
     for (std::size_t i = 1; i < servers.size(); ++i) {
+        if (setup.node_names[i] == "walreceiver")
+            terminal << fmt::format(
+                "Node {0} has the default name \"walreceiver\", which another standby would share. "
+                "Set a unique name in backend_application_name{0}, and as application_name in "
+                "primary_conninfo on {1}.\n",
+                i, servers[i].where.text());
         if (setup.node_names[i] == servers[i].application_name) continue;
         terminal << fmt::format("Node {} has no unique name: set application_name={} in "
                                 "primary_conninfo on {}, and reload that server.\n",
@@ -111,7 +117,7 @@ void print_start_steps(const plan& setup, std::ostream& terminal)
 
 }  // namespace
 
-void print_advice(const plan& setup, std::ostream& terminal)
+void print_advice(const plan& setup, bool has_errors, std::ostream& terminal)
 {
     terminal << fmt::format(
         "pgtorii will serve {} at a time (num_init_children); further clients wait. "
@@ -126,6 +132,7 @@ void print_advice(const plan& setup, std::ostream& terminal)
     else
         print_failover_advice(setup, terminal);
     if (!setup.opts.applies_sql) print_sql_steps(setup, terminal);
+    if (has_errors) terminal << "Correct the errors above before you continue.\n";
     if (setup.opts.is_multi_host())
         print_site_steps(setup, terminal);
     else

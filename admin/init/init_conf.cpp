@@ -11,7 +11,8 @@ namespace {
 
 constexpr std::string_view failover_template = R"(
 # Automatic failover with synchronous replication. Commits then wait for a standby.
-# Run ALTER ROLE {} SUPERUSER on the primary, enable both lines, and run pgtorii check.
+# Run ALTER ROLE {} SUPERUSER on the primary, and enable both lines.
+# Then run pgtorii reload and pgtorii check.
 #auto_promote = on
 #synchronous_mode = on
 )";

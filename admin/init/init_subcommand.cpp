@@ -85,7 +85,7 @@ int initialize(const request& opts, const secret_prompt& prompt, std::ostream& o
     terminal << fmt::format("The files are in {}{}.\n", config::printable(opts.directory.string()),
                             is_applied ? ", and the SQL has been run" : "");
     const int code = is_applied ? check_generated_config(setup, terminal) : int{opts.applies_sql};
-    print_advice(setup, terminal);
+    print_advice(setup, code != 0, terminal);
     return code;
 }
 

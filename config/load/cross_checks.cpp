@@ -225,6 +225,23 @@ void check_address_lists(const settings& values, findings& found)
     }
 }
 
+/// peer_hosts shows that there are several instances, but only the watchdog coordinates them.
+void check_uncoordinated_failover(const settings& values, findings& found)
+{
+    if (values.peer_hosts.empty() || values.use_watchdog ||
+        values.cluster_manager != failover_manager::builtin)
+        return;
+    if (!values.auto_promote && values.failover_command.empty() &&
+        values.synchronous_mode == sync_mode::off)
+        return;
+    found.push_back({severity::warning,
+                     "peer_hosts",
+                     {"the instances in peer_hosts do not coordinate failovers: each can promote "
+                      "a different standby",
+                      "Set use_watchdog = on, or leave failover to a cluster manager and set "
+                      "cluster_manager."}});
+}
+
 /// Watchdog nodes don't report writes to each other; only memcached carries invalidations.
 void check_watchdog_cache(const settings& values, findings& found)
 {
@@ -296,6 +313,7 @@ std::vector<finding> cross_check(const settings& values)
     check_password_command(values, found);
     check_database_names(values, found);
     check_address_lists(values, found);
+    check_uncoordinated_failover(values, found);
     check_watchdog(values, found);
     check_watchdog_cache(values, found);
     check_causal_reads(values, found);

@@ -33,6 +33,16 @@ void commit_alerts::watch_writes()
                             record_.primary));
 }
 
+std::string commit_wait_hint(int primary_id, bool is_list_managed, config::sync_mode mode)
+{
+    if (!is_list_managed)
+        return fmt::format(
+            "Make another server a standby of node {}, or change synchronous_standby_names there.",
+            primary_id);
+    return fmt::format("Make another server an attached standby of node {}{}.", primary_id,
+                       mode == config::sync_mode::on ? "" : ", or set synchronous_mode = on");
+}
+
 void commit_alerts::watch_commits()
 {
     const bool is_serving = !record_.plan.is_active() && condition() == primary_condition::fit;
@@ -49,10 +59,7 @@ void commit_alerts::watch_commits()
         fmt::format("commits on node {} wait for synchronous standbys", record_.primary),
         fmt::format("Too few of the standbys in synchronous_standby_names = '{}' stream from it.",
                     primary()->facts.synchronous_names.value_or("")),
-        fmt::format("Make another server {} of node {}, or {}.",
-                    record_.sync.is_owned ? "an attached standby" : "a standby", record_.primary,
-                    record_.sync.is_owned ? "set synchronous_mode = on"
-                                          : "change synchronous_standby_names there"));
+        commit_wait_hint(record_.primary, record_.sync.is_owned, rules().synchronous_mode));
 }
 
 /// Servers are probed at different times, so a standby that has just been repointed can look like

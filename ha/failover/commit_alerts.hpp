@@ -28,4 +28,8 @@ private:
     part_state& state_;
 };
 
+/// Returns the remedy for commits that wait for synchronous standbys. `is_list_managed` is true if
+/// pgtorii maintains synchronous_standby_names.
+std::string commit_wait_hint(int primary_id, bool is_list_managed, config::sync_mode mode);
+
 }  // namespace pgtorii::ha

@@ -195,7 +195,10 @@ task<> client_login::refuse_unknown_user()
 {
     if (!has_lookup_failed_)
         return refuse_login(protocol::password_failed(client_.user()),
-                            "there is no password for this user");
+                            client_.settings->auth_query.empty()
+                                ? "there is no password for this user"
+                                : "auth_query returned no password for this user: the role may not "
+                                  "exist, have NOLOGIN, or have no password or an expired one");
     return refuse_login({.severity = "FATAL",
                          .sqlstate = "57P03",
                          .message = "could not verify the password, because auth_query failed",

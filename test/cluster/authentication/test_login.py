@@ -110,6 +110,15 @@ def test_auth_query_needs_no_file(cluster):
                 check_passwords(gate, "member")  # by a role that he is in through another one
 
 
+def test_the_log_lists_why_auth_query_may_return_no_password(cluster):
+    cluster.run("CREATE ROLE locked_out NOLOGIN PASSWORD 'right'")
+    query = "SELECT rolname, rolpassword FROM pg_authid WHERE rolname = $1 AND rolcanlogin"
+    files = {"pool_hba.conf": "host all all 127.0.0.1/32 scram-sha-256\n"}
+    with Gate(cluster, files=files, enable_pool_hba="on", auth_query=query, waits=False, auth_delay=0) as gate:
+        harness.wait_until(lambda: outcome(gate, "locked_out", "right") == "28P01", "the login is refused")
+        gate.log.wait_for("the role may not exist, have NOLOGIN")
+
+
 def test_auth_query_by_the_function_of_the_manual(cluster):
     """Its user has no rights but that one."""
     page = (Path(__file__).parents[3] / "docs" / "authentication.md").read_text()

@@ -253,3 +253,12 @@ def test_an_incomplete_request_times_out_and_blocks_no_other():
         assert Web(gate).get("/api/servers").status == 200
         assert slow.recv(100) == b""
         assert Web(gate).get("/api/servers").status == 200
+
+
+def test_neither_of_two_primaries_is_shown_as_a_standby():
+    with harness.Cluster(1) as cluster:
+        cluster.standbys[0].promote()
+        cluster.primary.run("CREATE TABLE diverged ()")
+        with Gate(cluster, waits=False, **web.ACCESS) as gate:
+            roles = [each["role"] for each in Web(gate).get("/api/servers").json["servers"]]
+            assert "unknown" in roles and "standby" not in roles, roles

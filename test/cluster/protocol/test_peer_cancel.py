@@ -269,3 +269,16 @@ def test_the_life_check_sends_a_proxy_header_where_one_is_required(cluster):
             harness.wait_until(lambda: gate.log.since(mark).count("SELECT 4711") >= 5, "the checks succeed")
         counted = results(gate, "proxy_headers")
         assert counted["missing"] < counted["local"] and counted["unexpected"] <= NODE_COUNT
+
+
+def test_peers_that_fail_over_independently_cause_a_warning(cluster):
+    with Gate(cluster) as gate:
+        def warns(**settings) -> bool:
+            gate.write_conf(**{"peer_hosts": "127.0.0.1", "auto_promote": "off", "failover_command": "",
+                               "synchronous_mode": "off", "cluster_manager": "builtin", **settings})
+            checked = subprocess.run([gate.program, "--check-config", "-f", gate.conf], capture_output=True, text=True)
+            return "do not coordinate failovers" in checked.stdout + checked.stderr
+        assert warns(auto_promote="on") and warns(failover_command="true") and warns(synchronous_mode="on")
+        assert not warns()
+        assert not warns(auto_promote="on", peer_hosts="")
+        assert not warns(failover_command="true", cluster_manager="none")

@@ -1,11 +1,13 @@
 #include "admin/init/init_plan.hpp"
 
+#include "admin/init/init_advice.hpp"
 #include "admin/init/init_files.hpp"
 #include "admin/init/init_names.hpp"
 
 #include <catch2/catch.hpp>
 
 #include <map>
+#include <sstream>
 
 namespace pgtorii::admin::init {
 namespace {
@@ -81,6 +83,31 @@ TEST_CASE("Each host of a site gets only the files that it needs")
     CHECK(!files.contains("192.0.2.7/rejoin.pgpass"));
     CHECK(files.contains("192.0.2.3/rejoin.pgpass"));
     CHECK(!files.contains("192.0.2.3/pool_passwd"));
+}
+
+std::string advice_for(const survey& cluster, bool has_errors)
+{
+    plan setup{};
+    setup.cluster = cluster;
+    setup.node_names = node_names_of(cluster);
+    std::ostringstream terminal;
+    print_advice(setup, has_errors, terminal);
+    return terminal.str();
+}
+
+TEST_CASE("init asks to correct errors before pgtorii is started")
+{
+    CHECK_THAT(advice_for(three_servers(), true),
+               Catch::Contains("errors above before you continue.\nStart pgtorii"));
+    CHECK_THAT(advice_for(three_servers(), false), !Catch::Contains("errors"));
+}
+
+TEST_CASE("init points out a standby that is named walreceiver")
+{
+    auto cluster = three_servers();
+    CHECK_THAT(advice_for(cluster, false), !Catch::Contains("default name"));
+    cluster.servers[1].application_name = "walreceiver";
+    CHECK_THAT(advice_for(cluster, false), Catch::Contains("Node 1 has the default name"));
 }
 
 TEST_CASE("Only default names are replaced with host names")
