@@ -129,7 +129,13 @@ std::string objection_to_promoted(const cluster_record& record, const cluster_ev
         record.plan.commands_run.empty() &&
         choose_candidate(record, observed, config, true).node >= 0)
         return fmt::format("Node {} was promoted, but a standby has more WAL.", id);
-    // A promotion after the primary failed was deliberate, so it is accepted.
+    // A promotion that an earlier plan ordered can finish long after the primary has resumed
+    // committing. plan.loss is empty until the present plan orders one.
+    const bool may_be_left_over =
+        node.was_abandoned && record.plan.loss.empty() && !record.node(old.id()).has_standby_signal;
+    const auto& risk = config.requires_proof() ? loss.proof.risk : loss.proof.evident_risk;
+    if (may_be_left_over && !risk.empty() && config.guard != config::sync_guard::off) return risk;
+    // Any other promotion after the primary failed was deliberate, so it is accepted.
     if (promoted.progress.standby_at > failed_at) return {};
     if (node.state == node_state::former_primary && facts.timeline == record.timeline)
         return fmt::format("Node {} is a former primary.", id);

@@ -11,21 +11,41 @@ namespace pgtorii::ha {
 
 using config::message_level;
 
+namespace {
+
+/// Returns true if the proof for `successor` holds even if unsealed standbys reconnect.
+bool is_sealed_off(cluster_record record, const cluster_evidence& observed,
+                   const server_evidence& successor)
+{
+    record.sync.is_owned = true;  // the proof of synchronous_mode accepts only seals
+    const auto proof = loss_with(record, observed, successor).proof;
+    return proof.risk.empty() && proof.unsealed.empty();
+}
+
+}  // namespace
+
 wal_loss plan_runner::assess_loss(const server_evidence& successor)
 {
     auto loss = loss_with(record_, observed_, successor);
     // A restart hides where a candidate forked, but no client has written since it was checked.
     auto& known = state_.candidates[successor.id()];
     const auto last_commit = known.last_commit_lsn;
+    const auto fork = successor.facts.fork_lsn;
+    const bool was_safe = known.safe_in_plan == record_.plan.event;
+    // Seals last as long as the plan, so a late promotion needs no second answer from the standbys.
+    const bool is_still_safe = was_safe && known.was_sealed &&
+                               fork >= std::max(known.safe_lsn, record_.sync.confirmed_lsn);
     const bool was_checked = loss.is_known
-                                 ? last_commit != 0 && successor.facts.fork_lsn >= last_commit
-                                 : last_commit != 0 || known.safe_in_plan == record_.plan.event;
+                                 ? (last_commit != 0 ? fork >= last_commit : is_still_safe)
+                                 : last_commit != 0 || was_safe;
     if (was_checked && !is_foreign(record_, successor.facts) &&
         successor.facts.timeline > record_.timeline)
         loss.proof = {.unknown_standbys = last_commit != 0 ? "" : known.unproven};
     if (state_.fencing == fence_state::succeeded || (primary() && primary()->is_standby()))
         loss.proof.unsealed.clear();
     known.safe_in_plan = loss.proof.risk.empty() ? record_.plan.event : 0;
+    known.safe_lsn = successor.facts.received_lsn;
+    known.was_sealed = is_sealed_off(record_, observed_, successor);
     known.unproven = loss.proof.gap();
     return loss;
 }

@@ -86,6 +86,9 @@ void node_states::track_nodes()
             node.history = node_history::unwatched;
         if (compares && each.is_standby()) track_standby(each);
         if (compares && each.is_writable()) track_writable(each);
+        if (compares && node.history != node_history::diverged &&
+            may_have_followed_rival(record_, observed_, each))
+            node.history = node_history::unwatched;
         if (node.state == node_state::serving && each.is_lost && each.has_failed &&
             !each.is_detached) {
             const bool stays_down = config_.keeps_lost_away && !is_observer_;

@@ -45,6 +45,8 @@ public:
         /// The event number of the failover in which the candidate was found to have all
         /// synchronous commits.
         std::uint64_t safe_in_plan = 0;
+        std::uint64_t safe_lsn = 0;  ///< The end of its WAL at that time.
+        bool was_sealed = false;     ///< Seals have kept the old primary from committing since.
         /// Why that finding was not a complete proof; empty if it was.
         std::string unproven{};
         /// The end of the old primary's last commit in a canceled switchover to this candidate. It

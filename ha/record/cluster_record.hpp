@@ -28,7 +28,7 @@ enum class node_history : std::uint8_t {
     unknown,    ///< Not verified since the primary's timeline began.
     current,    ///< It is on the primary's timeline.
     diverged,   ///< It was promoted beside the primary, or streamed from such a server.
-    unwatched,  ///< Unknown, and it has been unreachable: it may have been promoted meanwhile.
+    unwatched,  ///< Unknown, and it may have changed its timeline while no probe could see that.
 };
 
 enum class sync_role : std::uint8_t {

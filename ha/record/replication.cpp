@@ -38,6 +38,19 @@ bool has_other_source(const cluster_evidence& observed, const server_evidence& s
     });
 }
 
+bool is_sender_address(const server_evidence& server, const server_facts& standby)
+{
+    return server.config.is_configured && server.config.hostname == standby.sender_host &&
+           server.config.port == standby.sender_port;
+}
+
+bool has_receiver(const server_evidence& server, const std::string& name)
+{
+    return std::ranges::any_of(server.facts.receivers, [&](const replication_row& row) {
+        return normalized_name(row.application_name) == name;
+    });
+}
+
 }  // namespace
 
 std::string standby_name_of(const cluster_record& record, const server_evidence& server)
@@ -58,18 +71,13 @@ const server_evidence* sender_of(const cluster_record& record, const cluster_evi
 {
     if (!standby.is_standby() || !standby.facts.is_receiving) return nullptr;
     for (const auto& each : observed.servers) {
-        if (each.config.is_configured && each.config.hostname == standby.facts.sender_host &&
-            each.config.port == standby.facts.sender_port)
-            return &each;
+        if (is_sender_address(each, standby.facts)) return &each;
     }
     // Replication may use other addresses than pgtorii does.
     const auto name = standby_name_of(record, standby);
     const server_evidence* found = nullptr;
     for (const auto& each : observed.servers) {
-        const bool lists_standby = std::ranges::any_of(each.facts.receivers, [&](const auto& row) {
-            return normalized_name(row.application_name) == name;
-        });
-        if (!each.answers || each.id() == standby.id() || !lists_standby) continue;
+        if (!each.answers || each.id() == standby.id() || !has_receiver(each, name)) continue;
         if (found) return nullptr;
         found = &each;
     }
@@ -144,6 +152,25 @@ node_history history_of(const cluster_record& record, const cluster_evidence& ob
     const bool is_timeline_conclusive =
         is_timeline_unique && (before != unwatched || is_restoring_archive);
     return facts.timeline == record.timeline && is_timeline_conclusive ? current : before;
+}
+
+bool may_have_followed_rival(const cluster_record& record, const cluster_evidence& observed,
+                             const server_evidence& standby)
+{
+    const auto& facts = standby.facts;
+    if (standby.answers && (facts.is_receiving || !facts.in_recovery)) return false;
+    return std::ranges::any_of(observed.servers, [&](const server_evidence& each) {
+        const bool is_rival = each.facts.timeline > record.timeline ||
+                              record.node(each.id()).history == node_history::diverged;
+        if (!is_rival || !each.answers || each.id() == record.primary ||
+            is_foreign(record, each.facts))
+            return false;
+        const bool was_moved = std::ranges::any_of(record.moved, [&](const moved_standby& move) {
+            return move.node == standby.id() && move.candidate == each.id();
+        });
+        return was_moved || is_sender_address(each, facts) ||
+               (!standby.answers && has_receiver(each, standby_name_of(record, standby)));
+    });
 }
 
 bool is_current_standby(const cluster_record& record, const server_evidence& server)

@@ -36,6 +36,12 @@ bool has_standbys(const cluster_record& record, const cluster_evidence& observed
 node_history history_of(const cluster_record& record, const cluster_evidence& observed,
                         const server_evidence& standby);
 
+/// Returns true if a standby that is unreachable or disconnected was pointed at a server that has
+/// left the primary's timeline. Its own answer cannot show whether it followed: without a WAL
+/// receiver it reports the timeline in its control file, which lags behind replay.
+bool may_have_followed_rival(const cluster_record& record, const cluster_evidence& observed,
+                             const server_evidence& standby);
+
 /// Whether the server answers as a standby on the recorded timeline.
 bool is_current_standby(const cluster_record& record, const server_evidence& server);
 

@@ -222,6 +222,59 @@ TEST_CASE("The candidate of a canceled switchover with a restart turns out to be
     CHECK_NOTHROW(schedule.run());
 }
 
+TEST_CASE("The proof for a candidate still holds when its promotion finishes late")
+{
+    CHECK_NOTHROW(fault_schedule{6994}.run());
+    for (const auto seed : {2393U, 3272U}) {
+        fault_schedule schedule{seed};
+        schedule.add_maintenance();
+        schedule.add_synchronous_mode();
+        CHECK_NOTHROW(schedule.run());
+    }
+}
+
+TEST_CASE("A standby that followed a false primary while it rejected probes gets no reads")
+{
+    fault_schedule schedule{GENERATE(4118U, 6592U)};
+    schedule.add_maintenance();
+    CHECK_NOTHROW(schedule.run());
+}
+
+TEST_CASE("A promotion left over from a canceled failover does not discard later commits")
+{
+    failover_world world;
+    auto& db = world.db;
+    db.synchronous_names = "ANY 1 (db1, db2)";
+    db.synchronous_count = 1;
+    db.synchronous_nodes = {1, 2};
+    world.start();
+    world.run_for(3s);
+    db[0].runs = false;
+    db[1].wal = db[2].wal = db[0].wal;
+    db.advance(1);
+    db[1].is_replay_blocked = db[1].is_cut = true;
+    world.run_for(15s);
+    REQUIRE(db[1].is_promoting);
+
+    db[1].is_frozen = true;
+    db.start(0);
+    const int before = world.commit_count;
+    world.run_for(30s);
+    REQUIRE(world.view().primary == 0);
+    REQUIRE(world.commit_count > before);
+
+    db[0].runs = db[2].runs = db[1].is_frozen = false;
+    world.run_for(15s);
+    db[1].is_replay_blocked = false;
+    world.run_for(15s);
+    CHECK(world.view().primary == -1);
+    CHECK_THAT(world.hint(), Catch::Contains("pcp_promote_node -n 1"));
+
+    db.start(2);
+    world.run_for(15s);
+    CHECK(world.view().primary == 2);
+}
+
 TEST_CASE(
     "However servers, scripts and administrators fail: no commit is lost unreported, and no hang")
 {
