@@ -63,13 +63,14 @@ std::string_view down_reason_of(const ha::node_view& node, const ha::server_evid
     return word_of(is_outdated ? unreachable : why);
 }
 
-/// Returns "unknown" for a server that is not the primary and was not last seen in recovery.
+/// Returns "unknown" for a second writable server, and for one that is down and was not a standby.
 /// SHOW POOL_NODES, like Pgpool-II, calls every server except the primary a standby.
 std::string_view known_role_of(const ha::node_view& node, const admin_source& source)
 {
     const auto role = role_of(node, source);
-    const bool is_unknown = role == "standby" && node.pg_role != ha::node_role::standby;
-    return is_unknown ? "unknown" : role;
+    const bool is_doubtful = node.is_valid() ? node.pg_role == ha::node_role::primary
+                                             : node.pg_role != ha::node_role::standby;
+    return role == "standby" && is_doubtful ? "unknown" : role;
 }
 
 void add_replication_state(json::object& server, const ha::node_view& node,
