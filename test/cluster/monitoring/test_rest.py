@@ -260,5 +260,8 @@ def test_neither_of_two_primaries_is_shown_as_a_standby():
         cluster.standbys[0].promote()
         cluster.primary.run("CREATE TABLE diverged ()")
         with Gate(cluster, waits=False, **web.ACCESS) as gate:
-            roles = [each["role"] for each in Web(gate).get("/api/servers").json["servers"]]
-            assert "unknown" in roles and "standby" not in roles, roles
+            def roles() -> list[str]:
+                return [each["role"] for each in Web(gate).get("/api/servers").json["servers"]]
+
+            harness.wait_until(lambda: "standby" not in roles(), "both servers are probed")
+            assert "unknown" in roles()
