@@ -13,11 +13,11 @@ using config::message_level;
 
 namespace {
 
-/// Returns true if the proof for `successor` holds even if unsealed standbys reconnect.
+/// Returns true if `successor` lacks no commit even if standbys reconnect to the old primary.
 bool is_sealed_off(cluster_record record, const cluster_evidence& observed,
                    const server_evidence& successor)
 {
-    record.sync.is_owned = true;  // the proof of synchronous_mode accepts only seals
+    record.sync.is_owned = true;  // as in synchronous_mode: a standby must be unable to reconnect
     const auto proof = loss_with(record, observed, successor).proof;
     return proof.risk.empty() && proof.unsealed.empty();
 }

@@ -44,7 +44,7 @@ struct effect_check {
     /// `last` is the connection's last `baseline`. Returns nullopt if the value is malformed.
     static std::optional<effect_check> read(std::string_view value,
                                             const counter_baseline& last = {});
-    /// Returns what the connection may have changed since any connection reported `before`.
+    /// Returns the widest DDL that the connection may have run since the counters were `before`.
     ddl_scope changes_since(const counters& before) const;
 };
 

@@ -13,7 +13,7 @@ from .archive import pending_segments
 from .cluster import Cluster, Server, wait_for
 from .connection import Failed
 from .history import Command, Finding, History
-from .observer import Observer
+from .observer import PrimaryWatch
 from .proxies import STARTUP_GRACE, Proxies, is_in_use
 
 WRITE_TIMEOUT = STARTUP_GRACE + 1  # seconds without a write before the administrator looks for a hint
@@ -23,7 +23,7 @@ PCP_LETTERS = {"promote": "J", "attach": "C", "detach": "D"}
 
 
 class Administrator:
-    def __init__(self, cluster: Cluster, proxies: Proxies, observer: Observer, history: History, note):
+    def __init__(self, cluster: Cluster, proxies: Proxies, observer: PrimaryWatch, history: History, note):
         self.counts: Counter = Counter()
         self._cluster = cluster
         self._proxies = proxies

@@ -9,13 +9,13 @@ from .availability import Availability
 from .clients import Clients
 from .cluster import LOCAL_COMMIT, WAL_LIMIT_MEGABYTES, Cluster, Server, wait_for
 from .connection import Failed
-from .observer import Observer, write_marker
+from .observer import PrimaryWatch, write_marker
 from .proxies import Proxies
 from .schedule import Event
 
 
 class Events:
-    def __init__(self, cluster: Cluster, proxies: Proxies, observer: Observer, administrator: Administrator,
+    def __init__(self, cluster: Cluster, proxies: Proxies, observer: PrimaryWatch, administrator: Administrator,
                  clients: Clients, availability: Availability):
         self._availability = availability
         self._clients = clients

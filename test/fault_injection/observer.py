@@ -16,7 +16,7 @@ def write_marker(server: Server) -> None:
     server.query(LOCAL_COMMIT, "SET default_transaction_read_only = off", f"INSERT INTO writes VALUES ({MARKER})")
 
 
-class Observer:
+class PrimaryWatch:
     def __init__(self, cluster: Cluster, proxies: Proxies, history: History, note):
         self.primary = cluster.primary  # the last primary that pgtorii showed
         self.markers = 0

@@ -23,7 +23,7 @@ from .cluster import Cluster, Server, wait_for
 from .connection import ALL_ROWS, Failed, parse_rows
 from .events import Events
 from .history import Finding, History, Snapshot
-from .observer import Observer
+from .observer import PrimaryWatch
 from .proxies import Proxies, has_parameter
 
 POLL_INTERVAL = 0.3
@@ -69,7 +69,7 @@ class Trial:
                                 covers_direct_writes=layout.monitor == "postgres")
         self._cluster = Cluster(layout, self._history, SERVER_SETTINGS, _make_links(), is_owned)
         self._proxies = Proxies()
-        self._observer = Observer(self._cluster, self._proxies, self._history, self._note)
+        self._observer = PrimaryWatch(self._cluster, self._proxies, self._history, self._note)
         self._administrator = Administrator(self._cluster, self._proxies, self._observer, self._history, self._note)
         self._faults_over, self._stopping = threading.Event(), threading.Event()
         self._clients = Clients(self._history, self._stopping, layout.cancels)

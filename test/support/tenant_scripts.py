@@ -222,7 +222,7 @@ class Generator:
         self._patterns: dict[Purpose, list[Pattern]] = {purpose: [] for purpose in Purpose}
         self._states: list[str] = []
         self._pause_probability = rng.choice((0, 0.5, 1, 1, 1))  # the probability of each possible pause
-        # Code with unknown effects invalidates the whole cache, which hides other bugs, so most scripts have little.
+        # Code with unknown effects invalidates the whole cache, which hides other bugs, so most scripts avoid it.
         purposes = [Purpose.STATE, Purpose.READ, Purpose.WRITE]
         self._indirect = {Purpose.DDL, *rng.choice([purposes, [Purpose.STATE], [Purpose.STATE], purposes[1:], []])}
         for subject in self._subjects:

@@ -49,7 +49,7 @@ struct planned_signal {
     bool terminates = false;
     std::chrono::milliseconds timeout{};
     std::string check;  ///< A query that fails unless the signal is permitted.
-    /// The server's warning that it does not know the ID proves that the check has passed.
+    /// The server signals our session ID only if permitted; its "unknown PID" warning shows that.
     bool is_confirmed_by_warning = false;
 };
 

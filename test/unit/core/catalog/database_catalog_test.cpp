@@ -24,7 +24,7 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
     CHECK(catalog.is_confirmed(start + 119min));
     CHECK_FALSE(catalog.is_confirmed(start + 2h));
 
-    const auto read_name = [&catalog](routing::oid table, bool is_from_primary = true) {
+    const auto cache_name = [&catalog](routing::oid table, bool is_from_primary = true) {
         const routing::entry_key key{routing::entry_kind::relation_name, 0, "t"};
         const std::vector<routing::catalog_row> rows{{"match", table, "a"}};
         return catalog.put({{key, routing::make_entry(key, rows)}}, catalog.revision(),
@@ -35,7 +35,7 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
         catalog.begin_check(next);
         return next.keys.size();
     };
-    read_name(20'000);
+    cache_name(20'000);
     (void)catalog.resolve({}, *routing::analyze("TABLE t", {}), catalog.revision());
     const auto begun = catalog.revision();
 
@@ -45,15 +45,15 @@ TEST_CASE("A catalog is confirmed for two intervals, and a check is due after on
         CHECK(keys_to_check("2:2:") == 1);
         CHECK(keys_to_check("") == 1);
         CHECK_FALSE(catalog.is_confirmed(start + 2h));
-        read_name(20'000, false);
+        cache_name(20'000, false);
         CHECK(keys_to_check("1:1:") == 1);
     }
     SECTION("only a difference starts a new generation")
     {
-        read_name(20'000);
+        cache_name(20'000);
         CHECK(catalog.generation == 0);
         CHECK(catalog.is_unchanged_since(start));
-        read_name(20'001);
+        cache_name(20'001);
         CHECK(catalog.generation == 1);
         CHECK_FALSE(catalog.is_unchanged_since(start));
         CHECK(catalog.has_changed_since(begun, 0));
