@@ -274,5 +274,6 @@ def test_the_console_answers_without_any_backend():
                 backend_application_name0=None, database_alias_list="shop:postgres") as (_, gate):
         harness.wait_for_port(gate.port)
         console = Console(gate)
-        assert [(row["name"], row["port"]) for row in console.ask("SHOW DATABASES")] == [("shop", 0)]
+        ports = {row["name"]: row["port"] for row in console.ask("SHOW DATABASES")}
+        assert ports == {"pgbouncer": 0, "shop": 0}
         assert console.ask("SHOW SERVERS") == []
