@@ -3,6 +3,7 @@
 #include "admin/problems/wording.hpp"
 #include "config/text/text.hpp"
 #include "ha/failover/slot_plan.hpp"
+#include "ha/record/replication.hpp"
 #include "ha/record/standby_names.hpp"
 
 #include <fmt/format.h>
@@ -85,7 +86,8 @@ std::vector<problem> find_extra_primaries(const ha::cluster_evidence& evidence,
 {
     server_list writable;
     for (const auto& each : evidence.servers) {
-        if (each.is_writable()) writable.push_back(&each);
+        if (each.is_writable() && !ha::is_primary_alias(record, evidence, each))
+            writable.push_back(&each);
     }
     std::vector<problem> found;
     if (writable.size() < 2) return found;

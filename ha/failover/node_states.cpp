@@ -159,9 +159,8 @@ void node_states::track_writable(const server_evidence& server)
         const bool is_primary_valid =
             found == primary_condition::fit ||
             (found == primary_condition::detached && server.facts.timeline == record_.timeline);
-        const bool is_previous_address = server.config.is_discovered && primary() &&
-                                         server.facts.start_time == primary()->facts.start_time;
-        const bool is_expected = is_previous_address || id == record_.plan.candidate ||
+        const bool is_expected = is_primary_alias(record_, observed_, server) ||
+                                 id == record_.plan.candidate ||
                                  (record_.plan.is_active() && found == primary_condition::fit);
         if (!is_primary_valid || is_expected || !primary()->is_writable() ||
             primary()->progress.answered_at <= server.progress.writable_since)

@@ -30,10 +30,12 @@ const server_evidence* origin_of(const cluster_record& record, const cluster_evi
 }
 
 /// Whether a writable server other than `origin` may be the one that sends the standby its WAL.
-bool has_other_source(const cluster_evidence& observed, const server_evidence& standby, int origin)
+bool has_other_source(const cluster_record& record, const cluster_evidence& observed,
+                      const server_evidence& standby, int origin)
 {
     return std::ranges::any_of(observed.servers, [&](const server_evidence& each) {
         return each.id() != origin && each.is_writable() && !each.facts.receivers.empty() &&
+               !is_primary_alias(record, observed, each) &&
                (standby.facts.is_timeline_minimum || each.facts.timeline == standby.facts.timeline);
     });
 }
@@ -66,18 +68,29 @@ bool is_foreign(const cluster_record& record, const server_facts& facts)
            facts.system_identifier != record.system_identifier;
 }
 
+bool is_primary_alias(const cluster_record& record, const cluster_evidence& observed,
+                      const server_evidence& server)
+{
+    const auto* const primary = observed.find(record.primary);
+    return server.config.is_discovered && primary && primary->id() != server.id() &&
+           !server.facts.start_time.empty() && server.facts.start_time == primary->facts.start_time;
+}
+
 const server_evidence* sender_of(const cluster_record& record, const cluster_evidence& observed,
                                  const server_evidence& standby)
 {
     if (!standby.is_standby() || !standby.facts.is_receiving) return nullptr;
     for (const auto& each : observed.servers) {
-        if (is_sender_address(each, standby.facts)) return &each;
+        if (is_sender_address(each, standby.facts))
+            return is_primary_alias(record, observed, each) ? observed.find(record.primary) : &each;
     }
     // Replication may use other addresses than pgtorii does.
     const auto name = standby_name_of(record, standby);
     const server_evidence* found = nullptr;
     for (const auto& each : observed.servers) {
-        if (!each.answers || each.id() == standby.id() || !has_receiver(each, name)) continue;
+        if (!each.answers || each.id() == standby.id() || !has_receiver(each, name) ||
+            is_primary_alias(record, observed, each))
+            continue;
         if (found) return nullptr;
         found = &each;
     }
@@ -96,7 +109,8 @@ bool streams_from(const cluster_record& record, const cluster_evidence& observed
     if (sender && record.node(sender->id()).history == node_history::diverged) return false;
     const bool is_caught_up =
         facts.received_lsn == origin.facts.lsn && !origin.facts.receivers.empty();
-    if (!head && !is_caught_up && has_other_source(observed, standby, origin.id())) return false;
+    if (!head && !is_caught_up && has_other_source(record, observed, standby, origin.id()))
+        return false;
     if (!facts.is_timeline_minimum) return facts.timeline == origin.facts.timeline;
     if (origin.facts.receivers.empty() || facts.timeline > origin.facts.timeline) return false;
     if (facts.timeline == origin.facts.timeline) return true;
@@ -142,7 +156,7 @@ node_history history_of(const cluster_record& record, const cluster_evidence& ob
     if (!facts.is_timeline_minimum && facts.timeline < record.timeline) return unknown;
     if (const auto* const head = origin_of(record, observed, standby); head && head != primary)
         return head->facts.timeline < record.timeline ? unknown : diverged;
-    if (facts.is_receiving && has_other_source(observed, standby, record.primary) &&
+    if (facts.is_receiving && has_other_source(record, observed, standby, record.primary) &&
         !sender_of(record, observed, standby))
         return diverged;
     const bool is_timeline_unique =

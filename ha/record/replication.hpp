@@ -16,6 +16,11 @@ std::string standby_name_of(const cluster_record& record, const server_evidence&
 /// Returns true if the server has another system identifier than the recorded cluster.
 bool is_foreign(const cluster_record& record, const server_facts& facts);
 
+/// Returns true if the node is a second address of the recorded primary. Discovery has a node for
+/// each address of a leader that moves, until the record with the new one is stored.
+bool is_primary_alias(const cluster_record& record, const cluster_evidence& observed,
+                      const server_evidence& server);
+
 /// Returns the backend that a standby streams from; null if there is none or it is not known.
 const server_evidence* sender_of(const cluster_record& record, const cluster_evidence& observed,
                                  const server_evidence& standby);

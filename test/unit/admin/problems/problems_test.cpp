@@ -3,6 +3,7 @@
 #include "admin/problems/problem_list.hpp"
 #include "admin/problems/server_problems.hpp"
 #include "admin/problems/watchdog_problems.hpp"
+#include "ha/record/replication.hpp"
 
 #include <catch2/catch.hpp>
 
@@ -94,6 +95,33 @@ TEST_CASE("Of two primaries, one is named for rejoin only if it is known to be t
         record.edit(1).history = ha::node_history::diverged;
         CHECK(named() == 1);
     }
+}
+
+TEST_CASE("A discovered primary with two addresses is no split brain, and keeps its standbys")
+{
+    ha::cluster_evidence seen;
+    for (const int id : {0, 1, 2}) {
+        auto& server = seen.servers.emplace_back();
+        server.config.id = id;
+        server.config.hostname = "host" + std::to_string(id);
+        server.config.is_configured = server.config.is_discovered = server.answers = true;
+        server.facts.timeline = 1;
+        server.facts.lsn = 100;
+        server.facts.start_time = id == 2 ? "2000" : "1000";
+        if (id != 2) server.facts.receivers.emplace_back().application_name = "standby";
+    }
+    auto& standby = seen.servers[2];
+    standby.facts.in_recovery = standby.facts.is_receiving = true;
+    standby.facts.standby_name = GENERATE("standby", "unlisted");
+    standby.facts.sender_host = GENERATE("host1", "replication-network");
+    standby.facts.sender_port = seen.servers[1].config.port;
+    const ha::cluster_record record{.primary = 0, .has_history = true, .timeline = 1};
+    CHECK(find_extra_primaries(seen, record).empty());
+    CHECK(ha::history_of(record, seen, standby) == ha::node_history::current);
+
+    seen.servers[1].facts.start_time = "1001";
+    CHECK(codes_of(find_extra_primaries(seen, record)) == "split_brain");
+    CHECK(ha::history_of(record, seen, standby) == ha::node_history::diverged);
 }
 
 TEST_CASE("Every watchdog node reports a missing virtual IP")
