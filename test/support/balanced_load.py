@@ -26,13 +26,19 @@ class Client:
         self.completed = 0
         self.logins = 0
         self.wire = None
+        self.port = load.port  # of the current connection
+        self.wanted_port = load.port
 
     def connect(self) -> wire.Wire:
-        return wire.Wire(self.load.port, source=ADDRESS)
+        return wire.Wire(self.port, source=ADDRESS)
 
     def run(self, stopping: threading.Event) -> None:
         while not stopping.wait(0.02):
+            if self.wire and self.port != self.wanted_port:
+                self.wire.abort()
+                self.wire = None
             if not self.wire:
+                self.port = self.wanted_port
                 self.wire = self.connect().log_in(user="postgres", database="postgres")
                 self.logins += 1
             try:
@@ -113,6 +119,11 @@ class BalancedLoad:
         self._stopping.set()
         for each in self._threads:
             each.join()
+
+    def separate(self, write_port: int, read_port: int) -> None:
+        """Makes the readers reconnect to one instance, and all other clients to another."""
+        for each in self.clients:
+            each.wanted_port = read_port if isinstance(each, Reader) else write_port
 
     def take_failures(self) -> set[str]:
         """Waits until each client has made progress, and returns the kinds of failures since the last call."""

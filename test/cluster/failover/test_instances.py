@@ -86,7 +86,10 @@ def test_standbys_the_primary_and_the_instances_change_under_load():
             assert min(each.logins for each in load.clients) > 1
             load.wait_for_reads(standby.port)
 
-            # The readers must notice what a weaker setting misses.
+            # The readers must notice what a weaker setting misses. Writes through their own instance would hide it,
+            # since each of them makes that instance read the primary's position.
+            load.separate(gates[0].port, gates[1].port)
+            assert load.take_failures() == set()
             with standby.session() as conn:
                 conn.run("SELECT pg_wal_replay_pause()")
             assert load.take_failures() == set()
