@@ -1,7 +1,10 @@
 """The site of docs/three-hosts.md: Debian's PostgreSQL with SCRAM and verify-full, and the commands of that page."""
 
+import base64
 import contextlib
 import functools
+import hashlib
+import hmac
 import itertools
 import json
 import shlex
@@ -35,6 +38,16 @@ def manual_block(beginning: str) -> str:
     """Returns the manual's code block with this beginning, adapted to the addresses of the test's network."""
     (block,) = (each for each in blocks_of(ROOT / "docs/three-hosts.md") if each.startswith(beginning))
     return block.replace("10.0.0.", f"{NETWORK}.")
+
+
+def cheap_scram_secret(password: str) -> str:
+    """Returns a SCRAM secret with one iteration. The clients share their processors with all three hosts, so with the
+    usual 4096, libpq's key derivation would lengthen each measured outage."""
+    salt = b"salt of the test"
+    salted = hashlib.pbkdf2_hmac("sha256", password.encode(), salt, 1)
+    parts = (salt, hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest(),
+             hmac.digest(salted, b"Server Key", "sha256"))
+    return "SCRAM-SHA-256$1:{}${}:{}".format(*(base64.b64encode(each).decode() for each in parts))
 
 
 class Site:
@@ -75,7 +88,8 @@ class Site:
                         f" -d 'host={primary} user=replicator password=streams {TLS}'")
         machine.run(f"systemctl enable --now {self.unit}")
         if not primary:
-            self.sql(machine, "ALTER ROLE postgres PASSWORD 'boss'; CREATE ROLE app LOGIN PASSWORD 'works';"
+            self.sql(machine, "ALTER ROLE postgres PASSWORD 'boss';"
+                              f"CREATE ROLE app LOGIN PASSWORD '{cheap_scram_secret('works')}';"
                               f"CREATE ROLE replicator LOGIN REPLICATION PASSWORD 'streams'; {SCHEMA};"
                               "GRANT ALL ON written TO app")
         return machine
