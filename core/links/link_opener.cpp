@@ -40,7 +40,7 @@ link_opener::step link_opener::go_on()
     if (outcome_.rejects_user() && link_.node() == home_.view->primary)
         home_.links.retire(*link_.home());
     if (outcome_.what != opening::outcome::ready) return step::over;
-    note_login();
+    update_pool_after_login();
     if (attempts_) note_settings();
     return step::over;
 }
@@ -60,7 +60,7 @@ link_opener::step link_opener::fail(std::string why)
     return step::over;
 }
 
-void link_opener::note_login()
+void link_opener::update_pool_after_login()
 {
     if (!home_.links.note_login(link_, link_.node() == home_.view->primary)) return;
     const auto& of = *link_.home();

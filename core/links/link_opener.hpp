@@ -67,7 +67,7 @@ private:
     step advance_attempt();
     step advance_connect();
     step advance_login();
-    void note_login();
+    void update_pool_after_login();
     step fail(std::string why);
 
     link_home& home_;

@@ -349,8 +349,8 @@ bool plan_runner::finish(const server_evidence& server)
     state_.candidates.clear();
     tracking_.set_primary(server);
     if (record_.sync.is_owned && !standby_names.empty())
-        strengthen_record(record_, observed_, standby_names,
-                          server.facts.fork_lsn != 0 ? server.facts.fork_lsn : server.facts.lsn);
+        replace_sync_record(record_, observed_, standby_names,
+                            server.facts.fork_lsn != 0 ? server.facts.fork_lsn : server.facts.lsn);
     if (follows && old >= 0) record_.edit(old).needs_follow_command = false;
     if (state_.named && state_.named->request.node != server.id())
         answer(not_promotable(fmt::format("node {} has become the primary", server.id())));

@@ -92,7 +92,7 @@ void synchronous_upkeep::maintain_primary()
     const auto& reported = server.facts.synchronous_names;
     if (reported && (sync.is_changing || is_fresh(server, state_.ended_at))) {
         const int count = sync.count;
-        weaken_record(record_, observed_, *reported);
+        extend_sync_record(record_, observed_, *reported);
         if (*reported != sync.setting || sync.count < count || !is_record_exact(record_, observed_))
             sync.is_changing = true;
     }
@@ -109,7 +109,7 @@ void synchronous_upkeep::maintain_primary()
     } else if (are_all_fresh(since_)) {
         const auto* const result = apply(server, setting);
         if (result && has_passed_barrier(standbys, result->lsn)) {
-            strengthen_record(record_, observed_, setting, result->lsn);
+            replace_sync_record(record_, observed_, setting, result->lsn);
             state_.pending.reset();
             state_.failure.clear();
             add_log(message_level::log, fmt::format("synchronous_standby_names of node {} is '{}'",
@@ -140,7 +140,7 @@ const order_result* synchronous_upkeep::apply(const server_evidence& server,
 
     ++record_.sync.change_count;
     if (&server == primary()) {
-        weaken_record(record_, observed_, setting);
+        extend_sync_record(record_, observed_, setting);
         record_.sync.is_changing = true;
     }
     pending->setting = setting;

@@ -50,8 +50,8 @@ bool cluster_state::is_astray(const record& node) const
 {
     const int id = node.config.id;
     if (id == primary_) return false;
-    // The promotion takes the old primary out of service until it streams, which would end its
-    // transactions.
+    // A switchover restarts the old primary as a standby, and takes it out of service until it
+    // streams. Send it no new reads: their transactions would be aborted.
     if (id == decided_.primary && decided_.plan.restarts) return true;
     if (is_excluded(node)) return true;
     if (node.look.number == 0) return true;  // not even its address is known

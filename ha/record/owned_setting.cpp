@@ -36,8 +36,8 @@ std::string setting_for(const std::vector<const server_evidence*>& standbys,
                        fmt::join(names, ", "));
 }
 
-void weaken_record(cluster_record& record, const cluster_evidence& observed,
-                   const std::string& setting)
+void extend_sync_record(cluster_record& record, const cluster_evidence& observed,
+                        const std::string& setting)
 {
     const auto listed = parse_standby_names(setting);
     const auto& receivers = observed.find(record.primary)->facts.receivers;
@@ -61,8 +61,8 @@ void weaken_record(cluster_record& record, const cluster_evidence& observed,
     }
 }
 
-void strengthen_record(cluster_record& record, const cluster_evidence& observed,
-                       const std::string& setting, std::uint64_t minimum_lsn)
+void replace_sync_record(cluster_record& record, const cluster_evidence& observed,
+                         const std::string& setting, std::uint64_t minimum_lsn)
 {
     if (record.nodes.size() > observed.servers.size()) record.nodes.resize(observed.servers.size());
     for (auto& node : record.nodes) node.sync = sync_role::none;
@@ -70,13 +70,13 @@ void strengthen_record(cluster_record& record, const cluster_evidence& observed,
     record.sync.count = parse_standby_names(setting).count;
     record.sync.is_changing = false;
     raise_minimum_lsn(record, minimum_lsn);
-    weaken_record(record, observed, setting);
+    extend_sync_record(record, observed, setting);
 }
 
 bool is_record_exact(const cluster_record& record, const cluster_evidence& observed)
 {
     cluster_record exact{.primary = record.primary, .sync = record.sync, .nodes = record.nodes};
-    strengthen_record(exact, observed, record.sync.setting, 0);
+    replace_sync_record(exact, observed, record.sync.setting, 0);
     return exact.sync == record.sync && exact.nodes == record.nodes;
 }
 

@@ -27,7 +27,7 @@ struct server_progress {
     clock::time_point writable_since{};  ///< The end of the first probe that found it writable.
     clock::time_point failing_since{};   ///< The first probe of the current outage.
     clock::time_point returned_at{};     ///< The end of the first probe after an outage.
-    clock::time_point replayed_at{};     ///< The first probe that showed its replay position.
+    clock::time_point replayed_at{};     ///< The last probe that found a new replay position.
     bool has_received = false;           ///< It received WAL between its last two answers.
     bool keeps_up = false;           ///< It has replayed all that it had at the previous answer.
     bool has_same_receiver = false;  ///< The same WAL receiver process ran at both answers.

@@ -8,7 +8,7 @@ namespace pgtorii::routing {
 
 namespace {
 
-/// Advances over the tokens of `expected`. Returns false, and does not advance, if others follow.
+/// Skips the tokens of `expected`. On a mismatch, returns false and does not advance.
 bool skip_tokens(lexer& tokens, std::string_view expected)
 {
     auto ahead = tokens;

@@ -279,8 +279,7 @@ public:
 private:
     /// Holds rarely used state, which is allocated on demand.
     struct rare_state {
-        std::unique_ptr<runtime::deadline>
-            reservation_timer;  // ends the reservation if clients wait
+        std::unique_ptr<runtime::deadline> currval_timer;  // ends the reservation if clients wait
         std::vector<int> avoided;
         std::uint64_t avoided_epoch = 0;  // the view in which `avoided` were unreachable
         std::forward_list<std::unique_ptr<cancel_sender>> cancels;

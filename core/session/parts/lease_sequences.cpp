@@ -62,17 +62,17 @@ session_key lease::reservation_owner()
 void lease::arm_reservation_timer()
 {
     if (!reserves_for_currval()) return;
-    auto& reservation_timer = rare().reservation_timer;
-    if (!reservation_timer)
-        reservation_timer = std::make_unique<runtime::deadline>(client_.events, event_reservation);
-    cluster_->loop.arm(*reservation_timer, fixed_limits.currval_reservation);
+    auto& currval_timer = rare().currval_timer;
+    if (!currval_timer)
+        currval_timer = std::make_unique<runtime::deadline>(client_.events, event_reservation);
+    cluster_->loop.arm(*currval_timer, fixed_limits.currval_reservation);
 }
 
 void lease::end_reservation()
 {
     if (reserves_for_currval()) cluster_->idle.end_keeping(*client_.pool, client_.identity());
     reservation_.end();
-    if (rare_) rare_->reservation_timer.reset();
+    if (rare_) rare_->currval_timer.reset();
 }
 
 /// Called after DISCARD ALL and at the end of the session.

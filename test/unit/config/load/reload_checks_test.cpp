@@ -34,7 +34,7 @@ TEST_CASE("A reload rejects an unknown name only if it is new")
                Contains("f:3: error: unknown parameter \"other\""));
 }
 
-TEST_CASE("A reload resets an access parameter only with the line of its hint")
+TEST_CASE("A reload refuses to drop an access parameter, but accepts the line that it suggests")
 {
     for (const auto* const line :
          {"server_user_list = 'a:b'", "denied_database_list = 'a'", "backend_ssl_mode = require",
