@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Runs every part of test/run, and ends with a table.
 
-A second call continues with the tests that have not ended, if the source is unchanged. It does not repeat a failed
-test. The exit status is 0 if all tests have passed, and 77 if some were skipped and none has failed.
+A second call continues with the tests that have not ended, and those whose source has changed. It does not otherwise
+repeat a failed test. The exit status is 0 if all tests have passed, and 77 if some were skipped and none has failed.
 """
 
 import argparse
@@ -15,6 +15,7 @@ import signal
 import subprocess
 import sys
 import time
+from collections.abc import Iterable
 from pathlib import Path
 
 import checks
@@ -25,23 +26,54 @@ CTEST_RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (\w+) \.*(?:\*\*\*| +)(\w+)")
 OUTCOMES = {"Passed": "passed", "Skipped": "skipped"}
 
 
-def hash_source() -> str:
+def hash_files(names: Iterable[str]) -> str:
     digest = hashlib.sha256()
-    for name in checks.files("*"):
+    for name in sorted(names):
         digest.update(name.encode() + hashlib.sha256((checks.ROOT / name).read_bytes()).digest())
     return digest.hexdigest()[:12]
+
+
+class Source:
+    """The files that results depend on. A Python test module affects only itself and the files that name it."""
+
+    def __init__(self):
+        files = set(checks.files("*"))
+        scripts = {name for name in files if name.endswith(".py")}
+        modules = {name for name in scripts if Path(name).name.startswith("test_")}
+        stems = {name: Path(name).stem for name in modules}
+        self._named = {}
+        for name in scripts:
+            words = set(re.findall(r"\btest_\w+", (checks.ROOT / name).read_text()))
+            self._named[name] = {module for module in modules if stems[module] in words}
+        self.shared_hash = hash_files(self._with_named(files - modules))
+        self._module_hashes = [(stems[name].removeprefix("test"), hash_files(self._with_named({name})))
+                               for name in sorted(modules)]
+
+    def _with_named(self, names: set[str]) -> set[str]:
+        more = names.union(*(self._named.get(each, ()) for each in names))
+        return names if more == names else self._with_named(more)
+
+    def hash_of(self, part: str, test: str) -> str:
+        """Identifies the modules of a test. Its name ends with that of its module; the checks read all modules."""
+        return "".join(digest for suffix, digest in self._module_hashes
+                       if part == "checks" or f"_{test}".endswith(suffix))
 
 
 class Part:
     """One part of test/run with its results, which are saved after each test."""
 
-    def __init__(self, directory: Path, name: str):
+    def __init__(self, directory: Path, name: str, source: Source):
         self.name = name
+        self._source = source
         self._file = directory / f"{name}.json"
         # status: the exit status of test/run, or None if it has not ended.
-        self._saved = {"tests": {}, "seconds": 0, "status": None}
+        self._saved = {"tests": {}, "hashes": {}, "seconds": 0, "status": None}
         if self._file.exists():
             self._saved = json.loads(self._file.read_text())
+        for test in list(self.tests):
+            if self._saved["hashes"][test] != source.hash_of(name, test):
+                del self.tests[test]
+                self._saved["status"] = None
 
     @property
     def tests(self) -> dict[str, str]:
@@ -71,6 +103,7 @@ class Part:
                 log.write(line)
                 if ended := CTEST_RESULT.match(line):
                     self.tests[ended[1]] = OUTCOMES.get(ended[2], "failed")
+                    self._saved["hashes"][ended[1]] = self._source.hash_of(self.name, ended[1])
                     self._save(seconds=time.monotonic() - origin)
                 print(line, end="", flush=True)
         self._save(seconds=time.monotonic() - origin, status=process.returncode)
@@ -104,11 +137,12 @@ def main() -> int:
     options = parser.parse_args()
     if unknown := set(options.parts) - set(PARTS):
         parser.error(f"unknown part {min(unknown)}; the parts are {', '.join(PARTS)}")
-    directory = DIRECTORY / hash_source()
+    source = Source()
+    directory = DIRECTORY / source.shared_hash
     if options.restart:
         shutil.rmtree(directory, ignore_errors=True)
     directory.mkdir(parents=True, exist_ok=True)
-    parts = {name: Part(directory, name) for name in PARTS}
+    parts = {name: Part(directory, name, source) for name in PARTS}
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
         for name in options.parts or PARTS:

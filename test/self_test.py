@@ -181,6 +181,16 @@ class Release(InDirectory):
         (self.directory / "fix").touch()
         self.assertEqual(len(self.release(0)), 27)
 
+    def test_a_changed_module_repeats_only_the_tests_that_use_it(self):
+        (self.scripts / "test_a.py").write_text("import test_b")
+        (self.scripts / "support.py").write_text("import test_c")
+        self.release(0)
+        for module, repeated in (("b", "ab"), ("a", "a"), ("c", "abc")):
+            (self.scripts / f"test_{module}.py").write_text("changed")
+            ran = self.release(0, "long passed 3 0 0")
+            self.assertEqual([each for each in ran if each.startswith("long")], [f"long.{each}" for each in repeated])
+            self.assertIn("checks.c", ran)
+
     def test_neither_a_failed_build_nor_a_skip_is_a_success(self):
         (self.build / "tsan.broken").touch()
         (self.build / "long.a").write_text("exit 77")
