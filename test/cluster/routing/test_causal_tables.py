@@ -6,6 +6,7 @@ import random
 import harness
 import wire
 from gate import Gate
+from stage import NO_CATALOG_CHECKS
 from test_causal import LONG, paused
 from wire import FLUSH, SYNC, bind, execute, parse, query
 
@@ -68,7 +69,9 @@ READ_UNWRITTEN = "SELECT current_setting('port') FROM quiet"
 
 
 def by_table(cluster, **settings) -> Gate:
-    return Gate(cluster, causal_reads_by_table="on", **settings)
+    # A periodic catalog check that finds a changed pg_class row, as after TRUNCATE or REFRESH, makes all earlier writes
+    # count for all tables. A read of an unwritten table would then go to the primary.
+    return Gate(cluster, causal_reads_by_table="on", **NO_CATALOG_CHECKS, **settings)
 
 
 def prepare(cluster):
