@@ -265,6 +265,19 @@ awaitable<> cluster::settle()
     }
 }
 
+/// Just after startup, waits until the primary is known, and that the standbys are on its timeline.
+awaitable<> cluster::wait_for_startup_probes()
+{
+    const auto until = evidence().started + settling_limit;
+    const auto is_unverified = [](const auto& node) { return node.is_valid() && node.is_astray; };
+    runtime::timer pause{process_.control.get_executor()};
+    while (clock::now() < until &&
+           (!evidence().had_primary || std::ranges::any_of(view_->nodes, is_unverified))) {
+        pause.expires_after(poll_period);
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+    }
+}
+
 awaitable<ha::outcome> cluster::recover(int node)
 {
     co_await settle();
@@ -310,6 +323,7 @@ awaitable<promotion_result> cluster::check_promotion(promotion_request request, 
 
 awaitable<promotion_result> cluster::promote(promotion_request request)
 {
+    if (request.is_switchover_only || request.is_dry_run) co_await wait_for_startup_probes();
     co_await settle();
     // If the request waited indefinitely for a quorum, it would change the primary unexpectedly.
     const auto until = clock::now() + decision_limit;

@@ -75,6 +75,19 @@ def test_commands_need_neither_a_port_nor_a_password(cluster):
     assert not (gate.directory / "pgpool.pid.sock").exists()
 
 
+def test_a_switchover_just_after_startup_waits_for_the_first_probes(cluster):
+    with Gate(cluster, auto_promote="on", synchronize_slots="off") as gate, cluster.standbys[0].session() as standby:
+        standby.run("ALTER SYSTEM SET pre_auth_delay = 1")
+        try:
+            standby.run("SELECT pg_reload_conf()")
+            gate.stop()
+            gate.start(waits=False)
+            assert "standby1" in command(gate, "switchover", "--dry-run")
+        finally:
+            standby.run("ALTER SYSTEM RESET pre_auth_delay")
+            standby.run("SELECT pg_reload_conf()")
+
+
 def test_the_process_is_found_whatever_its_files_contain(cluster):
     deep = harness.make_directory() / ("d" * 120)
     deep.mkdir()
