@@ -200,8 +200,8 @@ std::string old_primary_text(const json::value& result, const json::value& serve
         rejoined_by.ends_with(".service")
             ? fmt::format("see the logs of that service and of PostgreSQL's unit on {}",
                           text(server, "host"))
-            : fmt::format("stop PostgreSQL on {}, run \"pgtorii rejoin -D DATADIR\" there, and "
-                          "start it again",
+            : fmt::format("stop PostgreSQL on {}, run \"pgtorii rejoin -D DATADIR -h PGTORII_HOST "
+                          "-U PCP_USER\" there, and start it again",
                           text(server, "host"));
     if (rejoined_by.empty())
         return fmt::format(

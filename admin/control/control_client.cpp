@@ -56,7 +56,8 @@ control_failure no_process_failure(const std::filesystem::path& config_file,
     if (const auto pid = runtime::read_pid_file(pid_file); pid && ::kill(*pid, 0) == 0) {
         return control_failure{
             fmt::format("process {} of \"{}\" has no control socket", *pid, pid_file.string()),
-            "It is starting, is an older version, or could not create the socket: see its log.",
+            "It is starting, is Pgpool-II or an older pgtorii, or could not create the socket: see "
+            "its log.",
             true};
     }
     return control_failure{

@@ -42,7 +42,10 @@ problem down_node(const ha::node_view& node, const ha::server_evidence& server)
     if (node.why_down == administrator) return detached_node(node.id);
     problem found{.code = "node_down", .node = node.id, .message = "server is not available"};
     const auto attach = fmt::format("run pgtorii attach {}.", node.id);
-    if (!server.answers || server.has_failed) {
+    if (!server.was_probed()) {
+        found.detail = "It has not responded yet.";
+        found.hint = "Wait for its first check, or run pgtorii check.";
+    } else if (!server.answers || server.has_failed) {
         found.detail = server.cause.empty() ? "It has not responded yet." : shortened(server.cause);
         found.hint = "Start PostgreSQL on this node, or restore the connection to it.";
         if (!server.facts.in_recovery)

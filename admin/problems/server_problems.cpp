@@ -163,7 +163,8 @@ std::optional<problem> find_broken_stream(const ha::server_evidence& standby,
         .message = "standby is not streaming from the primary, so its data is becoming stale",
         .detail = facts.receiver_pid == 0 ? "It has no replication connection."
                                           : "Its WAL receiver is connected, but does not stream.",
-        .hint = fmt::format("Its primary_conninfo must point to {}, with a valid user and "
+        .hint = fmt::format("After a restart of the primary, wait for it to reconnect. "
+                            "Its primary_conninfo must point to {}, with a valid user and "
                             "password. See the standby's server log for the cause.",
                             primary ? fmt::format("{}, port {}", primary->hostname, primary->port)
                                     : "the primary")};

@@ -233,6 +233,9 @@ std::vector<std::string> explain_route(routing_access session)
     const bool is_on_primary = route.choice.target != target::balanced;
     for (auto& each : routing::lines_of(possible_effects(session, command.inner, is_on_primary)))
         lines.push_back(std::move(each));
+    if (is_on_primary && route.choice.reason == reason::read_balanced)
+        lines.emplace_back("Load balancing: the primary was chosen; see backend_weight and the "
+                           "redirect preference lists");
     if (traits.password_unknown && route.choice.reason != reason::password_unknown)
         lines.push_back(fmt::format("Pooling: {}", routing::text_of(reason::password_unknown)));
     return lines;

@@ -94,3 +94,10 @@ def test_explain_log_and_route_say_the_same(cluster):
         for sql, one, other in zip(SCRIPT, live, off_line, strict=True):
             assert one == other, (sql, one, other)
         assert len({meaning for _, _, meaning in live}) >= 8
+
+
+def test_explain_says_when_load_balancing_has_chosen_the_primary(cluster):
+    for weight in (0, 1):
+        with Gate(cluster, backend_weight0=weight, backend_weight1=1 - weight) as gate, gate.session() as conn:
+            assert ("backend_weight" in str(conn.rows("EXPLAIN (ROUTE) SELECT 1"))) == (weight == 1)
+            assert "backend_weight" not in str(conn.rows("EXPLAIN (ROUTE) DELETE FROM t"))
