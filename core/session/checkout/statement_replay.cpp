@@ -6,6 +6,7 @@
 #include "core/session/checkout/process_id_statements.hpp"
 #include "core/session/checkout/sequence_values.hpp"
 #include "core/session/parts/internal_messages.hpp"
+#include "core/settings/setting_kinds.hpp"
 
 #include <fmt/format.h>
 
@@ -27,6 +28,17 @@ bool may_need_own_request(const routing::statement_facts& facts)
     return facts.kind == statement_kind::discard || facts.kind == statement_kind::maintenance ||
            facts.kind == statement_kind::commit_prepared ||
            (facts.kind == statement_kind::ddl && !facts.creates_from_query);
+}
+
+/// Returns true for statements without literals that would notice an internal statement before
+/// them. It may take a snapshot or fail in an aborted transaction, and on PostgreSQL 18 it opens an
+/// implicit transaction block.
+bool depends_on_transaction_state(statement_kind kind)
+{
+    using enum statement_kind;
+    return kind == begin || kind == commit || kind == rollback || kind == savepoint ||
+           kind == release_savepoint || kind == rollback_to_savepoint || kind == set_transaction ||
+           kind == set_constraints || kind == lock;
 }
 
 /// Returns a placeholder that occupies a statement's name, so that the server can reject a
@@ -194,8 +206,12 @@ bool must_replay_all(session_record& record, server_link& link,
 settings_switch settings_switch_for(session_record& record, const transaction& transaction,
                                     const server_link& link, const prepared_statement& wanted)
 {
-    if (wanted.facts && !wanted.facts->is_multi() && may_need_own_request(wanted.facts->first()))
-        return {};
+    if (wanted.facts && !wanted.facts->is_multi()) {
+        const auto& facts = wanted.facts->first();
+        if (may_need_own_request(facts) ||
+            (depends_on_transaction_state(facts.kind) && is_ascii_sql(wanted.text)))
+            return {};
+    }
     const auto& current = record.settings.text_settings_now();
     // After a change of search_path, PostgreSQL would parse the text again under the current
     // settings.

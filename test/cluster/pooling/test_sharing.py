@@ -1171,6 +1171,25 @@ def test_what_runs_alone_is_brought_alone(cluster):
         assert not first.ask(bind(statement="alone") + execute() + SYNC).error
 
 
+def test_replayed_transaction_commands_notice_no_internal_statement(cluster):
+    with Gate(cluster, **ONE_LINK, weights=(1, 0)) as gate, gate.wire() as other:
+        def answers(port: int, sql: str, before: str) -> list:
+            with wire.Wire(port).log_in(user="postgres", database="postgres") as client:
+                client.query("SET DateStyle = 'SQL, DMY'")
+                client.ask(parse(sql, "command") + SYNC)
+                client.query("SET DateStyle = 'SQL, MDY'")
+                other.query("DISCARD ALL")
+                client.query(before)
+                answer = client.ask(bind(statement="command") + execute() + SYNC)
+                codes = [each.fields()["C"] for each in answer.messages if each.kind in "EN"]
+                return [answer.tags, answer.status, codes]
+
+        for sql in ("COMMIT", "ROLLBACK", "ROLLBACK TO a", "LOCK place", "SET CONSTRAINTS ALL DEFERRED",
+                    "BEGIN ISOLATION LEVEL SERIALIZABLE", "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"):
+            for before in ("", "BEGIN", "BEGIN; SAVEPOINT a; SELECT 1 / 0"):
+                assert answers(gate.port, sql, before) == answers(cluster.primary.port, sql, before), (sql, before)
+
+
 def test_who_waits_too_long_is_told(cluster):
     with Gate(cluster, **ONE_LINK, weights=(1, 0),
               query_wait_timeout=1) as gate, gate.wire() as first, gate.wire() as second:
