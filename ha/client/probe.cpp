@@ -266,7 +266,7 @@ void probe::on_ready()
         return;
     }
     result_.verdict = verdict::answered;
-    result_.facts.is_read_only = login_state().is_read_only();
+    if (login_state().is_read_only()) result_.facts.is_read_only = true;
 }
 
 void probe::ask()
@@ -408,7 +408,8 @@ void probe::take_limits(std::span<const reply_column> row)
     facts.seal = row[16].text;
     if (!row[5].is_null) facts.is_superuser = row[5].text == "on";
     facts.may_alter_system = row[5].text == "on" && row[6].text != "off";
-    if (row[7].text == "on")
+    facts.is_read_only = row[7].text == "on";  // PostgreSQL 13 does not report it at login
+    if (facts.is_read_only)
         facts.fenced_timeline = number_from<std::uint32_t>(row[8].text, 10).value_or(0);
     facts.commits_locally = row[10].text == "local" || row[10].text == "off";
     std::ranges::transform(
