@@ -317,6 +317,11 @@ class Wire:
         assert body is not None, "the connection ended inside a message"
         return Message(head[:1].decode("latin-1"), body)
 
+    def _is_reload_report(self, name: str, value: str) -> bool:
+        """PostgreSQL 13 repeats these values after each reload, such as the one that follows a failover."""
+        return (name in ("client_encoding", "DateStyle", "TimeZone") and self.parameters.get(name) == value
+                and self.parameters.get("server_version", "").startswith("13."))
+
     def answer(self, until: str = "Z") -> Answer:
         """Messages up to one of the kinds in `until`, or to the end of the connection."""
         found = self._last = Answer()
@@ -324,6 +329,8 @@ class Wire:
             found.messages.append(each)
             if each.kind == "S":
                 name, value = each.body.split(b"\0")[:2]
+                if self._is_reload_report(name.decode(), value.decode()):
+                    found.messages.pop()
                 self.parameters[name.decode()] = value.decode()
             if each.kind in until:
                 break
