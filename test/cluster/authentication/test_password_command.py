@@ -282,8 +282,10 @@ def test_a_rejection_with_sqlstate_28000_is_retried():
     """LDAP rejects a password with this code instead of 28P01, like the PAM method behind IAM tokens."""
     with harness.Cluster(0) as cluster:
         primary = cluster.primary
-        if not (Path("/usr/sbin/slapd").exists() and primary.one("SELECT bool_or(setting ~ 'ldap') FROM pg_config")):
-            raise harness.Skip("needs slapd, and a server with LDAP")
+        if not primary.one("SELECT bool_or(setting ~ 'ldap') FROM pg_config"):
+            raise harness.NotApplicable("this build of PostgreSQL has no LDAP")
+        if not Path("/usr/sbin/slapd").exists():
+            raise harness.Skip("slapd is not installed")
         prepare(cluster)
         store = Store(cluster)
         store.publish("wrong")
