@@ -150,6 +150,7 @@ private:
     runtime::awaitable<ha::outcome> decide(ha::proposal wanted);
     runtime::awaitable<> settle();  // waits until all node states are known and no failover runs
     runtime::awaitable<> wait_for_startup_probes();
+    runtime::awaitable<> repeat_probes();
     runtime::awaitable<promotion_result> check_promotion(promotion_request request,
                                                          bound_query query);
     runtime::awaitable<std::string> wait_until_left(int node, std::chrono::milliseconds limit);

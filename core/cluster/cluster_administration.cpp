@@ -278,6 +278,27 @@ awaitable<> cluster::wait_for_startup_probes()
     }
 }
 
+/// Probes the responding servers again, and waits briefly for the results.
+awaitable<> cluster::repeat_probes()
+{
+    constexpr std::chrono::seconds wait_limit{3};
+    const auto begun = clock::now();
+    const auto is_outdated = [begun](const ha::server_evidence& server) {
+        return server.answers && server.probed_at < begun;
+    };
+    auto observed = evidence();
+    for (const auto& each : observed.servers) {
+        if (is_outdated(each)) monitor_->probe_from(each.id(), begun);
+    }
+    runtime::timer pause{process_.control.get_executor()};
+    while (clock::now() < begun + wait_limit &&
+           std::ranges::any_of(observed.servers, is_outdated)) {
+        pause.expires_after(poll_period);
+        static_cast<void>(co_await pause.async_wait(tuple_token));
+        observed = evidence();
+    }
+}
+
 awaitable<ha::outcome> cluster::recover(int node)
 {
     co_await settle();
@@ -323,7 +344,11 @@ awaitable<promotion_result> cluster::check_promotion(promotion_request request, 
 
 awaitable<promotion_result> cluster::promote(promotion_request request)
 {
-    if (request.is_switchover_only || request.is_dry_run) co_await wait_for_startup_probes();
+    if (request.is_switchover_only || request.is_dry_run) {
+        co_await wait_for_startup_probes();
+        // The administrator may just have removed the cause of a refusal.
+        if (failover_->preview(request.node.value_or(-1)).refused) co_await repeat_probes();
+    }
     co_await settle();
     // If the request waited indefinitely for a quorum, it would change the primary unexpectedly.
     const auto until = clock::now() + decision_limit;

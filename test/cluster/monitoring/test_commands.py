@@ -88,6 +88,19 @@ def test_a_switchover_just_after_startup_waits_for_the_first_probes(cluster):
             standby.run("SELECT pg_reload_conf()")
 
 
+def test_a_switchover_is_not_refused_because_of_an_outdated_probe(cluster):
+    standby = cluster.standbys[0]
+    standby.run("SELECT pg_wal_replay_pause()")
+    try:
+        with Gate(cluster, auto_promote="on", synchronize_slots="off", sr_check_period=3600) as gate:
+            assert "replaying" in command(gate, "switchover", "--dry-run", code=1)
+            standby.run("SELECT pg_wal_replay_resume()")
+            cluster.run("CREATE TABLE replayed (); DROP TABLE replayed")
+            assert "standby1" in command(gate, "switchover", "--dry-run")
+    finally:
+        standby.run("SELECT pg_wal_replay_resume()")
+
+
 def test_the_process_is_found_whatever_its_files_contain(cluster):
     deep = harness.make_directory() / ("d" * 120)
     deep.mkdir()
