@@ -92,10 +92,13 @@ def test_a_switchover_is_not_refused_because_of_an_outdated_probe(cluster):
     standby = cluster.standbys[0]
     standby.run("SELECT pg_wal_replay_pause()")
     try:
+        cluster.primary.run("CREATE TABLE replayed ()")  # PostgreSQL 13 pauses at the next record
+        harness.wait_until(lambda: standby.one("SELECT bool_or(wait_event = 'RecoveryPause') FROM pg_stat_activity"),
+                           "replay is paused")
         with Gate(cluster, auto_promote="on", synchronize_slots="off", sr_check_period=3600) as gate:
             assert "replaying" in command(gate, "switchover", "--dry-run", code=1)
             standby.run("SELECT pg_wal_replay_resume()")
-            cluster.run("CREATE TABLE replayed (); DROP TABLE replayed")
+            cluster.run("DROP TABLE replayed")
             assert "standby1" in command(gate, "switchover", "--dry-run")
     finally:
         standby.run("SELECT pg_wal_replay_resume()")
