@@ -26,8 +26,8 @@ CTEST_RESULT = re.compile(r" *\d+/\d+ Test +#\d+: (\w+) \.*(?:\*\*\*| +)(\w+)")
 OUTCOMES = {"Passed": "passed", "Skipped": "skipped"}
 
 
-def hash_files(names: Iterable[str]) -> str:
-    digest = hashlib.sha256()
+def hash_files(names: Iterable[str], prefix: str = "") -> str:
+    digest = hashlib.sha256(prefix.encode())
     for name in sorted(names):
         digest.update(name.encode() + hashlib.sha256((checks.ROOT / name).read_bytes()).digest())
     return digest.hexdigest()[:12]
@@ -45,7 +45,8 @@ class Source:
         for name in scripts:
             words = set(re.findall(r"\btest_\w+", (checks.ROOT / name).read_text()))
             self._named[name] = {module for module in modules if stems[module] in words}
-        self.shared_hash = hash_files(self._with_named(files - modules))
+        # The list of modules counts too, because a part that has passed would not run a new one.
+        self.shared_hash = hash_files(self._with_named(files - modules), prefix=" ".join(sorted(modules)))
         self._module_hashes = [(stems[name].removeprefix("test"), hash_files(self._with_named({name})))
                                for name in sorted(modules)]
 

@@ -183,6 +183,8 @@ class Release(InDirectory):
 
     def test_a_changed_module_repeats_only_the_tests_that_use_it(self):
         (self.scripts / "test_a.py").write_text("import test_b")
+        (self.scripts / "test_b.py").touch()
+        (self.scripts / "test_c.py").touch()
         (self.scripts / "support.py").write_text("import test_c")
         self.release(0)
         for module, repeated in (("b", "ab"), ("a", "a"), ("c", "abc")):
@@ -190,6 +192,13 @@ class Release(InDirectory):
             ran = self.release(0, "long passed 3 0 0")
             self.assertEqual([each for each in ran if each.startswith("long")], [f"long.{each}" for each in repeated])
             self.assertIn("checks.c", ran)
+
+    def test_a_new_module_runs_in_parts_that_have_passed(self):
+        self.release(0)
+        (self.scripts / "test_d.py").touch()
+        with (self.build / "CTestTestfile.cmake").open("a") as tests:
+            tests.write("add_test(d sh one d)\n")
+        self.assertIn("cluster.d", self.release(0))
 
     def test_neither_a_failed_build_nor_a_skip_is_a_success(self):
         (self.build / "tsan.broken").touch()
