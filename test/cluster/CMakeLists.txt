@@ -69,8 +69,6 @@ if(NOT PGTORII_SANITIZE)
   pgtorii_long_test(sharing PGTORII_SCRIPTS=300)
   pgtorii_long_test(notifications PGTORII_SCRIPTS=300)
   pgtorii_long_test(tenants PGTORII_SCRIPTS=5000)
-  # Above the limit that the module gives itself, one second for each script.
-  set_tests_properties(${PGTORII_VARIANT}_long_tenants PROPERTIES TIMEOUT 7200)
   pgtorii_long_test(random_changes PGTORII_SCRIPTS=2000)
   pgtorii_long_test(query_stats PGTORII_STATEMENTS=1000000)
   pgtorii_long_test(atomicity PGTORII_STORIES=600)

@@ -116,10 +116,7 @@ def test_dynamic_sql_adds_one_round_trip(cluster):
         stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION)
         meter = Meter(stage)
         client = stage.client(user="app")
-        # Before version 15, each statistics report, twice a second, may hide DDL and causes catalog lookups.
-        costs = [meter.steady_cost(lambda: meter.run(client, DYNAMIC_CALL, READ), times=5)
-                 for _ in range(1 if cluster.major >= 15 else 5)]
-        cost = min(costs, key=lambda each: each.round_trips)
+        cost = meter.steady_cost(lambda: meter.run(client, DYNAMIC_CALL, READ), times=5)
         assert cost.round_trips <= 2 * 5 and not cost.connections, cost
 
     play(cluster, run_case, UNCACHED)
