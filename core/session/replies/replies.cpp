@@ -10,6 +10,7 @@
 #include "core/session/parts/statement_statistics.hpp"
 #include "core/session/replies/canceled_waits.hpp"
 #include "core/session/replies/held_replies.hpp"
+#include "core/session/replies/interrupted_result.hpp"
 #include "core/session/replies/marked_replies.hpp"
 #include "core/session/replies/server_errors.hpp"
 #include "core/session/replies/session_signals.hpp"
@@ -555,7 +556,12 @@ bool reply_reader::read(server_link& link) const
     if (!client.is_served) session.work->drained_bytes += *bytes_read;
     if (session.cluster().view->is_synchronous) note_slow_commit(session, link);
     link.carry.clear();
-    const auto bytes = std::span<const std::byte>{scratch}.first(carried + *bytes_read);
+    auto bytes = scratch.first(carried + *bytes_read);
+    // An ErrorResponse ends with a zero byte, and a ReadyForQuery never does.
+    if (bytes.back() == std::byte{0} && link.skip_bytes == 0 &&
+        session.work->retry_buffer.can_retry() && link.node() == session.work->now.node())
+        [[unlikely]]
+        bytes = remove_interrupted_result(bytes);
     client.is_mid_message = true;
     const auto used = scan_replies(session, link, bytes);
     client.is_mid_message = session.lease.has_partial_reply();

@@ -61,6 +61,23 @@ def summary(answer) -> tuple:
     return answer.kinds, (answer.error or {}).get("C"), answer.tags, answer.status
 
 
+def test_a_read_is_retried_if_its_first_rows_arrive_with_the_shutdown():
+    for node in (0, 1):
+        with servers(weights=(1 - node, node)) as (cluster, gate):
+            stopped, other = cluster.servers[node], cluster.servers[1 - node]
+            slow = f"i = 2 AND current_setting('port') = '{stopped.port}'"
+            sql = (f"SELECT i, current_setting('port') FROM g WHERE i <= 2 AND CASE WHEN {slow} "
+                   "THEN (SELECT count(*) FROM g a, g b, g c) > 0 ELSE true END")
+            clients = [connect(gate, "SET jit = off").send(each) for each in (query(sql), run(sql) + SYNC)]
+            stopped.wait_for_backends("state = 'active' AND query LIKE 'SELECT i,%' "
+                                      "AND query_start < clock_timestamp() - '0.3 s'::interval", 2)
+            stopped.stop()
+            for client in clients:
+                answer = client.answer()
+                assert not answer.error, (node, answer.error)
+                assert [list(row) for row in answer.rows] == [["1", str(other.port)], ["2", str(other.port)]]
+
+
 def test_a_switchover_loses_no_write_that_waited_for_a_pool_slot():
     for _ in range(2):
         with servers(**SMALL_POOL) as (cluster, gate):
