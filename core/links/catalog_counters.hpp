@@ -3,6 +3,7 @@
 #include "core/base/clock.hpp"
 #include "routing/catalog/effect_check.hpp"
 
+#include <algorithm>
 #include <chrono>
 #include <optional>
 #include <string_view>
@@ -20,8 +21,16 @@ public:
         auto result = routing::effect_check::read(value, baseline_);
         if (!result) return result;
         baseline_ = result->baseline;
-        // A server reports pending counters once a second, and they then mix with those of others.
-        expires_at_ = now + std::chrono::seconds{1};
+        loses_reported_rows_ = !result->has_shared_counters;
+        if (loses_reported_rows_) {
+            // Reports are at least 500 ms apart. The margin is for the next request's duration.
+            if (result->has_reported) next_report_at_ = read_at_ + std::chrono::milliseconds{400};
+            expires_at_ = std::max(now, next_report_at_);
+        } else {
+            // Pending counters are reported once a second, and then mix with those of others.
+            expires_at_ = now + std::chrono::seconds{1};
+        }
+        read_at_ = now;
         return result;
     }
     /// Records DDL, TRUNCATE or a temporary table, which pgtorii has accounted for by its text.
@@ -33,10 +42,16 @@ public:
     {
         return now >= expires_at_ && now - expires_at_ < std::chrono::seconds{10};
     }
+    /// Returns true before PostgreSQL 15, where a statistics report between the baseline and the
+    /// check hides what the code has written, so that DDL must be assumed.
+    bool loses_reported_rows() const { return loses_reported_rows_; }
 
 private:
     routing::counter_baseline baseline_;
     clock::time_point expires_at_ = clock::time_point::max();
+    clock::time_point read_at_;
+    clock::time_point next_report_at_;
+    bool loses_reported_rows_ = false;
 };
 
 }  // namespace pgtorii::core

@@ -71,7 +71,7 @@ std::optional<effect_check> effect_check::read(std::string_view value, const cou
     effect_check parsed;
     const bool is_counting = take_field(value, separator) == "on";
     const auto scan_count = leading_oid(take_field(value, separator));
-    const bool has_reported = take_field(value, separator) == "0" || scan_count == 0;
+    parsed.has_reported = take_field(value, separator) == "0" || scan_count == 0;
     std::string pending_rows;
     const auto server_start = take_field(value, separator);
     auto catalogs = take_field(value, separator);
@@ -86,12 +86,13 @@ std::optional<effect_check> effect_check::read(std::string_view value, const cou
         if (group.has_pending) parsed.pending = catalog_groups.at(i).scope;
     }
     // Rows stay pending for a second, and the last check has accounted for those that it saw.
-    if (!has_reported && last.pending == hash_of(pending_rows, scan_count))
+    if (!parsed.has_reported && last.pending == hash_of(pending_rows, scan_count))
         parsed.pending = ddl_scope::none;
     parsed.baseline.pending = hash_of(pending_rows, scan_count + 1);
-    if (!is_counting || (has_reported && parsed.shared.front().empty()))
+    parsed.has_shared_counters = !parsed.shared.front().empty();
+    if (!is_counting || (parsed.has_reported && !parsed.has_shared_counters))
         parsed.pending = ddl_scope::cluster;
-    if (!has_reported) parsed.shared = {};
+    if (!parsed.has_reported) parsed.shared = {};
     auto names = take_field(value, separator);
     parsed.has_temporary = names != "{}";
     take_field(names, '{');

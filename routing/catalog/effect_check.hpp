@@ -36,6 +36,8 @@ struct effect_check {
     /// The settings by which names resolve, in an order in which they can be set.
     std::vector<std::pair<std::string_view, std::string>> namespace_settings;
 
+    bool has_shared_counters = false;  ///< False before PostgreSQL 15.
+    bool has_reported = false;         ///< The pending counters were reported since the last check.
     counter_baseline baseline;
     /// True for the groups whose shared counters have only gained what was pending at the last
     /// check.

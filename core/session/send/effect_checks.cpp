@@ -116,12 +116,17 @@ void queue_counter_baseline(analysis_access session, server_link& link)
 {
     if (!needs_effect_analysis(session.client(), session.lease()) || !expects_effect_check(session))
         return;
+    link.is_corked = true;
+    if (link.catalog_counters.loses_reported_rows()) {
+        // A report that is due is sent after the next transaction. Let that be an empty one.
+        append_internal_statement(session.home(), link, "SELECT WHERE false", baseline_tag);
+        send_internal_sync(session.home(), link);
+    }
     // Preparing the check here would show it to a request that lists prepared statements.
     const auto names =
         std::span{check_names()}.first(is_check_prepared(link, check_names().front()) ? 1 : 0);
     add_effect_check(session.home(), link, names, !session.client().catalog().refuses_set_config,
                      baseline_tag);
-    link.is_corked = true;
     send_internal_sync(session.home(), link);
     link.is_corked = false;
 }

@@ -122,6 +122,23 @@ def test_dynamic_sql_adds_one_round_trip(cluster):
     play(cluster, run_case, UNCACHED)
 
 
+def test_a_statistics_report_that_is_due_neither_hides_ddl_nor_counts_as_ddl(cluster):
+    def run_case(stage):
+        def run_after_a_pause(*requests):
+            time.sleep(1.1)  # longer than the interval of reports in every version
+            meter.run(client, *requests)
+
+        stage.define(COUNTER_TABLE + OTHER_RELATIONS + DYNAMIC_FUNCTION + "CREATE VIEW shown AS SELECT v FROM t")
+        meter = Meter(stage)
+        client = stage.client()
+        cost = meter.steady_cost(lambda: run_after_a_pause(DYNAMIC_CALL, "TABLE shown"), times=1)
+        assert cost.round_trips <= 2, cost
+        run_after_a_pause("SELECT dynamic('CREATE OR REPLACE VIEW shown AS TABLE staging')")
+        assert "public.staging" in outcome(client, "EXPLAIN (ROUTE) TABLE shown")
+
+    play(cluster, run_case, TRANSACTIONS, catalog_wait_timeout="10s")
+
+
 def test_repeated_dynamic_sql_does_not_read_pg_settings_but_finds_changed_settings(cluster):
     def run_case(stage, settings, change, name, wanted):
         stage.define(COUNTER_TABLE + DYNAMIC_FUNCTION + "CREATE EXTENSION pg_trgm")
