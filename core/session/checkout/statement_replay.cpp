@@ -30,15 +30,31 @@ bool may_need_own_request(const routing::statement_facts& facts)
            (facts.kind == statement_kind::ddl && !facts.creates_from_query);
 }
 
-/// Returns true for statements without literals that would notice an internal statement before
-/// them. It may take a snapshot or fail in an aborted transaction, and on PostgreSQL 18 it opens an
-/// implicit transaction block.
+/// Returns true for statements without typed literals that would notice an internal statement
+/// before them. It may take a snapshot or fail in an aborted transaction, and on PostgreSQL 18 it
+/// opens an implicit transaction block.
 bool depends_on_transaction_state(statement_kind kind)
 {
     using enum statement_kind;
     return kind == begin || kind == commit || kind == rollback || kind == savepoint ||
            kind == release_savepoint || kind == rollback_to_savepoint || kind == set_transaction ||
-           kind == set_constraints || kind == lock;
+           kind == set_constraints || kind == lock || kind == prepare_transaction;
+}
+
+/// Returns true if the statement's text has the same tokens under `current` as when it was
+/// prepared.
+bool has_same_tokens(const prepared_statement& statement,
+                     const session_settings::text_settings_ptr& current)
+{
+    const auto is_unchanged = [&](const char* name) {
+        const auto value_in = [name](const session_settings::text_settings_ptr& settings) {
+            return settings && settings->contains(name) ? settings->at(name) : std::string{};
+        };
+        return value_in(statement.text_settings) == value_in(current);
+    };
+    return (is_ascii_sql(statement.text) || is_unchanged("client_encoding")) &&
+           (statement.text.find_first_of("\\&") == std::string::npos ||
+            (is_unchanged("standard_conforming_strings") && is_unchanged("backslash_quote")));
 }
 
 /// Returns a placeholder that occupies a statement's name, so that the server can reject a
@@ -206,13 +222,13 @@ bool must_replay_all(session_record& record, server_link& link,
 settings_switch settings_switch_for(session_record& record, const transaction& transaction,
                                     const server_link& link, const prepared_statement& wanted)
 {
+    const auto& current = record.settings.text_settings_now();
     if (wanted.facts && !wanted.facts->is_multi()) {
         const auto& facts = wanted.facts->first();
         if (may_need_own_request(facts) ||
-            (depends_on_transaction_state(facts.kind) && is_ascii_sql(wanted.text)))
+            (depends_on_transaction_state(facts.kind) && has_same_tokens(wanted, current)))
             return {};
     }
-    const auto& current = record.settings.text_settings_now();
     // After a change of search_path, PostgreSQL would parse the text again under the current
     // settings.
     if (wanted.search_path != record.settings.search_path_now()) return {};

@@ -1188,6 +1188,9 @@ def test_replayed_transaction_commands_notice_no_internal_statement(cluster):
                     "BEGIN ISOLATION LEVEL SERIALIZABLE", "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"):
             for before in ("", "BEGIN", "BEGIN; SAVEPOINT a; SELECT 1 / 0"):
                 assert answers(gate.port, sql, before) == answers(cluster.primary.port, sql, before), (sql, before)
+        for sql in ("PREPARE TRANSACTION 'never'", "ROLLBACK TO \u00e4"):
+            before = "BEGIN; SAVEPOINT \u00e4; SELECT 1 / 0"
+            assert answers(gate.port, sql, before) == answers(cluster.primary.port, sql, before), sql
 
 
 def test_who_waits_too_long_is_told(cluster):
