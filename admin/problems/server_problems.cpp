@@ -84,9 +84,12 @@ bool is_candidate(const ha::server_evidence& server)
 std::vector<problem> find_extra_primaries(const ha::cluster_evidence& evidence,
                                           const ha::cluster_record& record)
 {
+    const auto* const recorded = evidence.find(record.primary);
+    const bool is_recorded_writable = recorded && recorded->is_writable();
     server_list writable;
     for (const auto& each : evidence.servers) {
-        if (each.is_writable() && !ha::is_primary_alias(record, evidence, each))
+        if (each.is_writable() &&
+            !(is_recorded_writable && ha::is_primary_alias(record, evidence, each)))
             writable.push_back(&each);
     }
     std::vector<problem> found;

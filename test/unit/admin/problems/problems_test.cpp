@@ -119,6 +119,11 @@ TEST_CASE("A discovered primary with two addresses is no split brain, and keeps 
     CHECK(find_extra_primaries(seen, record).empty());
     CHECK(ha::history_of(record, seen, standby) == ha::node_history::current);
 
+    auto with_second_primary = seen;
+    with_second_primary.servers[0].answers = false;
+    with_second_primary.servers[2].facts.in_recovery = false;
+    CHECK(codes_of(find_extra_primaries(with_second_primary, record)) == "split_brain");
+
     seen.servers[1].facts.start_time = "1001";
     CHECK(codes_of(find_extra_primaries(seen, record)) == "split_brain");
     CHECK(ha::history_of(record, seen, standby) == ha::node_history::diverged);
