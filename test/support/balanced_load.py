@@ -58,6 +58,7 @@ class Client:
             self.wire = None
             codes.append(DISCONNECTED)
         if codes and codes[0] != expected:
+            print(f"{type(self).__name__} {self.number} received {answer.kinds!r}: {answer.error}", flush=True)
             raise Interrupted(codes[0])
         return answer
 

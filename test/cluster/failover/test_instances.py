@@ -7,7 +7,7 @@ import wire
 from balanced_load import ADDRESS, DISCONNECTED, SCHEMA, BalancedLoad
 from gate import Gate
 from haproxy import SOURCE, HAProxy
-from patroni import Member, PatroniCluster
+from patroni import PatroniCluster
 from web import ACCESS, Web
 
 TEST_LIMIT = 300  # seconds
@@ -35,9 +35,12 @@ def wait_for_members(team: PatroniCluster, gates: list[Gate]) -> None:
     harness.wait_until(lambda: all(ports_of(each) == wanted for each in gates), "all instances know the members", 60)
 
 
-def synchronous_standby(team: PatroniCluster) -> Member | None:
-    roles = {each["name"]: each["role"] for each in team.servers[team.leader()].ask("/cluster")["members"]}
-    return next((each for each in team.servers if roles.get(each.name) == "sync_standby"), None)
+def wait_for_synchronous_standbys(team: PatroniCluster) -> None:
+    def names() -> set[str]:
+        return {each["name"] for each in leader.ask("/cluster")["members"] if each["role"] == "sync_standby"}
+    leader = team.servers[team.leader()]
+    wanted = {each.name for each in team.servers if each is not leader}
+    harness.wait_until(lambda: names() == wanted, "all standbys are synchronous")
 
 
 def assert_address_is_checked(balancer: HAProxy) -> None:
@@ -48,9 +51,12 @@ def assert_address_is_checked(balancer: HAProxy) -> None:
 
 def test_standbys_the_primary_and_the_instances_change_under_load():
     ports = [harness.hold_port() for _ in range(3)]
-    with PatroniCluster(synchronous_mode=True, synchronous_mode_strict=True) as team, contextlib.ExitStack() as stack:
+    # Patroni promotes only a synchronous standby. An asynchronous one could have more WAL, and then could not follow,
+    # so that commits would wait forever.
+    with (PatroniCluster(synchronous_mode=True, synchronous_mode_strict=True, synchronous_node_count=2) as team,
+          contextlib.ExitStack() as stack):
         leaving = team.add("three")
-        harness.wait_until(lambda: synchronous_standby(team), "there is a synchronous standby")
+        wait_for_synchronous_standbys(team)
         leader = team.servers[team.leader()]
         with leader.session() as conn:
             conn.run(SCHEMA)
@@ -66,7 +72,7 @@ def test_standbys_the_primary_and_the_instances_change_under_load():
             wait_for_members(team, gates)
             assert load.take_failures() == set()
 
-            harness.wait_until(lambda: synchronous_standby(team), "there is a synchronous standby")
+            wait_for_synchronous_standbys(team)
             leader.kill_server()
             harness.wait_until(lambda: team.leader() not in (-1, team.servers.index(leader)), "Patroni fails over", 60)
             assert load.take_failures() <= {"08006", "08007", "40001"}
