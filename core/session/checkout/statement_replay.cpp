@@ -52,8 +52,11 @@ bool has_same_tokens(const prepared_statement& statement,
         };
         return value_in(statement.text_settings) == value_in(current);
     };
+    const bool may_have_escapes =
+        statement.facts->first().kind == statement_kind::prepare_transaction &&
+        statement.text.find_first_of("\\&") != std::string::npos;
     return (is_ascii_sql(statement.text) || is_unchanged("client_encoding")) &&
-           (statement.text.find_first_of("\\&") == std::string::npos ||
+           (!may_have_escapes ||
             (is_unchanged("standard_conforming_strings") && is_unchanged("backslash_quote")));
 }
 

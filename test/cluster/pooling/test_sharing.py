@@ -1177,7 +1177,7 @@ def test_replayed_transaction_commands_notice_no_internal_statement(cluster):
             with wire.Wire(port).log_in(user="postgres", database="postgres") as client:
                 client.query("SET DateStyle = 'SQL, DMY'")
                 client.ask(parse(sql, "command") + SYNC)
-                client.query("SET DateStyle = 'SQL, MDY'")
+                client.query("SET DateStyle = 'SQL, MDY'; SET standard_conforming_strings = on")
                 other.query("DISCARD ALL")
                 client.query(before)
                 answer = client.ask(bind(statement="command") + execute() + SYNC)
@@ -1188,7 +1188,7 @@ def test_replayed_transaction_commands_notice_no_internal_statement(cluster):
                     "BEGIN ISOLATION LEVEL SERIALIZABLE", "SET TRANSACTION ISOLATION LEVEL SERIALIZABLE"):
             for before in ("", "BEGIN", "BEGIN; SAVEPOINT a; SELECT 1 / 0"):
                 assert answers(gate.port, sql, before) == answers(cluster.primary.port, sql, before), (sql, before)
-        for sql in ("PREPARE TRANSACTION 'never'", "ROLLBACK TO \u00e4"):
+        for sql in ("PREPARE TRANSACTION 'never'", "ROLLBACK TO \u00e4", "ROLLBACK /* App\\Job */"):
             before = "BEGIN; SAVEPOINT \u00e4; SELECT 1 / 0"
             assert answers(gate.port, sql, before) == answers(cluster.primary.port, sql, before), sql
 
