@@ -88,13 +88,15 @@ class Part:
             return "FAILED"
         return "incomplete" if "skipped" in self.tests.values() else "passed"
 
-    def run(self) -> None:
-        """Runs the tests that have no result."""
+    def run(self, pattern: str | None) -> None:
+        """Runs the tests that have no result. With a pattern, the part stays unfinished."""
         if self._saved["status"] == 0:
             return
         command = [checks.ROOT / "test/run", self.name]
         if self.tests:
             command += ["-E", f"^({'|'.join(self.tests)})$", "--no-tests=ignore"]
+        if pattern:
+            command += ["-R", pattern]
         origin = time.monotonic() - self._saved["seconds"]
         self._save(status=None)
         with self._file.with_suffix(".log").open("a", buffering=1) as log, \
@@ -107,7 +109,7 @@ class Part:
                     self._saved["hashes"][ended[1]] = self._source.hash_of(self.name, ended[1])
                     self._save(seconds=time.monotonic() - origin)
                 print(line, end="", flush=True)
-        self._save(seconds=time.monotonic() - origin, status=process.returncode)
+        self._save(seconds=time.monotonic() - origin, status=None if pattern else process.returncode)
 
     def row(self) -> str:
         counts = collections.Counter(self.tests.values())
@@ -134,6 +136,7 @@ def report(parts: list[Part], directory: Path) -> None:
 def main() -> int:
     parser = argparse.ArgumentParser(prog="test/run release", description=__doc__)
     parser.add_argument("--restart", action="store_true", help="discard the earlier results")
+    parser.add_argument("-R", dest="pattern", help="run only the tests whose names match; a later call runs the rest")
     parser.add_argument("parts", nargs="*", metavar="PART", help=f"run only these of {', '.join(PARTS)}")
     options = parser.parse_args()
     if unknown := set(options.parts) - set(PARTS):
@@ -148,7 +151,7 @@ def main() -> int:
     try:
         for name in options.parts or PARTS:
             print(f"== test/run {name}", flush=True)
-            parts[name].run()
+            parts[name].run(options.pattern)
     except KeyboardInterrupt:
         print("\nInterrupted. Run test/run release again to continue.")
     report(list(parts.values()), directory)

@@ -174,6 +174,11 @@ class Release(InDirectory):
         self.release(1, "tsan passed 3 0 0", "fuzz unfinished 1 0 0", "long not run")
         self.assertEqual(self.release(0, "fuzz passed 3 0 0"), ["fuzz.b", "fuzz.c", "long.a", "long.b", "long.c"])
 
+    def test_selected_tests_count_but_do_not_finish_their_part(self):
+        done = python(self.scripts / "release.py", "long", "-R", "b")
+        self.assertRegex(done.stdout, r"long +\| unfinished \| +1 ")
+        self.assertEqual(self.release(0, "long passed 3 0 0")[-3:], ["fuzz.c", "long.a", "long.c"])
+
     def test_a_failure_stays_until_the_source_changes(self):
         (self.build / "asan.b").write_text("rm asan.b; exit 1")
         self.release(1, "failed: b", "asan FAILED 2 1 0", "long passed 3 0 0")
