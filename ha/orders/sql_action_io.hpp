@@ -15,11 +15,13 @@
 namespace pgtorii::ha {
 
 /// Finds an error in the configuration files that would make a reload fail. After a syntax error,
-/// pg_file_settings also omits postgresql.auto.conf.
+/// pg_file_settings also omits postgresql.auto.conf. A change that awaits a restart is listed as an
+/// error too, but does not keep the others from being applied. These messages are not translated.
 inline constexpr const char* reload_error_query =
     "SELECT pg_catalog.concat(error, ' at ', sourcefile, ':', sourceline) FROM "
     "pg_catalog.pg_file_settings WHERE error IS NOT NULL AND (name IS NULL OR error "
-    "OPERATOR(pg_catalog.~) '^unrecognized') LIMIT 1";
+    "OPERATOR(pg_catalog.~) '^unrecognized') AND error "
+    "OPERATOR(pg_catalog.!~) 'cannot be changed without restarting the server$' LIMIT 1";
 
 enum class guarded_setting : std::uint8_t { primary_conninfo, synchronous_standby_names };
 

@@ -103,6 +103,20 @@ def test_a_standby_that_cannot_reload_its_configuration_is_not_taken_for_sealed(
         gate.write()
 
 
+def test_changes_that_await_a_restart_block_no_failover():
+    with scenario(synchronous_mode="on") as (servers, gate):
+        until_listed(gate, *servers)
+        for server in servers[1:]:
+            path = server.directory / "postgresql.conf"
+            kept = [line for line in path.read_text().splitlines() if "max_prepared_transactions" not in line]
+            path.write_text("\n".join([*kept, "max_files_per_process = 999", ""]))
+            assert server.one("SELECT count(error) FROM pg_file_settings") == 2
+        assert not any("cannot reload" in line for line in Doctor(*servers, auto_promote="on").lines)
+        kill(servers[0])
+        gate.log.wait_for(NO_LOSS_MESSAGE)
+        gate.write()
+
+
 def test_a_stalled_standby_is_removed():
     with scenario(1, synchronous_mode="on", sr_check_period=100) as (servers, gate):
         until_listed(gate, *servers)
