@@ -56,6 +56,8 @@ class Availability:
         if not failure.has_resumed:
             failure.shown = "; ".join({f"{each['kind']}: {each['detail']}" for each in self._proxies.open_events()})
             self._note(f"writes have not resumed{excuse and f', which is permitted: {excuse}'}")
+            if not excuse:
+                self._note(f"before the failure, pgtorii check printed:\n{failure.warnings}")
         elif failure.of_primary and self._cluster.layout.promotion == "auto_promote" and history.is_synchronous:
             row = history.acknowledged()[-1].row
             standbys = [each for each in self._survivors if each.node != row.node]

@@ -103,8 +103,10 @@ class Proxy:
         self._work_dir.mkdir()
 
     def check(self) -> str:
+        """Runs in a new session, which gives it its own share of the CPU, because connect_timeout is short."""
         return subprocess.run([Gate.program, "check", "-f", self.gate.conf, *self._arguments], stdout=subprocess.PIPE,
-                              stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_LIMIT, check=False).stdout
+                              stderr=subprocess.STDOUT, text=True, timeout=harness.WAIT_LIMIT, check=False,
+                              start_new_session=True).stdout
 
     def get(self, path: str) -> dict:
         """The answer of the REST API; empty if there is none."""
