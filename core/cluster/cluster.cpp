@@ -131,6 +131,8 @@ std::unique_ptr<cluster_context> cluster::make_context(session_home& home)
         .users = users_,
         .iteration_count = iteration_count_,
         .request_health_check = [this](int node) { monitor_->kick(node, ha::trouble::link_lost); },
+        .has_probed = [this](int node,
+                             clock::time_point since) { return monitor_->has_probed(node, since); },
         .report_shutdown = [this](int node) { monitor_->kick(node, ha::trouble::shutdown); },
         .report_disk_full = [this](int node) { monitor_->kick(node, ha::trouble::disk_full); },
         .report_connected = [this](int node) { monitor_->session_connected(node); },

@@ -276,6 +276,7 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
         at.kept_talk = std::move(outcome.talk);
         if (at.kept) keep_open(at);
         publish(state_.on(std::move(seen), present()));
+        probed_at_.at(static_cast<std::size_t>(at.config.id)) = begun;
         return;
     }
     if (outcome.connection) disconnect(*outcome.connection);
@@ -398,6 +399,11 @@ void monitor::kick(int node, trouble why)
         (*self)->posted_kicks_[static_cast<std::size_t>(node)] &= ~bit;
         (*self)->on_kick(node, why);
     });
+}
+
+bool monitor::has_probed(int node, clock::time_point since) const
+{
+    return probed_at_.at(static_cast<std::size_t>(node)).load() >= since;
 }
 
 void monitor::on_kick(int node, trouble why)

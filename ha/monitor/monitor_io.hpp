@@ -91,6 +91,9 @@ public:
     /// A session saw trouble with the server: it is looked at soon. Any thread; cheap when many
     /// report the same.
     void kick(int node, trouble why);
+    /// Returns true if the result of a probe that began at `since` or later has been published. Any
+    /// thread.
+    bool has_probed(int node, clock::time_point since) const;
     /// A session has a link to a server that was `waiting`. Any thread.
     void session_connected(int node);
 
@@ -125,6 +128,8 @@ private:
     runtime::timer delay_wake_;
     bool delay_command_failed_ = false;                                 // and the log has been told
     std::array<std::atomic<unsigned>, node_count_max> posted_kicks_{};  // a bit for each trouble
+    // By node: when its last completed role probe began.
+    std::array<std::atomic<clock::time_point>, node_count_max> probed_at_{};
     std::shared_ptr<monitor*> self_;  // what posted functions look for: gone with the monitor
     status_file_writer status_;
     runtime::task_group tasks_;

@@ -98,25 +98,44 @@ void discard_rest_of_request(input_access session)
     session.client().send_replies();
 }
 
-}  // namespace
-
-task<bool> is_gone(client& client, lease& lease, int node)
+task<bool> wait_until_gone(client& client, lease& lease, int node, clock::duration limit)
 {
-    auto& home = client.home;
-    client.cluster().request_health_check(node);
     const auto is_down = [&, node] {
         const auto& view = *client.cluster().view;
         return !view.is_valid(node) || lease.rejects_connections(node) ||
                view.nodes[static_cast<std::size_t>(node)].is_doubtful;
     };
     runtime::deadline pause{client.events, event_pause};
-    home.loop.arm(pause, node_status_wait);
+    client.home.loop.arm(pause, limit);
     lease.waits_for_view = true;
     while (!is_down() && !client.is_over() && !pause.has_passed())
         client.note(co_await client.wait());
     lease.waits_for_view = false;
 
     co_return is_down();
+}
+
+}  // namespace
+
+task<bool> is_gone(client& client, lease& lease, int node)
+{
+    client.cluster().request_health_check(node);
+    co_return co_await wait_until_gone(client, lease, node, node_status_wait);
+}
+
+task<bool> is_gone_after_probe(client& client, lease& lease, int node)
+{
+    constexpr std::chrono::seconds limit{5};
+    constexpr std::chrono::milliseconds poll_interval{20};
+    const auto since = client.home.loop.now();
+    if (co_await is_gone(client, lease, node)) co_return true;
+    bool has_probed = false;
+    while (!has_probed && !client.is_over() && client.home.loop.now() - since < limit) {
+        // Wait once more after the probe, because its view may not have reached this thread yet.
+        has_probed = client.cluster().has_probed(node, since);
+        if (co_await wait_until_gone(client, lease, node, poll_interval)) co_return true;
+    }
+    co_return false;
 }
 
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)
@@ -203,7 +222,7 @@ task<bool> handle_connection_loss(connection_access session, server_link& link)
     if (!server_error) {
         session.cluster().request_health_check(node);
     } else if (is_main) {
-        is_terminated_by_admin = !co_await is_gone(client, session.lease(), node);
+        is_terminated_by_admin = !co_await is_gone_after_probe(client, session.lease(), node);
         if (client.is_over()) co_return false;
     }
     // The warning also reveals the commit of a statement that was taken for a read.

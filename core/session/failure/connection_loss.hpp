@@ -21,6 +21,9 @@ inline bool ends_transaction(const routing::statement_facts& facts)
 /// Waits briefly, and returns true if the node fails its health check or rejects connections. The
 /// error alone is ambiguous, because a shutdown and pg_terminate_backend() send the same one.
 runtime::task<bool> is_gone(client& client, lease& lease, int node);
+/// Like is_gone(), but also waits for a slow probe, because the answer decides whether a request
+/// or a session survives. A busy server that shuts down takes long to reject a connection.
+runtime::task<bool> is_gone_after_probe(client& client, lease& lease, int node);
 /// Returns the error for lost session state, which the client would otherwise not notice.
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node);
 /// Records that the transaction was lost with its server. `unreported` is that node, if the client

@@ -97,7 +97,7 @@ task<bool> may_retry_after_loss(client& client, lease& lease, unit_at_work& work
     // A recovery conflict may have been reported right after the replies to the previous request.
     if (work.lost_error) (void)work.retry_buffer.schedule_for_error(work.lost_error->sqlstate);
     const bool is_down =
-        work.retry_buffer.can_retry() && co_await is_gone(client, lease, link.node());
+        work.retry_buffer.can_retry() && co_await is_gone_after_probe(client, lease, link.node());
     if (client.is_over() || (!is_down && !work.retry_buffer.is_due())) co_return false;
     work.retry_buffer.schedule();
     drop_connection(client, lease, work, link);

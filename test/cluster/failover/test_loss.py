@@ -5,6 +5,7 @@ import functools
 import itertools
 import signal
 import threading
+import time
 
 import harness
 import pcp
@@ -76,6 +77,22 @@ def test_a_read_is_retried_if_its_first_rows_arrive_with_the_shutdown():
                 answer = client.answer()
                 assert not answer.error, (node, answer.error)
                 assert [list(row) for row in answer.rows] == [["1", str(other.port)], ["2", str(other.port)]]
+
+
+def test_a_session_survives_a_shutdown_that_probes_are_slow_to_see():
+    with servers(health_check_timeout=20, connect_timeout=20_000) as (cluster, gate):
+        busy, idle = connect(gate, *UNCOMMITTED_WRITE), connect(gate, *UNCOMMITTED_WRITE)
+        busy.send(query("INSERT INTO t SELECT 1 FROM pg_sleep(60)"))
+        cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
+        pids = cluster.primary.one("SELECT array_agg(pid) FROM pg_stat_activity WHERE query LIKE 'INSERT%'")
+        postmaster = cluster.primary.process
+        postmaster.send_signal(signal.SIGSTOP)
+        postmaster.send_signal(signal.SIGINT)
+        harness.signal_each(pids, signal.SIGTERM)
+        time.sleep(1)
+        postmaster.send_signal(signal.SIGCONT)
+        assert summary(busy.answer()) == ("EZ", "40001", [], "E")
+        assert summary(idle.query("SELECT 1")) == ("EZ", "40001", [], "E")
 
 
 def test_a_switchover_loses_no_write_that_waited_for_a_pool_slot():
