@@ -85,6 +85,7 @@ awaitable<order_result> fence_server(const order_target& target, int timeline)
                               "< pg_conf_load_time())";
     if (!co_await primary.wait_for("NOT EXISTS (SELECT " + older + ")", open_transaction_timeout))
         co_await primary.run("SELECT pg_terminate_backend(pid) " + older);
+    co_await primary.require_valid_files();  // or else the reload has changed nothing
     co_return primary.result();
 }
 

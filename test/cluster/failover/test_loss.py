@@ -95,6 +95,15 @@ def test_a_session_survives_a_shutdown_that_probes_are_slow_to_see():
         assert summary(idle.query("SELECT 1")) == ("EZ", "40001", [], "E")
 
 
+def test_a_switchover_warns_if_the_old_primary_cannot_reload_its_configuration():
+    with servers(**SMALL_POOL) as (cluster, gate):
+        with (cluster.primary.directory / "postgresql.conf").open("a") as file:
+            file.write("\nwork_mme = 1\n")
+        promote(gate, 1)
+        gate.log.wait_for("set new primary node: 1")
+        assert "could not make node 0 read-only" in gate.log.since()
+
+
 def test_a_switchover_loses_no_write_that_waited_for_a_pool_slot():
     for _ in range(2):
         with servers(**SMALL_POOL) as (cluster, gate):
