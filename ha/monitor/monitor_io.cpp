@@ -275,8 +275,9 @@ void monitor::take(watcher& at, probe_outcome outcome, clock::time_point begun)
         at.kept = std::move(outcome.connection);
         at.kept_talk = std::move(outcome.talk);
         if (at.kept) keep_open(at);
+        auto& probed_at = seen.verdict == verdict::absent ? absent_at_ : present_at_;
         publish(state_.on(std::move(seen), present()));
-        probed_at_.at(static_cast<std::size_t>(at.config.id)) = begun;
+        probed_at.at(static_cast<std::size_t>(at.config.id)) = begun;
         return;
     }
     if (outcome.connection) disconnect(*outcome.connection);
@@ -401,9 +402,12 @@ void monitor::kick(int node, trouble why)
     });
 }
 
-bool monitor::has_probed(int node, clock::time_point since) const
+std::optional<bool> monitor::was_absent(int node, clock::time_point since) const
 {
-    return probed_at_.at(static_cast<std::size_t>(node)).load() >= since;
+    const auto id = static_cast<std::size_t>(node);
+    if (absent_at_.at(id).load() >= since) return true;
+    if (present_at_.at(id).load() >= since) return false;
+    return std::nullopt;
 }
 
 void monitor::on_kick(int node, trouble why)

@@ -91,9 +91,9 @@ public:
     /// A session saw trouble with the server: it is looked at soon. Any thread; cheap when many
     /// report the same.
     void kick(int node, trouble why);
-    /// Returns true if the result of a probe that began at `since` or later has been published. Any
-    /// thread.
-    bool has_probed(int node, clock::time_point since) const;
+    /// Returns whether a probe that began at `since` or later found the server absent, or nullopt
+    /// if none has ended. Any thread.
+    std::optional<bool> was_absent(int node, clock::time_point since) const;
     /// A session has a link to a server that was `waiting`. Any thread.
     void session_connected(int node);
 
@@ -128,8 +128,9 @@ private:
     runtime::timer delay_wake_;
     bool delay_command_failed_ = false;                                 // and the log has been told
     std::array<std::atomic<unsigned>, node_count_max> posted_kicks_{};  // a bit for each trouble
-    // By node: when its last completed role probe began.
-    std::array<std::atomic<clock::time_point>, node_count_max> probed_at_{};
+    // By node: when the last role probe began that found the server, and the last that did not.
+    std::array<std::atomic<clock::time_point>, node_count_max> present_at_{};
+    std::array<std::atomic<clock::time_point>, node_count_max> absent_at_{};
     std::shared_ptr<monitor*> self_;  // what posted functions look for: gone with the monitor
     status_file_writer status_;
     runtime::task_group tasks_;

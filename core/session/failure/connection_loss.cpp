@@ -129,13 +129,13 @@ task<bool> is_gone_after_probe(client& client, lease& lease, int node)
     constexpr std::chrono::milliseconds poll_interval{20};
     const auto since = client.home.loop.now();
     if (co_await is_gone(client, lease, node)) co_return true;
-    bool has_probed = false;
-    while (!has_probed && !client.is_over() && client.home.loop.now() - since < limit) {
+    std::optional<bool> was_absent;
+    while (!was_absent.has_value() && !client.is_over() && client.home.loop.now() - since < limit) {
         // Wait once more after the probe, because its view may not have reached this thread yet.
-        has_probed = client.cluster().has_probed(node, since);
+        was_absent = client.cluster().was_absent(node, since);
         if (co_await wait_until_gone(client, lease, node, poll_interval)) co_return true;
     }
-    co_return false;
+    co_return was_absent.value_or(false);
 }
 
 protocol::pg_error state_lost_error(const lease& lease, const pinning& pinning, int node)

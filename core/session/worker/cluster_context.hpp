@@ -50,10 +50,9 @@ struct cluster_services {
     std::atomic<std::uint32_t>& iteration_count;
     /// Probes a node now, because a connection to it failed or was lost.
     std::function<void(int node)> request_health_check;
-    /// Returns true if a probe that began at `since` or later has ended.
-    std::function<bool(int node, clock::time_point since)> has_probed = [](int, clock::time_point) {
-        return true;
-    };
+    /// See ha::monitor::was_absent().
+    std::function<std::optional<bool>(int node, clock::time_point since)> was_absent =
+        [](int, clock::time_point) { return false; };
     /// Reports that the server ended a connection with 57P01 or 57P02.
     std::function<void(int node)> report_shutdown = [](int) {};
     /// The primary has sent SQLSTATE 53100.

@@ -95,6 +95,16 @@ def test_a_session_survives_a_shutdown_that_probes_are_slow_to_see():
         assert summary(idle.query("SELECT 1")) == ("EZ", "40001", [], "E")
 
 
+def test_a_session_survives_a_shutdown_while_health_checks_are_retried():
+    with servers(backend_flag0="DISALLOW_TO_FAILOVER", health_check_max_retries=100) as (cluster, gate):
+        client = connect(gate, *UNCOMMITTED_WRITE).send(query("INSERT INTO t SELECT 1 FROM pg_sleep(60)"))
+        cluster.primary.wait_for_backends("wait_event = 'PgSleep'")
+        gate.process.send_signal(signal.SIGSTOP)  # so that no probe sees the server shutting down
+        cluster.primary.stop()
+        gate.process.send_signal(signal.SIGCONT)
+        assert summary(client.answer()) == ("EZ", "40001", [], "E")
+
+
 def test_a_switchover_warns_if_the_old_primary_cannot_reload_its_configuration():
     with servers(**SMALL_POOL) as (cluster, gate):
         with (cluster.primary.directory / "postgresql.conf").open("a") as file:
